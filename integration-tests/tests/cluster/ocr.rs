@@ -27,9 +27,9 @@ fn sign(content: &str) -> Result<bytes::Bytes> {
     let file = svg(&format!(
         "<rect width='200' height='100' fill='#ffe'/><g font-size='16'>{content}</g>"
     ));
-    let decode = omma_decode::Decode {
+    let decode = omma_decode::DecodeRequest {
         max_pixels: 200_000,
-        needed: 1,
+        min_short_side: 1,
         page: 0,
         reserve: &mut |_| Ok(()),
     };

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use omma_decode::{Decode, Picture};
+use omma_decode::{DecodeRequest, DecodedImage};
 use omma_resize::Resizer;
 
 use super::Framing;
@@ -11,14 +11,14 @@ use super::model::{Model, ModelSource};
 /// A small limit, so that the fuzzer tries many pictures per second.
 const MAX_PIXELS: u64 = 1 << 18;
 
-fn decode(bytes: &[u8], needed: u32) -> Option<Picture> {
-    Decode {
+fn decode(bytes: &[u8], needed: u32) -> Option<DecodedImage> {
+    DecodeRequest {
         max_pixels: MAX_PIXELS,
-        needed,
+        min_short_side: needed,
         page: 0,
         reserve: &mut |_| Ok(()),
     }
-    .examine(bytes)
+    .run_with_evidence(bytes)
     .ok()
 }
 

@@ -67,7 +67,7 @@ fn read_embedded_metadata(renderer: &mut Renderer, file: &Snapshot) -> Result<At
         return Ok(Attributes::new());
     }
     let rendered = renderer.render(&file.read_content()?, false, 0, Limits::default().into());
-    Ok(rendered.map(|image| from_json(&image.facts)).unwrap_or_default())
+    Ok(rendered.map(|image| from_json(&image.metadata)).unwrap_or_default())
 }
 
 /// Merges the embedded metadata of an image with that of its sidecars.
@@ -104,7 +104,7 @@ fn compare_pixels(
         return Err(SkipReason::Differs { x, y });
     }
 
-    let metadata = comparison.facts.each_ref().map(from_json);
+    let metadata = comparison.metadata.each_ref().map(from_json);
     let [copy, original] = metadata.each_ref().map(|metadata| FileQuality::new("", metadata));
     if copy.pixels > original.pixels {
         return Err(SkipReason::HasMore(vec!["pixels".to_owned()]));

@@ -173,7 +173,7 @@ fn read_pages(file: &PictureFile, path: &Path, emit: Emit<'_>) -> Result<(), Str
         failures = if read.is_ok() { 0 } else { failures + 1 };
         emit(match read {
             Ok(read) => {
-                let of_file = from_json(&read.facts).into_iter().chain([digest.clone()]).collect();
+                let of_file = from_json(&read.metadata).into_iter().chain([digest.clone()]).collect();
                 Item::Part(Part {
                     id,
                     bytes: read.jpeg.into(),

@@ -1,7 +1,7 @@
 //! Guesses when a picture was taken from its name. Chats, screenshots and many films have their date nowhere else. Pure.
 
 use omma_common::file_attributes::{GUESSED, SOURCE, TAKEN, from_json};
-use omma_decode::Facts;
+use omma_decode::FileMetadata;
 
 use crate::attributes::Attributes;
 
@@ -17,8 +17,8 @@ pub(crate) fn guess(name: &str) -> Attributes {
         .map(|(at, _)| at)
         .filter(may_begin)
         .filter_map(|at| time(&name[at..]).or_else(|| day_first(&name[at..])));
-    let facts =
-        times.map(|time| Facts::from_iter([(TAKEN.to_owned(), time.into()), (SOURCE.to_owned(), GUESSED.into())]));
+    let facts = times
+        .map(|time| FileMetadata::from_iter([(TAKEN.to_owned(), time.into()), (SOURCE.to_owned(), GUESSED.into())]));
     facts
         .map(|facts| from_json(&facts))
         .find(|found| !found.is_empty())

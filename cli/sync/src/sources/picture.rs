@@ -150,7 +150,7 @@ pub(crate) fn from_bytes(bytes: Bytes, limits: &Limits) -> Result<Picture, Pictu
     let small = Renderer::default().render(&bytes, false, 0, limits);
     let small = small
         .map_err(|why| PictureError::Failed(format!("is too large to be sent, and cannot be made smaller: {why}")))?;
-    let (digest, mut of_file) = (blake3::hash(&small.jpeg), from_json(&small.facts));
+    let (digest, mut of_file) = (blake3::hash(&small.jpeg), from_json(&small.metadata));
     of_file.extend([file_digest(blake3::hash(&bytes))]);
     Ok(Picture {
         digest,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use omma_client::attributes::strings;
 use omma_common::duplicates::File;
 use omma_common::file_attributes::{SIDECAR_NOTES, SOURCE, TAKEN, UTC, add, from_json};
-use omma_decode::{Facts, NOTES, Notes, place, read_xmp};
+use omma_decode::{DIGESTS_ATTRIBUTE, FileMetadata, MetadataDigests, location_metadata, read_xmp};
 use serde_json::Value;
 
 use crate::attributes::Attributes;
@@ -111,12 +111,12 @@ pub(super) fn parse(name: &Path, bytes: &[u8]) -> Option<Attributes> {
     };
     // It names the program that wrote the sidecar, which has not touched the picture.
     facts.remove("software");
-    let notes = facts.remove(NOTES);
+    let notes = facts.remove(DIGESTS_ATTRIBUTE);
     facts.extend(notes.map(|notes| (SIDECAR_NOTES.to_owned(), notes)));
     Some(from_json(&facts))
 }
 
-fn takeout(json: &Value) -> Option<Facts> {
+fn takeout(json: &Value) -> Option<FileMetadata> {
     let seconds = &json.get("photoTakenTime")?["timestamp"];
     let seconds = seconds
         .as_i64()
@@ -131,18 +131,21 @@ fn takeout(json: &Value) -> Option<Facts> {
         (SOURCE, UTC.into()),
         ("caption", caption.into()),
     ];
-    let mut facts = Facts::from_iter(facts.map(|(name, value): (&str, Value)| (name.to_owned(), value)));
+    let mut facts = FileMetadata::from_iter(facts.map(|(name, value): (&str, Value)| (name.to_owned(), value)));
     for name in ["geoDataExif", "geoData"] {
-        facts.extend(place(json[name]["latitude"].as_f64(), json[name]["longitude"].as_f64()));
+        facts.extend(location_metadata(
+            json[name]["latitude"].as_f64(),
+            json[name]["longitude"].as_f64(),
+        ));
     }
-    let mut notes = Notes::default();
+    let mut notes = MetadataDigests::default();
     for name in ["people", "favorited", "sharedAlbumComments"]
         .into_iter()
         .filter(|name| !matches!(json[name], Value::Null | Value::Bool(false)))
     {
         notes.add(name, json[name].to_string().as_bytes());
     }
-    facts.extend(notes.into_facts());
+    facts.extend(notes.into_metadata());
     Some(facts)
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use omma_common::duplicates::relation::inverse;
-use omma_decode::{Decode, catch_panic};
+use omma_decode::{DecodeRequest, catch_panic};
 use omma_proto::v1::{BoundingBox, Difference, DuplicateKind, Relation};
 use omma_sandbox::Worker;
 use omma_verify::{Kind, Thumbnail, Verification, compare, locate};
@@ -211,9 +211,9 @@ impl Compare {
 
 /// A thumbnail is small enough for the memory that a child may use without a reservation.
 fn picture(thumbnail: &[u8]) -> Decoded {
-    let decode = Decode {
+    let decode = DecodeRequest {
         max_pixels: MAX_PIXELS,
-        needed: u32::MAX,
+        min_short_side: u32::MAX,
         page: 0,
         reserve: &mut |_| Ok(()),
     };

@@ -10,7 +10,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes;
 use omma_common::limits::MAX_REGIONS;
 use omma_common::log_limit::{LogLimit, LogPermit};
-use omma_decode::{Decode, DecodeError, Facts, Picture, catch_panic, load_libheif};
+use omma_decode::{DecodeError, DecodeRequest, DecodedImage, FileMetadata, catch_panic, load_libheif};
 use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
 use omma_sandbox::{Failure, Sandbox, Task, Worker};
 use serde::{Deserialize, Serialize};
@@ -68,7 +68,7 @@ struct Reply {
     /// For each view of each model, whether it shows something.
     is_shown: Vec<bool>,
     colours: Vec<String>,
-    facts: Facts,
+    facts: FileMetadata,
 }
 
 /// One child process, for the thread that has created it.
@@ -266,15 +266,15 @@ impl Prepare {
             reserve(bytes);
             Ok(())
         };
-        let decode = Decode {
+        let decode = DecodeRequest {
             max_pixels: request.max_pixels,
-            needed,
+            min_short_side: needed,
             page: 0,
             reserve,
         };
         // Without a thumbnail, no copies of it are found.
         let picture = if thumbnail && crop.is_none() {
-            decode.examine(file)
+            decode.run_with_evidence(file)
         } else {
             decode.run(file)
         }?;
@@ -301,7 +301,7 @@ impl Prepare {
         } else {
             picture
         };
-        let (pixels, profile) = (&picture.pixels, picture.colours.as_ref());
+        let (pixels, profile) = (&picture.pixels, picture.color_conversion.as_ref());
         if wants_pixels && !is_large && pixels.len() > MAX_PIXEL_BYTES {
             return Err(DecodeError::Unsupported("it is too large for a thumbnail".to_owned()));
         } else if wants_pixels {
@@ -318,13 +318,13 @@ impl Prepare {
             decoded_size: pixels.dimensions(),
             is_shown,
             colours,
-            facts: picture.facts,
+            facts: picture.metadata,
         })
     }
 }
 
 /// The picture with at most the pixels of [`LARGE`].
-fn reduced(picture: Picture, resizer: &mut Resizer) -> Result<Picture, DecodeError> {
+fn reduced(picture: DecodedImage, resizer: &mut Resizer) -> Result<DecodedImage, DecodeError> {
     let (width, height) = picture.pixels.dimensions();
     let scale = (LARGE.0 as f64 / (f64::from(width) * f64::from(height))).sqrt();
     if scale >= 1.0 {
@@ -348,7 +348,7 @@ fn reduced(picture: Picture, resizer: &mut Resizer) -> Result<Picture, DecodeErr
     let bytes = resizer
         .resize(source, whole, (across, down), filter)
         .map_err(not_prepared)?;
-    Ok(Picture {
+    Ok(DecodedImage {
         pixels: RgbImage::from_raw(across, down, bytes).unwrap_or_default(),
         extent: None,
         ..picture
@@ -356,7 +356,7 @@ fn reduced(picture: Picture, resizer: &mut Resizer) -> Result<Picture, DecodeErr
 }
 
 /// A part of a picture, of at least one pixel. It takes no further memory.
-fn cropped(picture: Picture, [left, top, across, down]: Window) -> Picture {
+fn cropped(picture: DecodedImage, [left, top, across, down]: Window) -> DecodedImage {
     let span = |start: f32, length: f32, side: u32| {
         let first = ((start * side as f32).round() as u32).min(side.saturating_sub(1));
         (
@@ -375,7 +375,7 @@ fn cropped(picture: Picture, [left, top, across, down]: Window) -> Picture {
         bytes.copy_within(from..from + row_bytes, row * row_bytes);
     }
     bytes.truncate(row_bytes * height as usize);
-    Picture {
+    DecodedImage {
         pixels: RgbImage::from_raw(width, height, bytes).unwrap_or_default(),
         extent: None,
         ..picture

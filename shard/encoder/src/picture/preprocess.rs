@@ -6,7 +6,7 @@
 //! darkened first: see `single_colour`.
 
 use image::RgbImage;
-use omma_decode::{Extent, Picture};
+use omma_decode::{DecodedImage, Extent};
 use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
 use serde::{Deserialize, Serialize};
 
@@ -191,7 +191,7 @@ impl Preprocessing {
     /// # Errors
     /// None for a picture with pixels and a configuration that has an [output](Preprocessing::output) size; the message
     /// is the resizer's.
-    pub(crate) fn pixels(&self, picture: &Picture, view: View, resizer: &mut Resizer) -> Result<Vec<u8>, String> {
+    pub(crate) fn pixels(&self, picture: &DecodedImage, view: View, resizer: &mut Resizer) -> Result<Vec<u8>, String> {
         let (width, height) = self.output().ok_or("the output size depends on the picture")?;
         let whole = full_size(picture);
         let squashed = |[left, top, across, down]: [f32; 4]| {
@@ -218,7 +218,7 @@ impl Preprocessing {
         if picture.extent.is_some() {
             sharpen(&mut part, x, y);
         }
-        if let Some(colours) = &picture.colours {
+        if let Some(colours) = &picture.color_conversion {
             colours.apply(&mut part);
         }
         single_colour::darken(&mut part);
@@ -290,7 +290,7 @@ impl Preprocessing {
 }
 
 /// Width and height of a picture, even if it was decoded at a reduced size.
-pub(crate) fn full_size(picture: &Picture) -> (u32, u32) {
+pub(crate) fn full_size(picture: &DecodedImage) -> (u32, u32) {
     picture.extent.map_or(picture.pixels.dimensions(), |extent| extent.size)
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use omma_common::error::ApiError;
 use omma_common::limits::DEFAULT_MAX_PICTURE_PIXELS;
-use omma_decode::Decode;
+use omma_decode::DecodeRequest;
 use omma_test_support::shared_data;
 use rustix::time::{ClockId, clock_gettime};
 
@@ -30,9 +30,9 @@ pub(crate) fn fields(line: &str) -> Vec<String> {
 fn timed(bytes: &[u8]) -> (Result<image::RgbImage, ApiError>, Duration) {
     let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap();
     let start = now();
-    let whole = Decode {
+    let whole = DecodeRequest {
         max_pixels: DEFAULT_MAX_PICTURE_PIXELS,
-        needed: u32::MAX,
+        min_short_side: u32::MAX,
         page: 0,
         reserve: &mut |_| Ok(()),
     };

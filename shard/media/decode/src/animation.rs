@@ -1,4 +1,4 @@
-//! Chooses the frame that represents an animation: many begin blank and fade in from black or white.
+//! Chooses the frame that represents an animation. The first frame is often blank, because many animations fade in.
 
 use std::io::Cursor;
 
@@ -13,60 +13,65 @@ use super::decoders::{png, webp};
 use super::format::Format;
 use super::spread::spread;
 
-/// Least difference between two values of one channel in a frame that shows something. In a fade-in, a third of the way
-/// is enough for the model to see the whole picture.
+/// The channel range from which a frame counts as having visible content. A third of the way into a fade-in, the model
+/// already recognizes the whole image.
 const MIN_CONTRAST: u8 = 96;
-/// Most frames that are examined, and most pixels in all: the first one or two seconds of common animations.
+/// The maximum number of frames that are examined.
 const MAX_FRAMES: usize = 500;
+/// The maximum number of pixels in all examined frames. This covers the first one or two seconds of common animations.
 const MAX_PIXELS: u64 = 16_000_000;
-/// Memory for examining further frames, in bytes per pixel of the canvas: five frames with alpha, and the best one
-/// without.
+/// The memory for examining frames, in bytes per pixel of the canvas: five RGBA frames, and the best frame in RGB.
 pub(super) const BYTES_PER_PIXEL: u64 = 23;
 
-/// Returns `first` if it shows something. Else the first frame that does, or the examined frame with the highest
-/// contrast. Frames from a damaged one on are ignored.
-pub(super) fn representative_frame(first: RgbImage, format: Format, picture: &[u8]) -> RgbImage {
+/// Returns the first frame with visible content or, if no examined frame has any, the one with the highest contrast.
+///
+/// `first` is the first frame, already decoded. The search ends at the first damaged frame.
+pub(super) fn representative_frame(first: RgbImage, format: Format, file: &[u8]) -> RgbImage {
     if contrast(&first) >= MIN_CONTRAST {
         return first;
     }
+
     let area = u64::from(first.width()) * u64::from(first.height());
-    let most = usize::try_from(MAX_PIXELS / area.max(1))
+    let max_frames = usize::try_from(MAX_PIXELS / area.max(1))
         .unwrap_or(MAX_FRAMES)
         .min(MAX_FRAMES);
-    let Some(frames) = frames(format, picture, area) else {
+    let Some(frames) = decode_frames(format, file, area) else {
         return first;
     };
-    best(
-        first,
-        frames.take(most).map_while(|frame| Some(frame.ok()?.into_buffer())),
-    )
+
+    let frames = frames
+        .take(max_frames)
+        .map_while(|frame| Some(frame.ok()?.into_buffer()));
+    best_frame(first, frames)
 }
 
-fn best(first: RgbImage, more: impl Iterator<Item = RgbaImage>) -> RgbImage {
-    let mut best = (contrast(&first), first);
-    for frame in more {
+fn best_frame(first: RgbImage, frames: impl Iterator<Item = RgbaImage>) -> RgbImage {
+    let mut best_contrast = contrast(&first);
+    let mut best = first;
+    for frame in frames {
         let frame = flatten_alpha(&frame);
-        let contrast = contrast(&frame);
-        if contrast > best.0 {
-            best = (contrast, frame);
+        let frame_contrast = contrast(&frame);
+        if frame_contrast > best_contrast {
+            best_contrast = frame_contrast;
+            best = frame;
         }
-        if best.0 >= MIN_CONTRAST {
+        if best_contrast >= MIN_CONTRAST {
             break;
         }
     }
-    best.1
+    best
 }
 
-fn contrast(picture: &RgbImage) -> u8 {
-    spread(picture.as_raw(), MIN_CONTRAST).0
+fn contrast(frame: &RgbImage) -> u8 {
+    spread(frame.as_raw(), MIN_CONTRAST).0
 }
 
-/// All frames, composed on a canvas of `area` pixels.
-fn frames(format: Format, picture: &[u8], area: u64) -> Option<Frames<'_>> {
+/// Returns an iterator over all frames, each composited onto the canvas of `area` pixels.
+fn decode_frames(format: Format, file: &[u8], area: u64) -> Option<Frames<'_>> {
     let mut limits = Limits::no_limits();
     match format {
         Format::Gif => {
-            let mut decoder = GifDecoder::new(Cursor::new(picture)).ok()?;
+            let mut decoder = GifDecoder::new(Cursor::new(file)).ok()?;
             // Bounds the memory for frames that declare a larger size than the canvas.
             limits.max_alloc = Some(area * 12);
             decoder.set_limits(limits).ok()?;
@@ -74,13 +79,13 @@ fn frames(format: Format, picture: &[u8], area: u64) -> Option<Frames<'_>> {
         }
         Format::Png => {
             limits.max_alloc = Some(WORKING_MEMORY + area * 20);
-            let decoder = PngDecoder::with_limits(Cursor::new(png::without_metadata(picture).0), limits).ok()?;
+            let decoder = PngDecoder::with_limits(Cursor::new(png::without_metadata(file).0), limits).ok()?;
             Some(decoder.apng().ok()?.into_frames())
         }
         Format::WebP => {
-            let decoder = WebPDecoder::new(Cursor::new(picture)).ok()?;
-            let fit = webp::oversized_frame(picture, decoder.dimensions(), usize::MAX).is_none();
-            fit.then(|| decoder.into_frames())
+            let decoder = WebPDecoder::new(Cursor::new(file)).ok()?;
+            let frames_fit = webp::oversized_frame(file, decoder.dimensions(), usize::MAX).is_none();
+            frames_fit.then(|| decoder.into_frames())
         }
         _ => None,
     }
@@ -92,35 +97,37 @@ mod tests {
 
     use super::*;
 
-    fn gray(ground: u8, ink: u8) -> RgbaImage {
+    fn gray(background: u8, foreground: u8) -> RgbaImage {
         RgbaImage::from_fn(9, 9, |x, _| {
-            let value = if x == 4 { ink } else { ground };
+            let value = if x == 4 { foreground } else { background };
             Rgba([value, value, value, 255])
         })
     }
 
-    /// Background and ink of the chosen frame.
+    /// Returns the background and foreground levels of the frame that is chosen from `frames`.
     fn chosen(frames: &[(u8, u8)]) -> [u8; 2] {
-        let mut frames = frames.iter().map(|&(ground, ink)| gray(ground, ink));
+        let mut frames = frames
+            .iter()
+            .map(|&(background, foreground)| gray(background, foreground));
         let first = flatten_alpha(&frames.next().unwrap());
-        let best = best(first, frames);
+        let best = best_frame(first, frames);
         [best.get_pixel(0, 0)[0], best.get_pixel(4, 0)[0]]
     }
 
     #[test]
-    fn chooses_the_first_frame_that_shows_something() {
+    fn chooses_the_first_frame_with_visible_content() {
         assert_eq!(chosen(&[(0, 0), (0, 30), (0, 150), (0, 255)]), [0, 150]);
         assert_eq!(chosen(&[(255, 255), (255, 0), (0, 255)]), [255, 0]);
         assert_eq!(
             chosen(&[(9, 9), (9, 50), (9, 40), (9, 50)]),
             [9, 50],
-            "else the one that shows most"
+            "falls back to the highest contrast"
         );
         assert_eq!(chosen(&[(9, 9)]), [9, 9]);
     }
 
     #[test]
-    fn a_single_colour_has_no_contrast() {
+    fn a_solid_color_has_no_contrast() {
         assert_eq!(contrast(&RgbImage::from_pixel(5, 5, Rgb([255, 0, 90]))), 0);
         assert_eq!(contrast(&RgbImage::new(0, 0)), 0);
     }

@@ -5,9 +5,9 @@ use omma_resize::Pixels;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::decode::{Picture, area};
-use crate::facts::Facts;
-use crate::facts::evidence::view;
+use crate::decode::{DecodedImage, area};
+use crate::metadata::FileMetadata;
+use crate::metadata::evidence::view;
 
 /// The JPEG quality that is assumed for lossy formats that do not record one.
 const ASSUMED_QUALITY: u8 = 60;
@@ -22,26 +22,26 @@ pub struct Comparison {
     /// The sizes differ, and the larger image could have been made by upscaling the smaller one.
     pub may_be_upscaled: bool,
     /// The metadata of the copy and of the kept file.
-    pub facts: [Facts; 2],
+    pub metadata: [FileMetadata; 2],
 }
 
 /// Compares two images after scaling the larger one to the size of the smaller one.
 ///
 /// Only the compression of the copy is tolerated. If the kept file is too heavily compressed to reproduce the copy, they differ.
-pub(crate) fn compare([mut copy, mut kept]: [Picture; 2]) -> Result<Comparison, String> {
+pub(crate) fn compare([mut copy, mut kept]: [DecodedImage; 2]) -> Result<Comparison, String> {
     for image in [&mut copy, &mut kept] {
-        if let Some(conversion) = &image.colours {
+        if let Some(conversion) = &image.color_conversion {
             conversion.apply(&mut image.pixels);
         }
     }
 
-    let tolerance = Tolerance::for_quality(lossy_quality(&copy.facts));
+    let tolerance = Tolerance::for_quality(lossy_quality(&copy.metadata));
     let mut by_size = [&copy, &kept];
     by_size.sort_by_key(|image| area(image.pixels.dimensions()));
     let [small, large] = by_size.map(|image| view(&image.pixels));
-    let small_quality = jpeg_quality(&by_size[0].facts);
+    let small_quality = jpeg_quality(&by_size[0].metadata);
     // The noise of another lossy format must not be mistaken for detail.
-    let large_quality = lossy_quality(&by_size[1].facts);
+    let large_quality = lossy_quality(&by_size[1].metadata);
 
     let is_resized = copy.pixels.dimensions() != kept.pixels.dimensions();
     let difference = if is_resized {
@@ -55,29 +55,29 @@ pub(crate) fn compare([mut copy, mut kept]: [Picture; 2]) -> Result<Comparison, 
     Ok(Comparison {
         difference,
         may_be_upscaled,
-        facts: [copy.facts, kept.facts],
+        metadata: [copy.metadata, kept.metadata],
     })
 }
 
 /// Returns the quality of a JPEG file, or `None` for any other format.
-fn jpeg_quality(facts: &Facts) -> Option<u8> {
-    if facts.get("format")? != "JPEG" {
+fn jpeg_quality(metadata: &FileMetadata) -> Option<u8> {
+    if metadata.get("format")? != "JPEG" {
         return None;
     }
-    facts.get("quality")?.as_u64()?.try_into().ok()
+    metadata.get("quality")?.as_u64()?.try_into().ok()
 }
 
 /// Returns the JPEG quality whose noise is tolerated in a file, or `None` if the file is lossless.
-fn lossy_quality(facts: &Facts) -> Option<u8> {
-    let recorded = facts.get("quality").and_then(Value::as_u64);
+fn lossy_quality(metadata: &FileMetadata) -> Option<u8> {
+    let recorded = metadata.get("quality").and_then(Value::as_u64);
     let quality = recorded
         .and_then(|quality| quality.try_into().ok())
         .unwrap_or(ASSUMED_QUALITY);
-    if quality == 100 && facts.get("format").is_some_and(|format| format != "JPEG") {
+    if quality == 100 && metadata.get("format").is_some_and(|format| format != "JPEG") {
         return None;
     }
 
-    let traits = facts.get("traits").and_then(Value::as_array);
+    let traits = metadata.get("traits").and_then(Value::as_array);
     let is_text = traits.is_some_and(|traits| traits.contains(&"text".into()));
     Some(if is_text {
         quality.max(MIN_TEXT_QUALITY)

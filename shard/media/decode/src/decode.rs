@@ -1,8 +1,8 @@
-//! Decodes a picture into upright RGB pixels.
+//! Dispatches a file to the decoder for its format, and enforces the limits that all formats share.
 //!
-//! Its size in pixels is checked before any pixel is decoded, and a large JPEG is decoded at a reduced size. 16-bit
-//! samples become 8-bit; gray, palette and CMYK become RGB. The conversion to sRGB is returned beside the pixels.
-//! Transparent pixels get a background, and of an animation the first frame with visible content is returned.
+//! The declared size is checked before any pixel is decoded, and a large JPEG is decoded at a reduced size. 16-bit
+//! samples become 8-bit; gray, palette and CMYK become RGB. The conversion to sRGB is returned, not applied.
+//! Transparent pixels get a background, and an animation is represented by its first frame with visible content.
 
 use std::io::Cursor;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -13,277 +13,320 @@ use image::{DynamicImage, ImageDecoder, Limits, RgbImage, codecs};
 
 use super::animation;
 use super::background::flatten_alpha;
-use super::colours::SrgbConversion;
+use super::color::SrgbConversion;
 use super::decoders::{dng, gif, png, raw, tiff, webp};
-use super::error::{DecodeError, Limit, damaged, short, unreadable, unsupported};
+use super::error::{DecodeError, Limit, damaged, sanitize, unreadable, unsupported};
 use super::extent::Extent;
-use super::facts::{self, Facts};
 use super::format::{Format, detect_format};
+use super::metadata::{self, FileMetadata};
 
-/// Memory that a decoder may need beside its pixels, in bytes: tables, rows, metadata.
+/// The bytes that a decoder may need in addition to the pixels, for tables, row buffers and metadata.
 pub(super) const WORKING_MEMORY: u64 = 64 << 20;
 
-/// Memory that decoding needs per pixel, in bytes, for all common pictures. A progressive JPEG needs the most: four
-/// planes of 16-bit coefficients, the pixels and a copy of them. Rare files need more: up to 19 for TIFFs of 32-bit
-/// floats, JPEGs a few pixels wide (they consist of whole blocks) and progressive CMYK JPEGs; up to 35 for animations.
+/// An upper bound on the bytes per pixel that decoding a common image needs.
+///
+/// A progressive JPEG needs the most: four planes of 16-bit coefficients, the pixels, and a copy of them. Rare files
+/// exceed the bound. TIFFs with 32-bit floats, progressive CMYK JPEGs, and JPEGs that are narrower than a block need up
+/// to 19 bytes, and animations up to 35.
 pub const MAX_DECODE_BYTES_PER_PIXEL: u64 = 14;
 
-/// What is wrong with a truncated picture.
+/// The reason that error messages give for a truncated file.
 pub(super) const TRUNCATED: &str = "it ends before its last pixels";
 
-/// Longest side in pixels: the memory for a resize filter grows with it.
+/// The maximum width and height in pixels. The memory for a resize filter grows with the length of a side.
 pub(super) const MAX_SIDE: u32 = 1 << 17;
 
-/// A decoded picture.
-pub struct Picture {
-    /// Upright, in the colours of the file.
+/// The pixels and the metadata of an image file.
+pub struct DecodedImage {
+    /// The upright pixels, still in the color space of the file.
     pub pixels: RgbImage,
-    /// Conversion to sRGB; `None` if none is needed. Resizing comes first, so that it converts fewer pixels.
-    pub colours: Option<SrgbConversion>,
-    /// Position of the picture in `pixels`, if it was decoded at a reduced size; `None` if it fills them.
+    /// The conversion to sRGB, if one is needed. Callers apply it after resizing, when there are fewer pixels.
+    pub color_conversion: Option<SrgbConversion>,
+    /// How the full-size image maps onto `pixels`, if it was decoded at a reduced size.
     pub extent: Option<Extent>,
-    /// What the file knows.
-    pub facts: Facts,
+    /// The file's format, dimensions, and embedded metadata.
+    pub metadata: FileMetadata,
 }
 
-/// What a caller allows and needs of a picture.
-pub struct Decode<'a> {
-    /// Most pixels: width times height, from the header.
+/// The limits and options for decoding one file.
+pub struct DecodeRequest<'a> {
+    /// The maximum of width times height, as declared in the header.
     pub max_pixels: u64,
-    /// Pixels needed on the shorter side. A JPEG with several times as many is decoded at a reduced size.
-    pub needed: u32,
-    /// Which page of a TIFF or PDF, or frame of a DICOM file, from 0. Other formats have only one.
+    /// The pixels that the caller needs on the shorter side. A JPEG with several times as many is decoded at a
+    /// reduced size.
+    pub min_short_side: u32,
+    /// The zero-based page of a TIFF or PDF, or frame of a DICOM file. Other formats ignore it.
     pub page: u32,
-    /// Reserves the memory that the picture needs, in bytes, before it is used. A second call replaces the first
+    /// Called with the number of bytes that decoding needs, before they are allocated. Each call replaces the previous
     /// reservation.
     pub reserve: &'a mut dyn FnMut(u64) -> Result<(), DecodeError>,
 }
 
-impl Decode<'_> {
-    /// Decodes `picture`, whose format is detected from its bytes. A panic in a decoder becomes an error.
+impl DecodeRequest<'_> {
+    /// Decodes `file`, whose format is detected from its content. A panic in a decoder becomes an error.
     ///
     /// # Errors
-    /// If the picture is damaged, not supported or too large, or if `reserve` fails.
-    pub fn run(self, picture: &[u8]) -> Result<Picture, DecodeError> {
-        self.run_with(picture, false)
+    /// Fails if the file is damaged, unsupported or too large, or if `reserve` fails.
+    pub fn run(self, file: &[u8]) -> Result<DecodedImage, DecodeError> {
+        self.run_inner(file, false)
     }
 
-    /// Like [`Decode::run`], but also collects the measurements and digests by which duplicates are judged.
+    /// Like [`DecodeRequest::run`], but adds the measurements and digests for duplicate detection to the metadata.
     ///
-    /// That takes a millisecond or two. For a large JPEG that does not come straight from a camera, it doubles the decoding time.
+    /// This adds 1 to 2 ms. For a large JPEG that does not come straight from a camera, it doubles the decoding time.
     ///
     /// # Errors
-    /// Fails in the same cases as [`Decode::run`].
-    pub fn examine(self, picture: &[u8]) -> Result<Picture, DecodeError> {
-        self.run_with(picture, true)
+    /// Fails in the same cases as [`DecodeRequest::run`].
+    pub fn run_with_evidence(self, file: &[u8]) -> Result<DecodedImage, DecodeError> {
+        self.run_inner(file, true)
     }
 
-    fn run_with(mut self, picture: &[u8], wants_evidence: bool) -> Result<Picture, DecodeError> {
-        let format = detect_format(picture)?;
-        // Nothing that the closure may leave half done is used after a panic.
-        let decoded = catch_panic(|| self.decode(format, picture));
+    fn run_inner(mut self, file: &[u8], collect_evidence: bool) -> Result<DecodedImage, DecodeError> {
+        let format = detect_format(file)?;
+        // After a panic, nothing that the closure may have left inconsistent is used again.
+        let decoded = catch_panic(|| self.decode(format, file));
         let decoded = decoded.unwrap_or_else(|| Err(unreadable(format.name(), "its decoder failed")))?;
+
         let extent = decoded
-            .reduced
-            .map(|(size, divisor)| Extent::new(size, divisor, decoded.orientation));
-        let size = Extent::new(
-            decoded.reduced.map_or(decoded.pixels.dimensions(), |(size, _)| size),
-            1,
-            decoded.orientation,
-        )
-        .size;
-        // What is wrong with these must not cost the picture.
-        let mut found = catch_panic(|| facts::read(picture, format, size, decoded.exif.as_deref())).unwrap_or_default();
-        if wants_evidence {
-            found.extend(
-                catch_panic(|| facts::evidence::collect(picture, format, &decoded, &found)).unwrap_or_default(),
-            );
+            .reduction
+            .map(|reduction| Extent::new(reduction.full_size, reduction.divisor, decoded.orientation));
+        let full_size = match decoded.reduction {
+            Some(reduction) => reduction.full_size,
+            None => decoded.pixels.dimensions(),
+        };
+        let upright_size = Extent::new(full_size, 1, decoded.orientation).size;
+
+        // Malformed metadata must not make the whole image fail.
+        let exif = decoded.exif.as_deref();
+        let mut metadata = catch_panic(|| metadata::read(file, format, upright_size, exif)).unwrap_or_default();
+        if collect_evidence {
+            let evidence = catch_panic(|| metadata::evidence::collect(file, format, &decoded, &metadata));
+            metadata.extend(evidence.unwrap_or_default());
         }
-        found.extend(decoded.facts);
-        Ok(Picture {
-            pixels: upright(decoded.pixels, decoded.orientation),
-            colours: decoded.colours,
+        metadata.extend(decoded.metadata);
+
+        Ok(DecodedImage {
+            pixels: rotate_upright(decoded.pixels, decoded.orientation),
+            color_conversion: decoded.color_conversion,
             extent,
-            facts: found,
+            metadata,
         })
     }
 
-    fn decode(&mut self, format: Format, picture: &[u8]) -> Result<Decoded, DecodeError> {
-        let reader = Cursor::new(picture);
-        let error = |e| from_image(format, e);
-        let mut animated = false;
-        let mut decoded = match format {
-            Format::Jpeg => self.jpeg(picture)?,
-            Format::Heic | Format::Avif => self.heif(format, picture)?,
-            Format::JpegXl => self.jxl(picture)?,
-            Format::Dicom => self.dicom(picture)?,
-            Format::Raw => self.raw(picture)?,
-            Format::Pdf => self.pdf(picture)?,
-            Format::Svg => self.svg(picture)?,
-            Format::Tiff => {
-                let (page, count) =
-                    tiff::page(picture, self.page).ok_or_else(|| damaged("TIFF", "a page is missing"))?;
-                Decoded {
-                    facts: facts::pages(self.page, count),
-                    ..self.tiff(&tiff::in_usual_bit_order(&page))?
-                }
-            }
-            Format::Bmp => self.pixels(format, codecs::bmp::BmpDecoder::new(reader).map_err(error)?, 0)?,
-            Format::Png => {
-                // Chunks behind the pixels are not inflated either: this limit only has to cover rows and small chunks.
-                let (stripped, profile) = png::without_metadata(picture);
-                let mut limits = Limits::no_limits();
-                limits.max_alloc = Some(WORKING_MEMORY);
-                let reader = Cursor::new(&*stripped);
-                let decoder = codecs::png::PngDecoder::with_limits(reader, limits).map_err(error)?;
-                animated = decoder.is_apng().unwrap_or(false);
-                let extra_bytes = animation_bytes(animated, decoder.dimensions());
-                let gray = !decoder.color_type().has_color();
-                let colours = profile
-                    .and_then(png::inflate)
-                    .and_then(|profile| SrgbConversion::of(&profile, gray));
-                Decoded {
-                    colours,
-                    ..self.pixels(format, decoder, extra_bytes)?
-                }
-            }
-            Format::Gif => {
-                // A frame that is narrower than the screen is decoded separately: one byte per pixel for its palette
-                // indices, four for its colours.
-                let (frame, behind) = gif::first_frame(picture).unwrap_or_default();
-                if area(frame) > 0 {
-                    self.check_size(format, frame)?;
-                }
-                let decoder = codecs::gif::GifDecoder::new(reader).map_err(error)?;
-                animated = gif::has_next_frame(behind);
-                let extra_bytes = area(frame) * 5 + animation_bytes(animated, decoder.dimensions());
-                self.pixels(format, decoder, extra_bytes)?
-            }
-            Format::WebP => {
-                let decoder = codecs::webp::WebPDecoder::new(reader).map_err(error)?;
-                let canvas @ (w, h) = decoder.dimensions();
-                if let Some((width, height)) = webp::oversized_frame(picture, canvas, 1) {
-                    let reason = format!("a frame of {width} x {height} pixels is on a canvas of {w} x {h}");
-                    return Err(damaged(format.name(), reason));
-                }
-                animated = decoder.has_animation();
-                // The decoder's planes or RGBA pixels, and the canvas of an animation.
-                let extra_bytes = area(canvas) * 5 + animation_bytes(animated, canvas);
-                self.pixels(format, decoder, extra_bytes)?
-            }
-        };
-        if animated {
-            decoded.pixels = animation::representative_frame(decoded.pixels, format, picture);
+    fn decode(&mut self, format: Format, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
+        match format {
+            Format::Jpeg => self.decode_jpeg(file),
+            Format::Png => self.decode_png(file),
+            Format::Gif => self.decode_gif(file),
+            Format::WebP => self.decode_webp(file),
+            Format::Bmp => self.decode_bmp(file),
+            Format::Tiff => self.decode_tiff(file),
+            Format::Heic | Format::Avif => self.decode_heif(format, file),
+            Format::JpegXl => self.decode_jxl(file),
+            Format::Dicom => self.decode_dicom(file),
+            Format::Raw => self.decode_raw(file),
+            Format::Pdf => self.decode_pdf(file),
+            Format::Svg => self.decode_svg(file),
         }
-        Ok(decoded.with("animation", animated))
     }
 
-    fn raw(&mut self, picture: &[u8]) -> Result<Decoded, DecodeError> {
-        let largest = |least| raw::photo(picture, least, self.max_pixels);
-        let (large, small) = (largest(raw::MIN_SIDE), largest(raw::MIN_PREVIEW_SIDE));
-        if let Some(sensor) = dng::Sensor::of(picture).filter(|_| large.is_none()) {
+    fn decode_bmp(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
+        let format = Format::Bmp;
+        let decoder = codecs::bmp::BmpDecoder::new(Cursor::new(file)).map_err(|e| map_image_error(format, e))?;
+        self.read_pixels(format, decoder, 0)
+    }
+
+    fn decode_png(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
+        let format = Format::Png;
+
+        // Compressed metadata before the pixels is stripped, and chunks after the pixels are never inflated. The limit
+        // therefore only has to cover rows and small chunks.
+        let (stripped, profile_chunk) = png::without_metadata(file);
+        let mut limits = Limits::no_limits();
+        limits.max_alloc = Some(WORKING_MEMORY);
+        let decoder = codecs::png::PngDecoder::with_limits(Cursor::new(&*stripped), limits)
+            .map_err(|e| map_image_error(format, e))?;
+
+        let is_animated = decoder.is_apng().unwrap_or(false);
+        let extra_bytes = animation_bytes(is_animated, decoder.dimensions());
+        let is_gray = !decoder.color_type().has_color();
+        let color_conversion = profile_chunk
+            .and_then(png::inflate_profile)
+            .and_then(|profile| SrgbConversion::from_icc_profile(&profile, is_gray));
+
+        let mut decoded = self.read_pixels(format, decoder, extra_bytes)?;
+        decoded.color_conversion = color_conversion;
+
+        // The stripped copy is not part of the reservation for the remaining frames.
+        drop(stripped);
+        Ok(select_frame(decoded, is_animated, format, file))
+    }
+
+    fn decode_gif(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
+        let format = Format::Gif;
+        let (frame_size, frame_data) = gif::first_frame(file).unwrap_or_default();
+        if area(frame_size) > 0 {
+            self.check_size(format, frame_size)?;
+        }
+
+        let decoder = codecs::gif::GifDecoder::new(Cursor::new(file)).map_err(|e| map_image_error(format, e))?;
+        let is_animated = gif::has_next_frame(frame_data);
+        // A frame that is narrower than the logical screen is decoded into a separate buffer, with one byte per pixel
+        // for the palette index and four for the color.
+        let extra_bytes = area(frame_size) * 5 + animation_bytes(is_animated, decoder.dimensions());
+
+        let decoded = self.read_pixels(format, decoder, extra_bytes)?;
+        Ok(select_frame(decoded, is_animated, format, file))
+    }
+
+    fn decode_webp(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
+        let format = Format::WebP;
+        let decoder = codecs::webp::WebPDecoder::new(Cursor::new(file)).map_err(|e| map_image_error(format, e))?;
+        let canvas = decoder.dimensions();
+        if let Some((width, height)) = webp::oversized_frame(file, canvas, 1) {
+            let (canvas_width, canvas_height) = canvas;
+            let reason =
+                format!("a frame of {width} x {height} pixels is on a canvas of {canvas_width} x {canvas_height}");
+            return Err(damaged(format.name(), reason));
+        }
+
+        let is_animated = decoder.has_animation();
+        // Five bytes per pixel cover the decoder's planes or its RGBA buffer.
+        let extra_bytes = area(canvas) * 5 + animation_bytes(is_animated, canvas);
+
+        let decoded = self.read_pixels(format, decoder, extra_bytes)?;
+        Ok(select_frame(decoded, is_animated, format, file))
+    }
+
+    /// Decodes the best source in a camera raw file: a large preview, else uncompressed sensor data, else a small preview.
+    fn decode_raw(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
+        let large_preview = raw::largest_preview(file, raw::MIN_LARGE_PREVIEW_SIDE, self.max_pixels);
+        let small_preview = raw::largest_preview(file, raw::MIN_SMALL_PREVIEW_SIDE, self.max_pixels);
+
+        if let Some(sensor) = dng::SensorData::from_file(file)
+            && large_preview.is_none()
+        {
             self.check_size(Format::Raw, sensor.size)?;
             (self.reserve)(area(sensor.size) * dng::BYTES_PER_PIXEL)?;
             return sensor.develop().ok_or_else(|| damaged(Format::Raw.name(), TRUNCATED));
         }
-        let without = || unsupported("a camera raw file with compressed sensor data and without a preview");
-        let (photo, declared) = large.or(small).ok_or_else(without)?;
-        let decoded = self.jpeg(photo)?.with("small_preview", large.is_none());
-        // Most previews have no orientation of their own.
-        let orientation = if decoded.orientation == Orientation::NoTransforms {
-            declared
-        } else {
-            decoded.orientation
-        };
-        Ok(Decoded { orientation, ..decoded })
+
+        let (preview, file_orientation) = large_preview
+            .or(small_preview)
+            .ok_or_else(|| unsupported("a camera raw file with compressed sensor data and without a preview"))?;
+        let mut decoded = self.decode_jpeg(preview)?;
+        // Most previews have no orientation tag.
+        if decoded.orientation == Orientation::NoTransforms {
+            decoded.orientation = file_orientation;
+        }
+        Ok(decoded.with_trait_if("small_preview", large_preview.is_none()))
     }
 
-    fn tiff(&mut self, picture: &[u8]) -> Result<Decoded, DecodeError> {
+    fn decode_tiff(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
+        let (page, page_count) =
+            tiff::select_page(file, self.page).ok_or_else(|| damaged("TIFF", "a page is missing"))?;
+
+        let mut decoded = self.decode_first_tiff_page(&tiff::normalize_fill_order(&page))?;
+        decoded.metadata = metadata::page_metadata(self.page, page_count);
+        Ok(decoded)
+    }
+
+    fn decode_first_tiff_page(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
         let format = Format::Tiff;
-        let error = |e| from_image(format, e);
-        if let Some(old) = tiff::old_jpeg(picture) {
-            return self.jpeg(old);
+        let map_error = |e| map_image_error(format, e);
+        if let Some(jpeg) = tiff::old_style_jpeg(file) {
+            return self.decode_jpeg(jpeg);
         }
-        if let Some(samples) = tiff::Samples::of(picture) {
-            let mut samples = samples.map_err(error)?;
-            self.check_size(format, samples.dimensions())?;
-            let extra_bytes = tiff::check(picture, self.max_pixels)? + samples.extra_bytes();
-            return self.pixels(format, samples, extra_bytes);
+
+        if let Some(decoder) = tiff::FallbackDecoder::from_file(file) {
+            let mut decoder = decoder.map_err(map_error)?;
+            self.check_size(format, decoder.dimensions())?;
+            let extra_bytes = tiff::check_decompressed_size(file, self.max_pixels)? + decoder.extra_bytes();
+            return self.read_pixels(format, decoder, extra_bytes);
         }
-        let decoder = codecs::tiff::TiffDecoder::new(Cursor::new(picture)).map_err(error)?;
+
+        let decoder = codecs::tiff::TiffDecoder::new(Cursor::new(file)).map_err(map_error)?;
         self.check_size(format, decoder.dimensions())?;
-        self.pixels(format, decoder, tiff::check(picture, self.max_pixels)?)
+        let extra_bytes = tiff::check_decompressed_size(file, self.max_pixels)?;
+        self.read_pixels(format, decoder, extra_bytes)
     }
 
-    /// Decodes the pixels, after the header. `extra_bytes`: memory that the decoder holds beside its output.
-    pub(super) fn pixels(
+    /// Checks the limits, reserves memory, and runs a decoder that has already read the header.
+    ///
+    /// `extra_bytes` is the memory that the decoder holds in addition to its output.
+    pub(super) fn read_pixels(
         &mut self,
         format: Format,
         mut decoder: impl ImageDecoder,
         extra_bytes: u64,
-    ) -> Result<Decoded, DecodeError> {
+    ) -> Result<DecoderOutput, DecodeError> {
         self.check_size(format, decoder.dimensions())?;
-        let error = |e| from_image(format, e);
+        let map_error = |e| map_image_error(format, e);
+
+        // The output size is checked against a clone. The decoder gets the full limit, because the TIFF decoder
+        // subtracts its output itself.
         let mut limits = Limits::default();
         limits.max_alloc = Some(self.max_pixels.saturating_mul(4).saturating_add(WORKING_MEMORY));
-        limits.clone().reserve(decoder.total_bytes()).map_err(error)?;
-        // The decoder's output, and an RGB copy that is converted or turned upright.
-        let copy = area(decoder.dimensions()) * 3;
-        (self.reserve)(decoder.total_bytes().saturating_add(copy + extra_bytes))?;
-        // The full limit: the TIFF decoder subtracts its pixels itself.
+        limits.clone().reserve(decoder.total_bytes()).map_err(map_error)?;
+
+        // Converting the output to RGB or rotating it upright makes a copy.
+        let copy_bytes = area(decoder.dimensions()) * 3;
+        (self.reserve)(decoder.total_bytes().saturating_add(copy_bytes + extra_bytes))?;
         if format == Format::Gif {
-            // The GIF decoder counts its frame alone, which must fit into the memory reserved for it.
+            // The GIF decoder counts only its frame buffer, which must fit into the memory reserved for it.
             limits.max_alloc = Some(extra_bytes);
         }
-        decoder.set_limits(limits).map_err(error)?;
-        let without_pixels = Decoded::header(&mut decoder);
-        let image = DynamicImage::from_decoder(decoder).map_err(error)?;
-        let (is_deep, is_clear) = (
-            image.color().bytes_per_pixel() > image.color().channel_count(),
-            is_transparent(&image),
-        );
+        decoder.set_limits(limits).map_err(map_error)?;
+
+        let header = DecoderOutput::from_header(&mut decoder);
+        let image = DynamicImage::from_decoder(decoder).map_err(map_error)?;
+        let is_high_depth = image.color().bytes_per_pixel() > image.color().channel_count();
+        let has_transparency = is_transparent(&image);
         let pixels = if has_unused_alpha(format, &image) {
             image.into_rgb8()
         } else {
-            opaque(image)
+            flatten_to_rgb(image)
         };
-        Ok(Decoded {
-            pixels,
-            ..without_pixels
-        }
-        .with("high_depth", is_deep)
-        .with("transparency", is_clear))
+
+        let decoded = DecoderOutput { pixels, ..header };
+        Ok(decoded
+            .with_trait_if("high_depth", is_high_depth)
+            .with_trait_if("transparency", has_transparency))
     }
 
-    /// Checks the size in the header.
+    /// Rejects a declared size that is empty, has too many pixels, or has too long a side.
     pub(super) fn check_size(&self, format: Format, (width, height): (u32, u32)) -> Result<(), DecodeError> {
-        let limit = self.max_pixels;
-        let too_large = |message, name, limit| DecodeError::TooLarge {
-            message,
-            limit: Some((name, limit)),
-        };
-        match area((width, height)) {
-            0 => Err(damaged(format.name(), format!("it declares {width} x {height} pixels"))),
-            pixels if pixels > limit => Err(too_large(
-                format!(
-                    "the picture says that it has {width} x {height} pixels; the server has memory to decode {limit}: send \
-                 it smaller, or raise its --max-picture-pixels (and --max-decode-memory-mib)"
-                ),
-                Limit::Pixels,
-                limit,
-            )),
-            // No camera or scanner makes such pictures.
-            _ if width.max(height) > MAX_SIDE => Err(too_large(
-                format!("the picture says that it is {width} x {height}; no side may be longer than {MAX_SIDE} pixels"),
-                Limit::Side,
-                u64::from(MAX_SIDE),
-            )),
-            _ => Ok(()),
+        let pixel_count = area((width, height));
+        if pixel_count == 0 {
+            return Err(damaged(format.name(), format!("it declares {width} x {height} pixels")));
         }
+
+        let limit = self.max_pixels;
+        if pixel_count > limit {
+            let message = format!(
+                "the picture says that it has {width} x {height} pixels; the server has memory to decode {limit}: send \
+                 it smaller, or raise its --max-picture-pixels (and --max-decode-memory-mib)"
+            );
+            return Err(DecodeError::TooLarge {
+                message,
+                limit: Some((Limit::Pixels, limit)),
+            });
+        }
+
+        // No camera or scanner produces such images.
+        if width.max(height) > MAX_SIDE {
+            let message =
+                format!("the picture says that it is {width} x {height}; no side may be longer than {MAX_SIDE} pixels");
+            return Err(DecodeError::TooLarge {
+                message,
+                limit: Some((Limit::Side, u64::from(MAX_SIDE))),
+            });
+        }
+        Ok(())
     }
 }
 
-/// Runs `work`; `None` if it panics. What `work` was changing may then be in any state.
+/// Runs `work`, and returns `None` if it panics. Anything that `work` was modifying may then be inconsistent.
 pub fn catch_panic<T>(work: impl FnOnce() -> T) -> Option<T> {
     catch_unwind(AssertUnwindSafe(work)).ok()
 }
@@ -292,89 +335,106 @@ pub(super) fn area((width, height): (u32, u32)) -> u64 {
     u64::from(width) * u64::from(height)
 }
 
-/// Memory for the frames of an animation, in bytes; 0 for a still picture.
-fn animation_bytes(animated: bool, canvas: (u32, u32)) -> u64 {
-    if animated {
+/// Returns the bytes needed to examine the frames of an animation, or 0 for a still image.
+fn animation_bytes(is_animated: bool, canvas: (u32, u32)) -> u64 {
+    if is_animated {
         area(canvas) * animation::BYTES_PER_PIXEL
     } else {
         0
     }
 }
 
-/// Output of a decoder, not yet upright.
-pub(super) struct Decoded {
+/// Replaces the first frame of an animation with its representative frame. Still images are returned unchanged.
+fn select_frame(mut decoded: DecoderOutput, is_animated: bool, format: Format, file: &[u8]) -> DecoderOutput {
+    if is_animated {
+        decoded.pixels = animation::representative_frame(decoded.pixels, format, file);
+    }
+    decoded.with_trait_if("animation", is_animated)
+}
+
+/// How a JPEG was scaled down during decoding.
+#[derive(Clone, Copy)]
+pub(super) struct Reduction {
+    /// The width and height stored in the file.
+    pub(super) full_size: (u32, u32),
+    /// The factor by which both sides were divided.
+    pub(super) divisor: u32,
+}
+
+/// The result of a format-specific decoder, before the orientation is applied.
+pub(super) struct DecoderOutput {
     pub(super) pixels: RgbImage,
     pub(super) orientation: Orientation,
-    pub(super) colours: Option<SrgbConversion>,
-    /// Size of the picture, and what its sides were divided by, if it was decoded at a reduced size.
-    pub(super) reduced: Option<((u32, u32), u32)>,
-    /// From its TIFF header on.
+    pub(super) color_conversion: Option<SrgbConversion>,
+    /// Set if the image was decoded at a reduced size.
+    pub(super) reduction: Option<Reduction>,
+    /// The Exif block, starting at its TIFF header.
     pub(super) exif: Option<Vec<u8>>,
-    /// What only this decoder knows.
-    pub(super) facts: Facts,
-    /// What the file has, or lacks, that the pixels do not show.
+    /// Format-specific metadata that the generic parsers cannot find.
+    pub(super) metadata: FileMetadata,
+    /// Values for the attribute `traits`: properties of the file that `pixels` does not show, such as transparency.
     pub(super) traits: Vec<&'static str>,
 }
 
-impl Decoded {
-    pub(super) fn with(mut self, name: &'static str, is_so: bool) -> Self {
-        self.traits.extend(is_so.then_some(name));
-        self
-    }
-
-    /// Pixels that are upright and in sRGB.
-    pub(super) fn of(pixels: RgbImage) -> Self {
-        let orientation = Orientation::NoTransforms;
+impl DecoderOutput {
+    /// Wraps pixels that are already upright and in sRGB.
+    pub(super) fn from_pixels(pixels: RgbImage) -> Self {
         Self {
             pixels,
-            orientation,
-            colours: None,
-            reduced: None,
+            orientation: Orientation::NoTransforms,
+            color_conversion: None,
+            reduction: None,
             exif: None,
-            facts: Facts::new(),
+            metadata: FileMetadata::new(),
             traits: Vec::new(),
         }
     }
 
-    /// All but the pixels, from the Exif data and the colour profile of a picture that is `gray` or has colours.
-    pub(super) fn described(exif: Option<Vec<u8>>, profile: Option<&[u8]>, gray: bool) -> Self {
-        // Some programs copy the prefix that JPEG has into other formats.
+    /// Derives the orientation and the color conversion from an Exif block and an ICC profile. `pixels` stays empty.
+    pub(super) fn from_exif_and_profile(exif: Option<Vec<u8>>, profile: Option<&[u8]>, is_gray: bool) -> Self {
+        // Some programs copy JPEG's Exif prefix into other formats.
         let exif = exif.map(|exif| exif.strip_prefix(b"Exif\0\0").unwrap_or(&exif).to_vec());
         // An invalid orientation is ignored.
         let orientation = exif
             .as_deref()
             .and_then(Orientation::from_exif_chunk)
             .unwrap_or(Orientation::NoTransforms);
-        let colours = profile.and_then(|profile| SrgbConversion::of(profile, gray));
+        let color_conversion = profile.and_then(|profile| SrgbConversion::from_icc_profile(profile, is_gray));
+
         Self {
             orientation,
-            colours,
+            color_conversion,
             exif,
-            ..Self::of(RgbImage::default())
+            ..Self::from_pixels(RgbImage::default())
         }
     }
 
-    /// As [`Decoded::described`], from a decoder.
-    pub(super) fn header(decoder: &mut impl ImageDecoder) -> Self {
-        let (exif, profile) = (
-            decoder.exif_metadata().ok().flatten(),
-            decoder.icc_profile().ok().flatten(),
-        );
-        let described = Self::described(exif, profile.as_deref(), !decoder.color_type().has_color());
-        // A TIFF has it among its own tags.
-        let own = decoder
-            .orientation()
-            .ok()
-            .filter(|own| *own != Orientation::NoTransforms);
-        Self {
-            orientation: own.unwrap_or(described.orientation),
-            ..described
+    /// Reads the Exif block, the orientation and the ICC profile from a decoder. `pixels` stays empty.
+    pub(super) fn from_header(decoder: &mut impl ImageDecoder) -> Self {
+        let exif = decoder.exif_metadata().ok().flatten();
+        let profile = decoder.icc_profile().ok().flatten();
+        let is_gray = !decoder.color_type().has_color();
+        let mut output = Self::from_exif_and_profile(exif, profile.as_deref(), is_gray);
+
+        // A TIFF stores its orientation as a regular tag, not in an Exif block.
+        if let Ok(orientation) = decoder.orientation()
+            && orientation != Orientation::NoTransforms
+        {
+            output.orientation = orientation;
         }
+        output
+    }
+
+    pub(super) fn with_trait_if(mut self, name: &'static str, condition: bool) -> Self {
+        if condition {
+            self.traits.push(name);
+        }
+        self
     }
 }
 
-/// Lays a picture on its background, if it has transparency.
-pub(super) fn opaque(image: DynamicImage) -> RgbImage {
+/// Converts an image to 8-bit RGB, compositing it onto a background if it has an alpha channel.
+pub(super) fn flatten_to_rgb(image: DynamicImage) -> RgbImage {
     if image.has_alpha() {
         flatten_alpha(&image.into_rgba8())
     } else {
@@ -383,28 +443,24 @@ pub(super) fn opaque(image: DynamicImage) -> RgbImage {
 }
 
 fn is_transparent(image: &DynamicImage) -> bool {
-    let size = usize::from(image.color().bytes_per_pixel());
-    image.has_alpha()
-        && image
-            .as_bytes()
-            .iter()
-            .skip(size - 1)
-            .step_by(size)
-            .any(|&alpha| alpha != 255)
+    let pixel_bytes = usize::from(image.color().bytes_per_pixel());
+    let mut alpha_bytes = image.as_bytes().iter().skip(pixel_bytes - 1).step_by(pixel_bytes);
+    image.has_alpha() && alpha_bytes.any(|&alpha| alpha != 255)
 }
 
-/// Whether the alpha channel is unused: many programs write BMPs with zeros there.
+/// Whether the alpha channel is only padding. Many programs write BMPs with an alpha of zero in every pixel.
 fn has_unused_alpha(format: Format, image: &DynamicImage) -> bool {
     format == Format::Bmp && image.has_alpha() && image.as_bytes().iter().skip(3).step_by(4).all(|&alpha| alpha == 0)
 }
 
-fn upright(pixels: RgbImage, orientation: Orientation) -> RgbImage {
-    let mut upright = DynamicImage::ImageRgb8(pixels);
-    upright.apply_orientation(orientation);
-    upright.into_rgb8()
+fn rotate_upright(pixels: RgbImage, orientation: Orientation) -> RgbImage {
+    let mut image = DynamicImage::ImageRgb8(pixels);
+    image.apply_orientation(orientation);
+    image.into_rgb8()
 }
 
-pub(super) fn from_image(format: Format, error: ImageError) -> DecodeError {
+/// Converts an error of the `image` crate into one that can be shown to the sender of the file.
+pub(super) fn map_image_error(format: Format, error: ImageError) -> DecodeError {
     let name = format.name();
     match error {
         ImageError::Limits(e) if matches!(e.kind(), LimitErrorKind::InsufficientMemory) => DecodeError::TooLarge {
@@ -413,8 +469,8 @@ pub(super) fn from_image(format: Format, error: ImageError) -> DecodeError {
             ),
             limit: None,
         },
-        ImageError::Unsupported(e) => unsupported(&format!("this kind of {name} ({})", short(&e))),
-        other => damaged(name, short(&other)),
+        ImageError::Unsupported(e) => unsupported(&format!("this kind of {name} ({})", sanitize(&e))),
+        other => damaged(name, sanitize(&other)),
     }
 }
 

@@ -1,4 +1,5 @@
-//! What each format needs beside the libraries: checks of the sizes that a file declares, and decoders for its rarer kinds.
+//! Format-specific code: wrappers around the decoding libraries, checks of the sizes that a file declares, and decoders
+//! for variants that the libraries do not support.
 
 pub(crate) mod dicom;
 pub(crate) mod dng;
@@ -17,9 +18,10 @@ pub(crate) mod webp;
 
 #[cfg(test)]
 mod tests {
-    use crate::decode::{Decode, catch_panic};
+    use crate::decode::{DecodeRequest, catch_panic};
 
-    /// Red and nearly black above nearly white and blue, with an orientation that mirrors along the diagonal.
+    /// Images with four quadrants: red and near-black on top, near-white and blue below. Their orientation tag
+    /// transposes them.
     const SAMPLES: [(&str, &[u8]); 3] = [
         ("JPEG XL", include_bytes!("decoders/samples/quarters.jxl")),
         ("HEIC", include_bytes!("decoders/samples/quarters.heic")),
@@ -27,11 +29,11 @@ mod tests {
     ];
 
     #[test]
-    fn newer_formats_are_upright_and_have_their_whole_range() {
+    fn heic_avif_and_jxl_are_decoded_upright_and_in_full_range() {
         let decode = |file| {
-            Decode {
+            DecodeRequest {
                 max_pixels: 10_000,
-                needed: 1,
+                min_short_side: 1,
                 page: 0,
                 reserve: &mut |_| Ok(()),
             }
@@ -41,23 +43,23 @@ mod tests {
             if format != "JPEG XL" && !crate::load_libheif() {
                 return omma_test_support::skip("libheif");
             }
-            let picture = decode(file).unwrap();
+            let decoded = decode(file).unwrap();
             for (x, y, expected) in [
                 (8, 16, [250, 10, 10]),
                 (24, 16, [245; 3]),
                 (8, 48, [8; 3]),
                 (24, 48, [10, 10, 250]),
             ] {
-                let pixel = picture.pixels.get_pixel(x, y).0;
+                let pixel = decoded.pixels.get_pixel(x, y).0;
                 assert!(
                     pixel.iter().zip(expected).all(|(a, b)| a.abs_diff(b) <= 4),
                     "{format}: {pixel:?} at {x}, {y}"
                 );
             }
-            let facts = &picture.facts;
+            let metadata = &decoded.metadata;
             assert!(
-                facts["format"] == format && facts["camera"] == "Box" && facts["width"] == 32,
-                "{facts:?}"
+                metadata["format"] == format && metadata["camera"] == "Box" && metadata["width"] == 32,
+                "{metadata:?}"
             );
             assert!(
                 catch_panic(|| decode(&file[..file.len() / 2])).unwrap().is_err(),

@@ -1,67 +1,64 @@
-//! Errors of decoding. Their messages are for whoever sent the picture.
+//! Decoding errors. Their messages are written for the sender of the image.
 
 use std::fmt::Display;
 
 use image::error::{ImageError, ImageFormatHint, UnsupportedError, UnsupportedErrorKind};
 use serde::{Deserialize, Serialize};
 
-/// Why a picture was not decoded.
+/// The reason why a file could not be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum DecodeError {
-    /// The bytes are no picture, or a damaged one.
+    /// The file is not an image, or it is damaged.
     #[error("{0}")]
     Invalid(String),
     /// The format, or this variant of it, is not supported.
     #[error("{0}")]
     Unsupported(String),
-    /// The picture has too many pixels, or needs too much memory.
+    /// The image has too many pixels, or needs too much memory.
     #[error("{message}")]
     TooLarge {
         /// What is too large, and what to do.
         message: String,
-        /// The limit and its value, if the picture exceeds a single one.
+        /// The limit and its value, if one specific limit was exceeded.
         limit: Option<(Limit, u64)>,
     },
-    /// For [`Decode::reserve`](crate::Decode::reserve) to return: the caller wants no pixels.
+    /// Returned by [`DecodeRequest::reserve`](crate::DecodeRequest::reserve) to stop before the pixels are decoded.
     #[error("decoding was cancelled")]
     Cancelled,
 }
 
-/// A limit on the size of pictures.
+/// A limit on the size of images.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Limit {
-    /// [`Decode::max_pixels`](crate::Decode::max_pixels).
+    /// The total number of pixels, [`DecodeRequest::max_pixels`](crate::DecodeRequest::max_pixels).
     Pixels,
-    /// The pixels of one side.
+    /// The width or the height.
     Side,
 }
 
-/// A library's message, which may quote the file, made fit for one of ours.
-pub(super) fn short(message: impl Display) -> String {
-    message
-        .to_string()
-        .chars()
-        .filter(|c| !c.is_control())
-        .take(200)
-        .collect()
+/// Removes control characters from a library's error message and truncates it, because it may quote the file.
+pub(super) fn sanitize(message: impl Display) -> String {
+    const MAX_CHARS: usize = 200;
+    let message = message.to_string();
+    message.chars().filter(|c| !c.is_control()).take(MAX_CHARS).collect()
 }
 
-/// A decoder has refused a picture, and it is unknown whose fault that is.
+/// Builds the error for a file that a decoder rejected, when it is unclear whether the file or the decoder is at fault.
 pub(super) fn unreadable(format: &str, reason: impl Display) -> DecodeError {
-    DecodeError::Unsupported(format!("the {format} picture cannot be read: {}", short(reason)))
+    DecodeError::Unsupported(format!("the {format} picture cannot be read: {}", sanitize(reason)))
 }
 
-/// The picture is truncated, contradictory or otherwise damaged.
+/// Builds the error for a truncated, inconsistent or otherwise damaged file.
 pub(super) fn damaged(format: &str, reason: impl Display) -> DecodeError {
     DecodeError::Invalid(format!("the {format} picture is damaged: {reason}"))
 }
 
-/// The format, or this variant of it, is not supported.
+/// Builds the error for an unsupported format or variant of a format.
 pub(super) fn unsupported(what: &str) -> DecodeError {
     DecodeError::Unsupported(format!("{what} cannot be read; convert the picture to JPEG or PNG"))
 }
 
-/// As [`unsupported`], from a decoder.
+/// Builds the equivalent of [`unsupported`] for implementations of `ImageDecoder`.
 pub(super) fn unsupported_feature(format: ImageFormatHint, what: String) -> ImageError {
     let kind = UnsupportedErrorKind::GenericFeature(what);
     ImageError::Unsupported(UnsupportedError::from_format_and_kind(format, kind))

@@ -1,4 +1,4 @@
-//! Detects the format of a picture from its first bytes. File names and media types are ignored, since they are often
+//! Detects the format of an image from its first bytes. File names and media types are ignored, since they are often
 //! wrong.
 
 use self::Purpose::{Both, Decoding, Sniffing};
@@ -15,20 +15,20 @@ pub(super) enum Format {
     Bmp,
     /// Either byte order, and BigTIFF.
     Tiff,
-    /// The format of phones.
+    /// HEVC in a HEIF container, the default on many phones.
     Heic,
     Avif,
     JpegXl,
-    /// The format of medicine.
+    /// Medical images.
     Dicom,
-    /// Sensor data of a camera; the JPEG inside is decoded.
+    /// A camera raw file. Usually, its embedded JPEG preview is decoded.
     Raw,
     Pdf,
     Svg,
 }
 
 impl Format {
-    /// The name for messages.
+    /// Returns the name that error messages use.
     pub(super) fn name(self) -> &'static str {
         match self {
             Format::Jpeg => "JPEG",
@@ -51,8 +51,10 @@ impl Format {
 /// The format, or the name of one that cannot be decoded.
 type Detected = Result<Format, &'static str>;
 
-/// What a signature is used for. Decoding gets bytes that are meant to be a picture. [`sniff`] gets any file, and must not take a
-/// text, or bytes that match by chance, for a picture.
+/// Which kind of detection a signature is valid for.
+///
+/// [`detect_format`] gets bytes that are meant to be an image, so short signatures are enough. [`sniff`] gets arbitrary
+/// files, and must not mistake text or an accidental match for an image.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
     Both,
@@ -60,7 +62,7 @@ enum Purpose {
     Sniffing,
 }
 
-/// First bytes of known formats.
+/// The magic numbers of known formats.
 const SIGNATURES: &[(&[u8], Detected, Purpose)] = &[
     (b"\xFF\xD8\xFF", Ok(Format::Jpeg), Both),
     (b"\x89PNG\r\n\x1A\n", Ok(Format::Png), Both),
@@ -71,7 +73,7 @@ const SIGNATURES: &[(&[u8], Detected, Purpose)] = &[
     (b"II+\0", Ok(Format::Tiff), Both),
     (b"MM\0+", Ok(Format::Tiff), Both),
     (b"BM", Ok(Format::Bmp), Decoding),
-    // Raw files that are no TIFFs or have another version number: Olympus, Panasonic, Fujifilm, Sigma, Minolta.
+    // Raw files that are not TIFFs, or use a nonstandard TIFF version number: Olympus, Panasonic, Fujifilm, Sigma, Minolta.
     (b"IIRO", Ok(Format::Raw), Both),
     (b"IIRS", Ok(Format::Raw), Both),
     (b"MMOR", Ok(Format::Raw), Both),
@@ -97,7 +99,7 @@ const SIGNATURES: &[(&[u8], Detected, Purpose)] = &[
     (b"\xFF\x4F\xFF\x51", Err("JPEG 2000"), Both),
 ];
 
-/// Brands of the ISO base media format that hold pictures, the more specific ones first; most others are films.
+/// The brands of the ISO base media file format that denote images, most specific first. Most other brands are videos.
 const BRANDS: &[(&[&[u8; 4]], Detected, Purpose)] = &[
     (&[b"avif", b"avis"], Ok(Format::Avif), Both),
     (
@@ -105,7 +107,7 @@ const BRANDS: &[(&[&[u8; 4]], Detected, Purpose)] = &[
         Ok(Format::Heic),
         Both,
     ),
-    // The container of both, whose decoder finds out what is inside.
+    // Generic HEIF brands. libheif detects whether the content is HEIC or AVIF.
     (&[b"heif", b"miaf", b"mif1", b"mif2", b"msf1"], Ok(Format::Heic), Both),
     (&[CANON_RAW], Ok(Format::Raw), Sniffing),
 ];
@@ -113,21 +115,22 @@ const BRANDS: &[(&[&[u8; 4]], Detected, Purpose)] = &[
 /// Major brand of Canon's CR3.
 const CANON_RAW: &[u8; 4] = b"crx ";
 
-/// Bytes at the start of a file that tell its format.
+/// The number of bytes from the start of a file that [`sniff`] needs.
 pub const SNIFFED_BYTES: usize = 132;
 
-/// What the first bytes of a file say about it.
+/// The classification of an image file by its first bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sniffed {
-    /// A picture that is worth decoding; it may still be damaged, or of a variant that is not supported.
+    /// An image that is worth decoding; it may still be damaged, or of a variant that is not supported.
     Supported,
-    /// A picture in the format of this name, which cannot be decoded.
+    /// An image in a format that cannot be decoded, with the name of that format.
     Unsupported(&'static str),
 }
 
-/// Recognises a picture among files of any kind by `start`: its first [`SNIFFED_BYTES`] or more. `None` if it is no known picture.
+/// Classifies an arbitrary file by `start`, its first [`SNIFFED_BYTES`] or more. Returns `None` if it is not a known
+/// image format.
 pub fn sniff(start: &[u8]) -> Option<Sniffed> {
-    // Texts may begin with these two letters, too, but not with four zeros at byte 6.
+    // A text file can also begin with "BM", but it does not have four zero bytes at offset 6.
     let is_bmp = start.starts_with(b"BM") && start.get(6..10) == Some(&[0; 4]);
     let detected = if is_dicom(start) {
         Ok(Format::Dicom)
@@ -141,50 +144,52 @@ pub fn sniff(start: &[u8]) -> Option<Sniffed> {
     Some(detected.map_or_else(Sniffed::Unsupported, |_| Sniffed::Supported))
 }
 
-/// Returns the format of `picture`, or an error if it is unknown or not supported.
-pub(super) fn detect_format(picture: &[u8]) -> Result<Format, DecodeError> {
-    // Its first bytes may be those of any other format.
-    if is_dicom(picture) {
+/// Returns the format of `image`, or an error if it is unknown or not supported.
+pub(super) fn detect_format(file: &[u8]) -> Result<Format, DecodeError> {
+    // DICOM comes first, because its preamble may contain the signature of any other format.
+    if is_dicom(file) {
         return Ok(Format::Dicom);
     }
-    if is_webp(picture) {
+    if is_webp(file) {
         return Ok(Format::WebP);
     }
-    if raw::is_raw(picture) {
+    if raw::is_raw(file) {
         return Ok(Format::Raw);
     }
-    if svg::is_svg(picture) {
+    if svg::is_svg(file) {
         return Ok(Format::Svg);
     }
-    let signed = by_signature(picture, Decoding);
+
+    let signature_match = by_signature(file, Decoding);
     let unknown = "the bytes are not a picture of a known format; JPEG, PNG, GIF, WebP, HEIC, AVIF, JPEG XL, BMP, \
                    TIFF, DICOM, PDF, SVG and raw files of cameras are accepted";
-    let format = signed
-        .or_else(|| branded(picture))
+    let format = signature_match
+        .or_else(|| by_ftyp_box(file))
         .ok_or_else(|| DecodeError::Invalid(unknown.to_owned()))?;
     format.map_err(unsupported)
 }
 
-/// Looks up the brands in the first box: the major brand, its version, and the compatible ones.
-fn branded(picture: &[u8]) -> Option<Detected> {
-    let size = usize::try_from(u32::from_be_bytes(*picture.first_chunk()?)).ok()?;
-    let brands = picture
-        .get(8..size.min(picture.len()))
-        .filter(|_| picture.get(4..8) == Some(b"ftyp"))?;
+/// Detects the format from the `ftyp` box, which lists the major brand, its version, and the compatible brands.
+fn by_ftyp_box(file: &[u8]) -> Option<Detected> {
+    let size = usize::try_from(u32::from_be_bytes(*file.first_chunk()?)).ok()?;
+    let brands = file
+        .get(8..size.min(file.len()))
+        .filter(|_| file.get(4..8) == Some(b"ftyp"))?;
     by_brand(brands, Decoding)
 }
 
-/// Whether `picture` begins as only camera raw files do. Most of them begin as TIFFs instead.
-pub(super) fn has_raw_signature(picture: &[u8]) -> bool {
-    by_signature(picture, Decoding) == Some(Ok(Format::Raw))
-        || (picture.get(4..8) == Some(b"ftyp") && picture.get(8..12) == Some(CANON_RAW))
+/// Whether `file` has a signature that is unique to camera raw files. Most raw files have a TIFF signature instead.
+pub(super) fn has_raw_signature(file: &[u8]) -> bool {
+    by_signature(file, Decoding) == Some(Ok(Format::Raw))
+        || (file.get(4..8) == Some(b"ftyp") && file.get(8..12) == Some(CANON_RAW))
 }
 
 pub(super) fn has_preamble(start: &[u8]) -> bool {
     start.get(128..SNIFFED_BYTES) == Some(b"DICM")
 }
 
-/// Without a preamble, it begins with an early element of the group 2 or 8: with its type, or with a short length.
+/// Whether a file is DICOM. A file without a preamble is recognized by its first data element, which must be an early
+/// one of group 2 or 8, followed by an explicit value representation or a short length.
 fn is_dicom(start: &[u8]) -> bool {
     has_preamble(start)
         || matches!(start, [2, 0, 0, 0, b'U', b'L', 4, 0, ..])
@@ -199,16 +204,20 @@ fn is_webp(start: &[u8]) -> bool {
 }
 
 fn by_signature(start: &[u8], purpose: Purpose) -> Option<Detected> {
-    let mut rows = SIGNATURES.iter().filter(|(.., used)| [Both, purpose].contains(used));
-    rows.find(|(signature, ..)| start.starts_with(signature))
+    SIGNATURES
+        .iter()
+        .find(|(signature, _, valid_for)| [Both, purpose].contains(valid_for) && start.starts_with(signature))
         .map(|(_, format, _)| *format)
 }
 
-/// `brands`: four bytes each.
+/// Looks up a list of four-byte brands.
 fn by_brand(brands: &[u8], purpose: Purpose) -> Option<Detected> {
     let brands = brands.as_chunks::<4>().0;
-    let mut rows = BRANDS.iter().filter(|(.., used)| [Both, purpose].contains(used));
-    rows.find(|(known, ..)| known.iter().any(|known| brands.contains(known)))
+    let mut candidates = BRANDS
+        .iter()
+        .filter(|(.., valid_for)| [Both, purpose].contains(valid_for));
+    candidates
+        .find(|(known, ..)| known.iter().any(|known| brands.contains(known)))
         .map(|(_, format, _)| *format)
 }
 
@@ -217,7 +226,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn decodable_known_and_unknown_formats() {
+    fn distinguishes_supported_unsupported_and_unknown_formats() {
         assert_eq!(detect_format(b"RIFF\x10\0\0\0WEBPVP8 "), Ok(Format::WebP));
         assert_eq!(detect_format(b"\xFF\xD8\xFF\xE0"), Ok(Format::Jpeg));
         let unsupported = |what: &str| Err(unsupported(what));
@@ -249,8 +258,9 @@ mod tests {
     }
 
     #[test]
-    fn sniffing_takes_no_text_or_film_for_a_picture() {
-        let (supported, unsupported) = (Some(Sniffed::Supported), |name| Some(Sniffed::Unsupported(name)));
+    fn sniffing_does_not_mistake_text_or_video_for_an_image() {
+        let supported = Some(Sniffed::Supported);
+        let unsupported = |name| Some(Sniffed::Unsupported(name));
         for (start, sniffed) in [
             (b"RIFF\x10\0\0\0WEBPVP8 ".as_slice(), supported),
             (b"FUJIFILMCCD-RAW ", supported),

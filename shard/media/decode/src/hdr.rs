@@ -1,40 +1,44 @@
-//! Maps pictures of a high dynamic range to sRGB. Read as ordinary ones, they are pale and gray. ITU-R BT.2100, BT.2087, BT.2408.
+//! Tone-maps high dynamic range (HDR) images to sRGB. Without this, they look washed out.
+//!
+//! The transfer functions are from ITU-R BT.2100, the gamut conversion from BT.2087, and the reference white from BT.2408.
 
-/// Luminance of white paper in such a picture, in cd/m².
+/// The luminance of diffuse white in an HDR image, in cd/m².
 const REFERENCE_WHITE: f32 = 203.0;
-/// Light up to this part of that white stays as it is. All above it shares the rest of the range.
+/// Light up to this fraction of the reference white is unchanged. Brighter light is compressed into the remaining range.
 const KNEE: f32 = 0.75;
-/// From linear BT.2020 to linear sRGB.
-const NARROWER: [[f32; 3]; 3] = [
+/// The matrix that converts linear BT.2020 to linear sRGB.
+const BT2020_TO_SRGB: [[f32; 3]; 3] = [
     [1.6605, -0.5876, -0.0728],
     [-0.1246, 1.1329, -0.0083],
     [-0.0182, -0.1006, 1.1187],
 ];
-/// Entries of the table from light to sRGB.
+/// The size of the lookup table from linear light to sRGB.
 const STEPS: usize = 4096;
 
-/// How the numbers of a picture stand for light.
+/// An HDR transfer function, which maps pixel values to linear light.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Transfer {
-    /// Perceptual quantisation: HDR10, and the HIF files of Canon.
+    /// Perceptual quantizer, used by HDR10 and by Canon's HIF files.
     Pq,
-    /// Hybrid log-gamma: the films of phones, and broadcasts.
+    /// Hybrid log-gamma, used by phone videos and in broadcasting.
     Hlg,
 }
 
-/// A conversion to sRGB.
+/// A conversion from 8-bit HDR pixels to sRGB.
 #[derive(Debug, Clone)]
 pub struct ToneMap {
     transfer: Transfer,
-    is_wide: bool,
+    is_wide_gamut: bool,
+    /// The linear light for each input value.
     light: [f32; 256],
+    /// The sRGB value for each step of linear light from 0 to 1.
     srgb: [u8; STEPS],
 }
 
 impl ToneMap {
-    /// `is_wide`: the primaries are those of BT.2020, not of sRGB.
-    pub fn new(transfer: Transfer, is_wide: bool) -> Self {
-        let light = std::array::from_fn(|value| light(transfer, value as f32 / 255.0));
+    /// Builds the lookup tables. `is_wide_gamut` means that the input has BT.2020 primaries instead of sRGB primaries.
+    pub fn new(transfer: Transfer, is_wide_gamut: bool) -> Self {
+        let light = std::array::from_fn(|value| linear_light(transfer, value as f32 / 255.0));
         let encode = |light: f32| {
             if light <= 0.003_130_8 {
                 12.92 * light
@@ -45,30 +49,31 @@ impl ToneMap {
         let srgb = std::array::from_fn(|step| (255.0 * encode(step as f32 / (STEPS - 1) as f32)).round() as u8);
         Self {
             transfer,
-            is_wide,
+            is_wide_gamut,
             light,
             srgb,
         }
     }
 
-    /// Converts `pixels`, three bytes each.
+    /// Converts RGB `pixels`, three bytes each, in place.
     pub fn apply(&self, pixels: &mut [u8]) {
         let dot = |a: [f32; 3], b: [f32; 3]| a[0] * b[0] + a[1] * b[1] + a[2] * b[2];
         for pixel in pixels.as_chunks_mut::<3>().0 {
             let mut light = pixel.map(|value| self.light[usize::from(value)]);
             if self.transfer == Transfer::Hlg {
-                // From the scene to a display of 1,000 cd/m².
+                // Converts scene light to the light of a display of 1,000 cd/m².
                 let gain = dot([0.2627, 0.678, 0.0593], light).powf(0.2) * 1000.0 / REFERENCE_WHITE;
                 light = light.map(|channel| channel * gain);
             }
-            if self.is_wide {
-                light = NARROWER.map(|row| dot(row, light));
+            if self.is_wide_gamut {
+                light = BT2020_TO_SRGB.map(|row| dot(row, light));
             }
-            // All channels get the same factor, so that the hue stays.
-            let most = light[0].max(light[1]).max(light[2]);
-            let above = (most - KNEE) / (1.0 - KNEE);
-            let factor = if above > 0.0 {
-                (KNEE + (1.0 - KNEE) * above / (1.0 + above)) / most
+
+            // All channels are scaled by the same factor to preserve the hue.
+            let peak = light[0].max(light[1]).max(light[2]);
+            let excess = (peak - KNEE) / (1.0 - KNEE);
+            let factor = if excess > 0.0 {
+                (KNEE + (1.0 - KNEE) * excess / (1.0 + excess)) / peak
             } else {
                 1.0
             };
@@ -77,8 +82,9 @@ impl ToneMap {
     }
 }
 
-/// For PQ the light of the display, of which 1 is the reference white; for HLG that of the scene, from 0 to 1.
-fn light(transfer: Transfer, signal: f32) -> f32 {
+/// Decodes a signal from 0 to 1. For PQ, the result is display light, where 1 is the reference white. For HLG, it is
+/// scene light from 0 to 1.
+fn linear_light(transfer: Transfer, signal: f32) -> f32 {
     match transfer {
         Transfer::Pq => {
             let power = signal.powf(1.0 / 78.843_75);
@@ -96,7 +102,7 @@ mod tests {
 
     /// BT.2408, table 1: a gray card is at 38 % in both, and white paper at 58 % and 75 %.
     #[test]
-    fn reference_levels_look_as_in_an_ordinary_picture() {
+    fn reference_levels_map_to_their_usual_srgb_values() {
         for (transfer, paper) in [(Transfer::Pq, 148), (Transfer::Hlg, 191)] {
             let mut pixels = [0, 97, paper, 255].map(|value| [value; 3]);
             ToneMap::new(transfer, true).apply(pixels.as_flattened_mut());

@@ -1,34 +1,62 @@
-//! Decodes the bytes of a picture into upright RGB pixels, within limits on pixels and memory.
+//! Decodes an image file into upright RGB pixels, within limits on pixel count and memory.
 //!
-//! [`Decode::run`] is the entry point: `format` (which format) → `decoders` (what the file declares, then its pixels) →
-//! `background`, `animation`, `colours`, and `facts` (what the file knows). The bytes come from strangers, and some decoders are
-//! written in C, so programs only call it in a sandbox: servers in that of the encoder, and clients through a [`Renderer`].
+//! [`DecodeRequest::run`] is the entry point. It works in four steps:
+//!
+//! 1. It detects the format from the first bytes (module `format`).
+//! 2. It checks the size that the file declares, reserves memory, and only then decodes the pixels (`decoders`).
+//! 3. It flattens transparency (`background`), picks one frame of an animation (`animation`), and prepares the
+//!    conversion to sRGB (`color`, `hdr`).
+//! 4. It reads the file metadata: Exif, XMP and IPTC (`metadata`).
+//!
+//! The input is untrusted and some decoders are written in C, so Omma's programs only decode inside a sandbox. Servers
+//! use the sandbox of `omma-encoder`, and clients use a [`Renderer`].
+//!
+//! # Example
+//!
+//! ```
+//! use omma_decode::{DecodeError, DecodeRequest};
+//!
+//! // A GIF with a single white pixel.
+//! let file = b"GIF89a\x01\0\x01\0\x80\0\0\xFF\xFF\xFF\0\0\0,\0\0\0\0\x01\0\x01\0\0\x02\x02D\x01\0;";
+//! let request = DecodeRequest {
+//!     max_pixels: 1_000_000,
+//!     min_short_side: 224,
+//!     page: 0,
+//!     reserve: &mut |_bytes| Ok(()),
+//! };
+//!
+//! let image = request.run(file)?;
+//! assert_eq!(image.pixels.dimensions(), (1, 1));
+//! assert_eq!(image.metadata["format"], "GIF");
+//! # Ok::<(), DecodeError>(())
+//! ```
 
 #![deny(unsafe_code)]
+#![warn(clippy::missing_errors_doc)]
 
 mod animation;
 mod background;
-mod colours;
+mod color;
 mod comparison;
 mod decode;
 mod decoders;
 mod error;
 mod extent;
-mod facts;
 mod format;
 mod hdr;
+mod metadata;
 mod rendition;
 mod spread;
 
-pub use colours::SrgbConversion;
+pub use color::SrgbConversion;
 pub use comparison::Comparison;
-pub use decode::{Decode, MAX_DECODE_BYTES_PER_PIXEL, Picture, catch_panic};
+pub use decode::{DecodeRequest, DecodedImage, MAX_DECODE_BYTES_PER_PIXEL, catch_panic};
 pub use decoders::heif::load_libheif;
 pub use decoders::jpeg::strip_metadata;
 pub use error::{DecodeError, Limit};
 pub use extent::Extent;
-pub use facts::{Facts, NOTES, Notes, place, read_xmp, time};
 pub use format::{SNIFFED_BYTES, Sniffed, sniff};
 pub use hdr::{ToneMap, Transfer};
+pub use metadata::{DIGESTS_ATTRIBUTE, FileMetadata, MetadataDigests, location_metadata, parse_time, read_xmp};
 pub use rendition::{MAX_PAGES, Renderer, Rendition, RenditionLimits};
 pub use spread::spread;

@@ -1,5 +1,7 @@
-//! Decodes for clients, in a sandbox: makes small JPEGs of pictures that a server would refuse and of the pages of a file, and
-//! compares files.
+//! Sandboxed decoding for clients.
+//!
+//! A *rendition* is a small JPEG that a client uploads in place of an image that exceeds the server's limits, or in place
+//! of one page of a multi-page file. The same sandbox also renders previews and compares files.
 
 use std::time::{Duration, Instant};
 
@@ -8,65 +10,78 @@ use omma_sandbox::{Sandbox, Task, Worker};
 use serde::{Deserialize, Serialize};
 
 use crate::comparison::{Comparison, compare};
-use crate::decode::{Decode, Picture, area, catch_panic};
-use crate::decoders::{dicom, drawing, jpeg::size as jpeg_size, pdf, tiff};
+use crate::decode::{DecodeRequest, DecodedImage, area, catch_panic};
+use crate::decoders::{dicom, drawing, jpeg, pdf, tiff};
 use crate::error::DecodeError;
-use crate::facts::Facts;
 use crate::format::{Format, detect_format};
+use crate::metadata::FileMetadata;
 
-/// Most pages of a file that are read.
+/// The maximum number of pages that are read from one file.
 pub const MAX_PAGES: u32 = 10_000;
-/// Most pixels that are decoded: each takes 3 to 14 bytes.
-const MOST_PIXELS: u64 = 400_000_000;
-/// Most memory for them, in bytes.
-const MOST_MEMORY: u64 = 6 << 30;
-const MOST_TIME: Duration = Duration::from_secs(300);
-/// For a page that is drawn. A few bytes can ask for any amount of work, on each page.
-const MOST_DRAWING_TIME: Duration = Duration::from_secs(20);
-/// Size of a rendition: its shorter side, its longer side, and its area.
-const SHORT: u32 = 1024;
-const LONG: u32 = 16_384;
-const AREA: u64 = 8_000_000;
-const QUALITY: u8 = 90;
+/// The maximum number of pixels that are decoded. Each takes 3 to 14 bytes.
+const MAX_INPUT_PIXELS: u64 = 400_000_000;
+const MAX_MEMORY_BYTES: u64 = 6 << 30;
+const TIME_LIMIT: Duration = Duration::from_secs(300);
+/// The time limit for a page of a PDF or SVG. It is lower because a few bytes can cause unbounded work on every page.
+const VECTOR_TIME_LIMIT: Duration = Duration::from_secs(20);
 
-/// What a server takes.
+// The maximum size of a rendition, in pixels.
+const MAX_SHORT_SIDE: u32 = 1024;
+const MAX_LONG_SIDE: u32 = 16_384;
+const MAX_AREA: u64 = 8_000_000;
+/// A rendition whose longer side has at most this many pixels is not shrunk further to meet the limit on bytes.
+const MIN_LONG_SIDE: u32 = 64;
+const JPEG_QUALITY: u8 = 90;
+
+/// The limits that a server imposes on uploaded images.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RenditionLimits {
-    /// Most bytes of a picture.
+    /// The maximum file size.
     pub bytes: usize,
-    /// Most pixels of a picture.
+    /// The maximum of width times height.
     pub pixels: u64,
 }
 
-/// An upright JPEG in sRGB.
+/// A scaled-down copy of an image.
 #[derive(Debug)]
 pub struct Rendition {
-    /// At most 1,024 pixels on its shorter side.
+    /// An upright JPEG in sRGB, with at most 1,024 pixels on its shorter side.
     pub jpeg: Vec<u8>,
-    /// What the original knows.
-    pub facts: Facts,
+    /// The metadata of the original file.
+    pub metadata: FileMetadata,
 }
 
-/// A sandbox for renditions. Its methods block, and their errors say why the file cannot be read.
+/// Decodes files in a sandboxed child process. All methods block.
 #[derive(Default)]
-pub struct Renderer(Sandbox<Render>);
+pub struct Renderer(Sandbox<RenderWorker>);
 
 impl Renderer {
-    /// Reads only the header. Returns whether a server would refuse `file` for its size, and its number of pages: 0 if it has
-    /// no picture, `None` if it cannot be read. Of such a file, the server says best what is wrong.
+    /// Reads only the header of `file`, and returns whether the file exceeds `limits`, and its page count.
+    ///
+    /// The page count is 0 if the file contains no image, and `None` if the file is unreadable. Callers can still upload
+    /// an unreadable file, because the server gives the best error message.
     pub fn inspect(&mut self, file: &[u8], limits: RenditionLimits) -> (bool, Option<u32>) {
-        // Most files are JPEGs, and copying them costs more than this.
-        let (is_large, pages) = match jpeg_size(file).filter(|_| detect_format(file) == Ok(Format::Jpeg)) {
+        // Most files are JPEGs. Parsing their header here is cheaper than copying them to the sandbox.
+        let jpeg_size = jpeg::size(file).filter(|_| detect_format(file) == Ok(Format::Jpeg));
+        let request = Request::Inspect {
+            max_pixels: limits.pixels,
+        };
+        let (is_too_large, pages) = match jpeg_size {
             Some(size) => (area(size) > limits.pixels, Some(1)),
-            None => match self.ask(&Request::Inspect(limits.pixels), file, false) {
-                Ok((Reply::Header { is_large, pages }, _)) => (is_large, pages),
+            None => match self.send(&request, file, false) {
+                Ok((Response::Header { is_too_large, pages }, _)) => (is_too_large, pages),
                 _ => (false, None),
             },
         };
-        (is_large || file.len() > limits.bytes, pages)
+        (is_too_large || file.len() > limits.bytes, pages)
     }
 
-    /// Renders a `page`, from 0. `is_same_file`: the previous call was about this file, too.
+    /// Renders the zero-based `page` of `file` within `limits`.
+    ///
+    /// Set `is_same_file` if the previous call had the same file, so that it is not copied to the sandbox again.
+    ///
+    /// # Errors
+    /// Returns the reason if the page cannot be decoded, or if the sandbox fails.
     pub fn render(
         &mut self,
         file: &[u8],
@@ -74,49 +89,49 @@ impl Renderer {
         page: u32,
         limits: RenditionLimits,
     ) -> Result<Rendition, String> {
-        self.rendition(&Request::Render(page, limits), file, is_same_file)
+        self.request_rendition(&Request::Render { page, limits }, file, is_same_file)
     }
 
-    /// Renders a `page`, from 0, for a screen: as a JPEG with at most `size` pixels on its longer side.
+    /// Renders the zero-based `page` of `file` for display, as a JPEG with at most `size` pixels on its longer side.
+    ///
+    /// # Errors
+    /// Returns the reason if the page cannot be decoded, or if the sandbox fails.
     pub fn view(&mut self, file: &[u8], page: u32, size: u32) -> Result<Vec<u8>, String> {
-        self.rendition(&Request::View { page, size }, file, false)
-            .map(|rendition| rendition.jpeg)
+        let rendition = self.request_rendition(&Request::View { page, size }, file, false)?;
+        Ok(rendition.jpeg)
     }
 
-    fn rendition(&mut self, request: &Request, file: &[u8], is_same_file: bool) -> Result<Rendition, String> {
-        match self.ask(request, file, is_same_file)? {
-            (Reply::Rendered(facts), jpeg) => Ok(Rendition { jpeg, facts }),
-            (Reply::Failed(why), _) => Err(why.replace(char::is_control, " ")),
-            _ => Err("its decoder gave a wrong answer".to_owned()),
+    /// Compares the first page of `copy` with the first page of the `kept` file, at full resolution.
+    ///
+    /// # Errors
+    /// Returns the reason if either file cannot be decoded, or if the sandbox fails.
+    pub fn compare(&mut self, copy: &[u8], kept: &[u8]) -> Result<Comparison, String> {
+        let request = Request::Compare { copy_bytes: copy.len() };
+        match self.send(&request, &[copy, kept].concat(), false)? {
+            (Response::Compared(comparison), _) => Ok(comparison),
+            (other, _) => Err(other.into_error()),
         }
     }
 
-    /// Compares the first pages of two files at their full resolution.
-    pub fn compare(&mut self, one: &[u8], other: &[u8]) -> Result<Comparison, String> {
-        match self.ask(&Request::Compare(one.len()), &[one, other].concat(), false)? {
-            (Reply::Compared(comparison), _) => Ok(comparison),
-            (Reply::Failed(why), _) => Err(why.replace(char::is_control, " ")),
-            _ => Err("its decoder gave a wrong answer".to_owned()),
+    fn request_rendition(&mut self, request: &Request, file: &[u8], is_same_file: bool) -> Result<Rendition, String> {
+        match self.send(request, file, is_same_file)? {
+            (Response::Rendered(metadata), jpeg) => Ok(Rendition { jpeg, metadata }),
+            (other, _) => Err(other.into_error()),
         }
     }
 
-    fn ask(&mut self, request: &Request, file: &[u8], is_same_file: bool) -> Result<(Reply, Vec<u8>), String> {
-        let (deadline, reserve) = (Instant::now() + 2 * MOST_TIME, &mut |bytes: u64| {
-            Some(bytes.min(MOST_MEMORY))
-        });
-        let time_limit = if matches!(detect_format(file), Ok(Format::Pdf | Format::Svg)) {
-            MOST_DRAWING_TIME
-        } else {
-            MOST_TIME
-        };
+    /// Runs a request in the sandbox, and returns the response and its binary payload.
+    fn send(&mut self, request: &Request, file: &[u8], is_same_file: bool) -> Result<(Response, Vec<u8>), String> {
+        let deadline = Instant::now() + 2 * TIME_LIMIT;
+        let is_vector = matches!(detect_format(file), Ok(Format::Pdf | Format::Svg));
         let task = Task {
             request,
             file,
             is_same_file,
-            time_limit,
+            time_limit: if is_vector { VECTOR_TIME_LIMIT } else { TIME_LIMIT },
             deadline,
-            max_payload_bytes: 4 * AREA,
-            reserve,
+            max_payload_bytes: 4 * MAX_AREA,
+            reserve: &mut |bytes: u64| Some(bytes.min(MAX_MEMORY_BYTES)),
         };
         self.0.run(task).map_err(|failure| format!("its decoder {failure}"))
     }
@@ -124,155 +139,184 @@ impl Renderer {
 
 #[derive(Serialize, Deserialize)]
 enum Request {
-    /// With the most pixels.
-    Inspect(u64),
-    /// With the page.
-    Render(u32, RenditionLimits),
+    Inspect {
+        max_pixels: u64,
+    },
+    Render {
+        page: u32,
+        limits: RenditionLimits,
+    },
     View {
         page: u32,
         size: u32,
     },
-    /// With the bytes of the first file, which the second one follows.
-    Compare(usize),
+    /// The input is the copy, which has `copy_bytes` bytes, followed by the kept file.
+    Compare {
+        copy_bytes: usize,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
-enum Reply {
-    Header { is_large: bool, pages: Option<u32> },
-    Rendered(Facts),
+enum Response {
+    Header { is_too_large: bool, pages: Option<u32> },
+    Rendered(FileMetadata),
     Compared(Comparison),
     Failed(String),
 }
 
-struct Render;
+impl Response {
+    /// Returns the error message for a response that does not have the expected variant.
+    fn into_error(self) -> String {
+        match self {
+            Self::Failed(reason) => reason.replace(char::is_control, " "),
+            _ => "its decoder gave a wrong answer".to_owned(),
+        }
+    }
+}
 
-omma_sandbox::register!(Render);
+/// The part of [`Renderer`] that runs inside the sandbox.
+struct RenderWorker;
 
-impl Worker for Render {
+omma_sandbox::register!(RenderWorker);
+
+impl Worker for RenderWorker {
     const NAME: &'static str = "omma-renderer";
     type Request = Request;
-    type Response = Reply;
+    type Response = Response;
 
     fn start() -> Self {
         crate::load_libheif();
         Self
     }
 
-    fn run(&mut self, request: Request, file: &[u8], reserve: &mut dyn FnMut(u64)) -> (Reply, Vec<u8>) {
-        let reply = match request {
-            Request::Inspect(max_pixels) => Ok((header(file, max_pixels, reserve), Vec::new())),
-            Request::Render(page, limits) => decode(file, SHORT, page, reserve).and_then(|picture| {
-                let size = target(picture.pixels.width(), picture.pixels.height(), limits.pixels);
-                rendered(picture, size, limits.bytes)
-            }),
-            Request::View { page, size } => decode(file, size, page, reserve).and_then(|picture| {
-                let sides = [picture.pixels.width(), picture.pixels.height()].map(u64::from);
-                let [width, height] =
-                    sides.map(|side| (side * u64::from(size) / sides[0].max(sides[1])).clamp(1, side) as u32);
-                rendered(picture, (width, height), 2 * AREA as usize)
-            }),
-            Request::Compare(first) => both(file.split_at(first.min(file.len())), reserve)
-                .and_then(compare)
-                .map(|comparison| (Reply::Compared(comparison), Vec::new())),
-        };
-        reply.unwrap_or_else(|why| (Reply::Failed(why), Vec::new()))
+    fn run(&mut self, request: Request, file: &[u8], reserve: &mut dyn FnMut(u64)) -> (Response, Vec<u8>) {
+        handle(request, file, reserve).unwrap_or_else(|reason| (Response::Failed(reason), Vec::new()))
     }
 }
 
-fn decode(file: &[u8], needed: u32, page: u32, reserve: &mut dyn FnMut(u64)) -> Result<Picture, String> {
-    let reserve = &mut |bytes| {
-        reserve(bytes);
-        Ok(())
-    };
-    Decode {
-        max_pixels: MOST_PIXELS,
-        needed,
-        page,
-        reserve,
+fn handle(request: Request, file: &[u8], reserve: &mut dyn FnMut(u64)) -> Result<(Response, Vec<u8>), String> {
+    match request {
+        Request::Inspect { max_pixels } => Ok((inspect_header(file, max_pixels, reserve), Vec::new())),
+        Request::Render { page, limits } => {
+            let image = decode(file, MAX_SHORT_SIDE, page, reserve)?;
+            let size = rendition_size(image.pixels.width(), image.pixels.height(), limits.pixels);
+            encode_rendition(image, size, limits.bytes)
+        }
+        Request::View { page, size } => {
+            let image = decode(file, size, page, reserve)?;
+            let sides = [image.pixels.width(), image.pixels.height()].map(u64::from);
+            let long_side = sides[0].max(sides[1]);
+            let [width, height] = sides.map(|side| (side * u64::from(size) / long_side).clamp(1, side) as u32);
+            encode_rendition(image, (width, height), 2 * MAX_AREA as usize)
+        }
+        Request::Compare { copy_bytes } => {
+            let (copy, kept) = file.split_at(copy_bytes.min(file.len()));
+            let copy = decode(copy, u32::MAX, 0, reserve)?;
+
+            // The first image stays in memory, and one of the two may be resized.
+            let held_bytes = 3 * copy.pixels.len() as u64;
+            let kept = decode(kept, u32::MAX, 0, &mut |bytes| reserve(bytes + held_bytes))?;
+            Ok((Response::Compared(compare([copy, kept])?), Vec::new()))
+        }
     }
-    .examine(file)
-    .map_err(|error| match error {
+}
+
+fn decode(file: &[u8], min_short_side: u32, page: u32, reserve: &mut dyn FnMut(u64)) -> Result<DecodedImage, String> {
+    let request = DecodeRequest {
+        max_pixels: MAX_INPUT_PIXELS,
+        min_short_side,
+        page,
+        reserve: &mut |bytes| {
+            reserve(bytes);
+            Ok(())
+        },
+    };
+    request.run_with_evidence(file).map_err(|error| match error {
         DecodeError::TooLarge { limit: Some(_), .. } => {
-            format!("it has more than {MOST_PIXELS} pixels, or too long a side")
+            format!("it has more than {MAX_INPUT_PIXELS} pixels, or too long a side")
         }
         other => other.to_string(),
     })
 }
 
-fn both((one, other): (&[u8], &[u8]), reserve: &mut dyn FnMut(u64)) -> Result<[Picture; 2], String> {
-    let one = decode(one, u32::MAX, 0, reserve)?;
-    // The first picture stays, and one of the two may be resized.
-    let held = 3 * one.pixels.len() as u64;
-    Ok([one, decode(other, u32::MAX, 0, &mut |bytes| reserve(bytes + held))?])
-}
-
-fn header(file: &[u8], max_pixels: u64, reserve: &mut dyn FnMut(u64)) -> Reply {
-    // Memory is reserved between the header and the pixels.
-    let decode = Decode {
+fn inspect_header(file: &[u8], max_pixels: u64, reserve: &mut dyn FnMut(u64)) -> Response {
+    // Decoders reserve memory after the header and before the pixels, so a failing reservation stops them there.
+    let request = DecodeRequest {
         max_pixels,
-        needed: u32::MAX,
+        min_short_side: u32::MAX,
         page: 0,
         reserve: &mut |_| Err(DecodeError::Cancelled),
     };
-    let ended = decode.run(file).err();
-    let is_large = matches!(ended, Some(DecodeError::TooLarge { .. }));
-    let is_readable = is_large || ended == Some(DecodeError::Cancelled);
+    let error = request.run(file).err();
+    let is_too_large = matches!(error, Some(DecodeError::TooLarge { .. }));
+    let is_readable = is_too_large || error == Some(DecodeError::Cancelled);
+
     let pages = match detect_format(file) {
-        Ok(Format::Tiff) => tiff::page(file, 0).map(|(_, count)| count),
-        Ok(Format::Dicom) => catch_panic(|| dicom::frames(file)).flatten(),
+        Ok(Format::Tiff) => tiff::select_page(file, 0).map(|(_, count)| count),
+        Ok(Format::Dicom) => catch_panic(|| dicom::frame_count(file)).flatten(),
         Ok(Format::Pdf) => {
             reserve(drawing::parsing_bytes(file));
             catch_panic(|| pdf::page_count(file)).flatten()
         }
         _ => Some(1),
     };
-    Reply::Header {
-        is_large,
+    Response::Header {
+        is_too_large,
         pages: pages.filter(|pages| is_readable || *pages == 0),
     }
 }
 
-/// With a JPEG of this `size`, or a smaller one that has at most so many `bytes`.
-fn rendered(picture: Picture, mut size: (u32, u32), bytes: usize) -> Result<(Reply, Vec<u8>), String> {
-    let (width, height) = picture.pixels.dimensions();
-    let whole = CropBox {
+/// Encodes `image` as a JPEG of the given `size`, and halves the size until the JPEG fits into `max_bytes`.
+fn encode_rendition(
+    image: DecodedImage,
+    mut size: (u32, u32),
+    max_bytes: usize,
+) -> Result<(Response, Vec<u8>), String> {
+    let (width, height) = image.pixels.dimensions();
+    let whole_image = CropBox {
         left: 0.0,
         top: 0.0,
         width: width.into(),
         height: height.into(),
     };
+
     loop {
-        let pixels = Pixels {
+        let source = Pixels {
             width,
             height,
-            bytes: picture.pixels.as_raw(),
+            bytes: image.pixels.as_raw(),
         };
-        let mut small = Resizer::new().resize(pixels, whole, size, Algorithm::Convolution(FilterType::CatmullRom))?;
-        picture.colours.iter().for_each(|colours| colours.apply(&mut small));
-        let written = encode_jpeg(
-            Pixels {
-                width: size.0,
-                height: size.1,
-                bytes: &small,
-            },
-            QUALITY,
-        )?;
-        if written.len() <= bytes || size.0.max(size.1) <= 64 {
-            return Ok((Reply::Rendered(picture.facts), written));
+        let algorithm = Algorithm::Convolution(FilterType::CatmullRom);
+        let mut resized = Resizer::new().resize(source, whole_image, size, algorithm)?;
+        if let Some(conversion) = &image.color_conversion {
+            conversion.apply(&mut resized);
+        }
+
+        let output = Pixels {
+            width: size.0,
+            height: size.1,
+            bytes: &resized,
+        };
+        let jpeg = encode_jpeg(output, JPEG_QUALITY)?;
+        if jpeg.len() <= max_bytes || size.0.max(size.1) <= MIN_LONG_SIDE {
+            return Ok((Response::Rendered(image.metadata), jpeg));
         }
         size = (size.0.div_ceil(2), size.1.div_ceil(2));
     }
 }
 
-fn target(width: u32, height: u32, pixels: u64) -> (u32, u32) {
-    let (short, long) = (f64::from(width.min(height)), f64::from(width.max(height)));
-    let scale_to_fit = (pixels.min(AREA) as f64 / (short * long)).sqrt();
-    let scale = (f64::from(SHORT) / short)
-        .min(f64::from(LONG) / long)
-        .min(scale_to_fit)
+/// Returns the largest size within all limits that keeps the aspect ratio and does not upscale.
+fn rendition_size(width: u32, height: u32, max_pixels: u64) -> (u32, u32) {
+    let short_side = f64::from(width.min(height));
+    let long_side = f64::from(width.max(height));
+    let scale_for_area = (max_pixels.min(MAX_AREA) as f64 / (short_side * long_side)).sqrt();
+    let scale = (f64::from(MAX_SHORT_SIDE) / short_side)
+        .min(f64::from(MAX_LONG_SIDE) / long_side)
+        .min(scale_for_area)
         .min(1.0);
-    let side = |side: u32| ((f64::from(side) * scale) as u32).max(1);
-    (side(width), side(height))
+
+    let scaled = |side: u32| ((f64::from(side) * scale) as u32).max(1);
+    (scaled(width), scaled(height))
 }
 
 #[cfg(test)]
@@ -280,13 +324,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_shorter_side_decides_but_for_panoramas() {
-        let all = u64::MAX;
-        assert_eq!(target(12_000, 9_000, all), (1365, 1024));
-        assert_eq!(target(9_000, 12_000, all), (1024, 1365));
-        assert_eq!(target(100_000, 1_000, all), (16_384, 163));
-        assert_eq!(target(300, 200, all), (300, 200));
-        let size = target(12_000, 9_000, 70_000);
+    fn the_shorter_side_limits_the_size_except_for_panoramas() {
+        let unlimited = u64::MAX;
+        assert_eq!(rendition_size(12_000, 9_000, unlimited), (1365, 1024));
+        assert_eq!(rendition_size(9_000, 12_000, unlimited), (1024, 1365));
+        assert_eq!(rendition_size(100_000, 1_000, unlimited), (16_384, 163));
+        assert_eq!(rendition_size(300, 200, unlimited), (300, 200));
+        let size = rendition_size(12_000, 9_000, 70_000);
         assert!(area(size) <= 70_000 && size.0 > 300);
     }
 }

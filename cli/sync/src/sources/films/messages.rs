@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use omma_common::file_attributes::{SOURCE, TAKEN, UTC};
-use omma_decode::{Facts, Transfer, place};
+use omma_decode::{FileMetadata, Transfer, location_metadata};
 use parking_lot::Mutex;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::ChildStderr;
@@ -19,13 +19,13 @@ pub(super) struct Messages {
     /// Seconds of the next frames, at most those that ffmpeg holds, and the transfer function if they have a high dynamic range.
     pub(super) times: mpsc::UnboundedReceiver<(f64, Option<Transfer>)>,
     /// Complete before the first frame.
-    pub(super) facts: Arc<Mutex<Facts>>,
+    pub(super) facts: Arc<Mutex<FileMetadata>>,
     reading: Option<JoinHandle<Option<String>>>,
 }
 
 impl Messages {
     pub(super) fn of(log: ChildStderr) -> Self {
-        let ((sender, times), facts) = (mpsc::unbounded_channel(), Arc::<Mutex<Facts>>::default());
+        let ((sender, times), facts) = (mpsc::unbounded_channel(), Arc::<Mutex<FileMetadata>>::default());
         let known = Arc::clone(&facts);
         let reading = tokio::spawn(async move {
             let (mut log, mut line, mut first_error) = (BufReader::new(log), Vec::new(), None);
@@ -62,12 +62,12 @@ impl Messages {
 }
 
 /// Adds what a line of the film's metadata says, such as `[info]     creation_time   : 2019-07-14T12:00:00.000000Z`.
-fn note(facts: &mut Facts, line: &str) {
+fn note(facts: &mut FileMetadata, line: &str) {
     let Some((name, value)) = line.strip_prefix("[info]").and_then(|line| line.split_once(": ")) else {
         return;
     };
     // Devices without a clock write the beginning of their epoch.
-    let time = omma_decode::time(value).filter(|_| value > "1970-01-02");
+    let time = omma_decode::parse_time(value).filter(|_| value > "1970-01-02");
     match (name.trim(), time) {
         ("com.apple.quicktime.creationdate", Some(local)) => {
             facts.remove(SOURCE);
@@ -80,7 +80,7 @@ fn note(facts: &mut Facts, line: &str) {
         ("location" | "com.apple.quicktime.location.ISO6709", _) => {
             let spaced = value.replace('+', " +").replace('-', " -").replace('/', " ");
             let mut degrees = spaced.split_whitespace().map_while(|number| number.parse().ok());
-            facts.extend(place(degrees.next(), degrees.next()));
+            facts.extend(location_metadata(degrees.next(), degrees.next()));
         }
         _ => {}
     }
@@ -129,7 +129,7 @@ mod tests {
 
     #[test]
     fn the_local_time_beats_that_in_utc() {
-        let mut facts = Facts::new();
+        let mut facts = FileMetadata::new();
         note(&mut facts, "[info]     creation_time   : 1970-01-01T00:00:00.000000Z\n");
         note(&mut facts, "[info]     creation_time   : 2019-07-15T02:00:00.000000Z\n");
         assert_eq!([&facts[TAKEN], &facts[SOURCE]], ["2019-07-15T02:00:00.000000Z", UTC]);

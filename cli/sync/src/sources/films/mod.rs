@@ -152,7 +152,7 @@ impl Film {
     }
 
     /// When and where it was filmed, once a frame has come.
-    pub(crate) fn facts(&self) -> omma_decode::Facts {
+    pub(crate) fn facts(&self) -> omma_decode::FileMetadata {
         self.messages.facts.lock().clone()
     }
 

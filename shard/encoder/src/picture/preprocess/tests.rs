@@ -5,18 +5,18 @@ use proptest::prelude::*;
 use super::*;
 
 impl Preprocessing {
-    fn apply(&self, picture: &Picture, resizer: &mut Resizer) -> Result<Vec<f32>, String> {
+    fn apply(&self, picture: &DecodedImage, resizer: &mut Resizer) -> Result<Vec<f32>, String> {
         let mut numbers = Vec::new();
         self.normalise(&self.pixels(picture, View::Published, resizer)?, &mut numbers);
         Ok(numbers)
     }
 }
 
-fn whole(pixels: RgbImage) -> Picture {
-    Picture {
+fn whole(pixels: RgbImage) -> DecodedImage {
+    DecodedImage {
         pixels,
-        colours: None,
-        facts: Default::default(),
+        color_conversion: None,
+        metadata: Default::default(),
         extent: None,
     }
 }
@@ -34,10 +34,10 @@ fn a_reduced_size_gives_nearly_the_same_numbers() {
         (values.iter().sum::<u32>() / values.len() as u32) as u8
     };
     let pixels = RgbImage::from_fn(101, 76, |x, y| Rgb([mean(x, y); 3]));
-    let part = Picture {
+    let part = DecodedImage {
         pixels,
-        colours: None,
-        facts: Default::default(),
+        color_conversion: None,
+        metadata: Default::default(),
         extent: Some(Extent::new((402, 301), 4, Orientation::NoTransforms)),
     };
     let p = plain(Some(Resize::ShortestEdge(64)), Some((56, 56)));
@@ -120,7 +120,7 @@ proptest! {
         let (divisor, turn) = (if is_reduced { 4 } else { 1 }, Orientation::from_exif(turn).unwrap());
         let extent = Extent::new((width, height), divisor, turn);
         let pixels = RgbImage::new(extent.size.0.div_ceil(divisor), extent.size.1.div_ceil(divisor));
-        let picture = Picture { extent: is_reduced.then_some(extent), ..whole(pixels) };
+        let picture = DecodedImage { extent: is_reduced.then_some(extent), ..whole(pixels) };
         let (p, part) = (plain(None, Some((8, 8))), View::Part([left, top, side(left), side(top)]));
         prop_assert_eq!(p.pixels(&picture, part, &mut Resizer::new()).map(|pixels| pixels.len()), Ok(192));
     }

@@ -3,16 +3,16 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// The pixels of `picture` at its full size.
-pub(crate) fn decode(picture: &[u8], max_pixels: u64) -> Result<RgbImage, DecodeError> {
-    Decode {
+/// Decodes `file` at full size, and returns its pixels.
+pub(crate) fn decode(file: &[u8], max_pixels: u64) -> Result<RgbImage, DecodeError> {
+    DecodeRequest {
         max_pixels,
-        needed: u32::MAX,
+        min_short_side: u32::MAX,
         page: 0,
         reserve: &mut |_| Ok(()),
     }
-    .run(picture)
-    .map(|picture| picture.pixels)
+    .run(file)
+    .map(|image| image.pixels)
 }
 
 const MAX_PIXELS: u64 = 10_000;
@@ -21,7 +21,7 @@ fn sample(width: u32, height: u32) -> RgbImage {
     RgbImage::from_fn(width, height, |x, y| Rgb([(x * 5) as u8, (y * 7) as u8, 90]))
 }
 
-fn encoded(image: impl Into<DynamicImage>, format: ImageFormat) -> Vec<u8> {
+fn encode(image: impl Into<DynamicImage>, format: ImageFormat) -> Vec<u8> {
     let mut out = Cursor::new(Vec::new());
     image.into().write_to(&mut out, format).unwrap();
     out.into_inner()
@@ -32,7 +32,7 @@ fn lossless_formats_are_decoded_exactly() {
     let image = sample(40, 30);
     for format in [ImageFormat::Png, ImageFormat::Bmp, ImageFormat::Tiff, ImageFormat::WebP] {
         assert_eq!(
-            decode(&encoded(image.clone(), format), MAX_PIXELS).unwrap(),
+            decode(&encode(image.clone(), format), MAX_PIXELS).unwrap(),
             image,
             "{format:?}"
         );
@@ -40,15 +40,18 @@ fn lossless_formats_are_decoded_exactly() {
 }
 
 #[test]
-fn eight_bits_of_sixteen() {
-    let deep = image::ImageBuffer::from_pixel(2, 2, image::Luma([0x8080u16]));
-    let deep = encoded(DynamicImage::ImageLuma16(deep), ImageFormat::Png);
-    assert_eq!(decode(&deep, MAX_PIXELS).unwrap().get_pixel(1, 1), &Rgb([0x80; 3]));
+fn sixteen_bit_samples_are_reduced_to_eight_bits() {
+    let high_depth = image::ImageBuffer::from_pixel(2, 2, image::Luma([0x8080u16]));
+    let high_depth = encode(DynamicImage::ImageLuma16(high_depth), ImageFormat::Png);
+    assert_eq!(
+        decode(&high_depth, MAX_PIXELS).unwrap().get_pixel(1, 1),
+        &Rgb([0x80; 3])
+    );
 }
 
 #[test]
 fn limits_are_checked_before_pixels_are_decoded() {
-    let error = decode(&encoded(sample(101, 100), ImageFormat::Png), MAX_PIXELS).unwrap_err();
+    let error = decode(&encode(sample(101, 100), ImageFormat::Png), MAX_PIXELS).unwrap_err();
     assert!(
         matches!(
             error,
@@ -62,29 +65,29 @@ fn limits_are_checked_before_pixels_are_decoded() {
 }
 
 #[test]
-fn the_largest_allowed_picture_is_decoded() {
-    // Larger than [`WORKING_MEMORY`]: the limit must cover the pixels of an allowed picture in every format.
+fn the_largest_allowed_image_is_decoded() {
+    // Larger than [`WORKING_MEMORY`]: the limit must cover the pixels of an allowed image in every format.
     let image = RgbImage::from_pixel(4000, 4000, Rgb([1, 2, 3]));
     for format in [ImageFormat::Png, ImageFormat::Bmp, ImageFormat::Tiff] {
-        let decoded = decode(&encoded(image.clone(), format), 4000 * 4000).unwrap();
+        let decoded = decode(&encode(image.clone(), format), 4000 * 4000).unwrap();
         assert_eq!(decoded.dimensions(), (4000, 4000), "{format:?}");
     }
 }
 
 #[test]
 fn every_truncation_of_a_jpeg_is_an_error() {
-    let jpeg = encoded(sample(64, 48), ImageFormat::Jpeg);
+    let jpeg = encode(sample(64, 48), ImageFormat::Jpeg);
     let whole = decode(&jpeg, MAX_PIXELS).unwrap();
     for end in 1..jpeg.len() {
-        let cut = decode(&jpeg[..end], MAX_PIXELS);
+        let truncated = decode(&jpeg[..end], MAX_PIXELS);
         // Only the end marker, and bytes without visible effect, may be missing.
-        let harmless = end + 4 >= jpeg.len() && cut.as_ref().ok() == Some(&whole);
-        assert!(cut.is_err() || harmless, "{end} of {} bytes", jpeg.len());
+        let harmless = end + 4 >= jpeg.len() && truncated.as_ref().ok() == Some(&whole);
+        assert!(truncated.is_err() || harmless, "{end} of {} bytes", jpeg.len());
     }
     assert!(decode(&jpeg[..jpeg.len() - 2], MAX_PIXELS).is_ok());
 }
 
-/// Some programs omit the end, others append data.
+/// Some programs omit the end marker, and others append data after it.
 #[test]
 fn missing_ends_and_trailers_have_no_effect() {
     let image = sample(40, 30);
@@ -94,8 +97,9 @@ fn missing_ends_and_trailers_have_no_effect() {
         (ImageFormat::Bmp, 0),
         (ImageFormat::WebP, 0),
     ] {
-        let whole = encoded(image.clone(), format);
-        let (pixels, start) = (decode(&whole, MAX_PIXELS).unwrap(), &whole[..whole.len() - end]);
+        let whole = encode(image.clone(), format);
+        let pixels = decode(&whole, MAX_PIXELS).unwrap();
+        let start = &whole[..whole.len() - end];
         assert_eq!(decode(start, MAX_PIXELS).unwrap(), pixels, "{format:?}");
         assert_eq!(
             decode(&[&whole, &b"\xFF\xD8trailer"[..]].concat(), MAX_PIXELS).unwrap(),
@@ -106,7 +110,7 @@ fn missing_ends_and_trailers_have_no_effect() {
 }
 
 proptest! {
-    /// Damaged files cause at most an error, no panic, and decoded pictures are within the limits.
+    /// Damaged files cause at most an error, no panic, and decoded images are within the limits.
     #[test]
     fn damage_causes_at_most_an_error(
         format in prop::sample::select(vec![
@@ -114,10 +118,10 @@ proptest! {
         ]),
         changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..20),
     ) {
-        let mut bytes = encoded(sample(20, 20), format);
-        for (at, value) in changes {
-            let at = at.index(bytes.len());
-            bytes[at] = value;
+        let mut bytes = encode(sample(20, 20), format);
+        for (offset, value) in changes {
+            let offset = offset.index(bytes.len());
+            bytes[offset] = value;
         }
         if let Ok(image) = decode(&bytes, MAX_PIXELS) {
             prop_assert!(u64::from(image.width()) * u64::from(image.height()) <= MAX_PIXELS);
@@ -125,37 +129,37 @@ proptest! {
     }
 }
 
-/// The memory that `picture` reserves; it is not decoded.
-fn reserved_bytes(picture: &[u8]) -> Result<u64, String> {
+/// Returns the bytes that decoding `file` would reserve, or the error that comes first. No pixels are decoded.
+fn reserved_bytes(file: &[u8]) -> Result<u64, String> {
     let mut reserved_bytes = Vec::new();
     let reserve = &mut |bytes: u64| {
         reserved_bytes.push(bytes);
         Err(DecodeError::Cancelled)
     };
-    let refused = Decode {
+    let error = DecodeRequest {
         max_pixels: MAX_PIXELS,
-        needed: u32::MAX,
+        min_short_side: u32::MAX,
         page: 0,
         reserve,
     }
-    .run(picture)
+    .run(file)
     .err()
     .unwrap();
     match reserved_bytes[..] {
-        [bytes] if refused == DecodeError::Cancelled => Ok(bytes),
-        _ => Err(refused.to_string()),
+        [bytes] if error == DecodeError::Cancelled => Ok(bytes),
+        _ => Err(error.to_string()),
     }
 }
 
 #[test]
 fn memory_is_reserved_before_pixels_are_decoded() {
     assert_eq!(
-        reserved_bytes(&encoded(sample(40, 30), ImageFormat::Png)),
+        reserved_bytes(&encode(sample(40, 30), ImageFormat::Png)),
         Ok(40 * 30 * 6)
     );
-    // No memory is reserved for a picture that is refused anyway.
-    let refused = reserved_bytes(&encoded(sample(200, 100), ImageFormat::Png)).unwrap_err();
-    assert!(refused.contains("200 x 100 pixels"), "{refused}");
+    // No memory is reserved for an image that is rejected anyway.
+    let error = reserved_bytes(&encode(sample(200, 100), ImageFormat::Png)).unwrap_err();
+    assert!(error.contains("200 x 100 pixels"), "{error}");
 }
 
 #[test]
@@ -180,18 +184,18 @@ fn the_limits_apply_to_the_frame_of_a_gif() {
         decode(&gif((100, 100)), MAX_PIXELS),
         Err(DecodeError::Invalid(_))
     ));
-    let small = encoded(sample(40, 30), ImageFormat::Gif);
+    let small = encode(sample(40, 30), ImageFormat::Gif);
     assert_eq!(decode(&small, MAX_PIXELS).unwrap().dimensions(), (40, 30));
 }
 
 /// Only one of the three components is in the first scan.
 #[test]
 fn a_jpeg_of_separate_scans_reserves_memory_for_its_coefficients() {
-    let plain = encoded(sample(64, 32), ImageFormat::Jpeg);
+    let plain = encode(sample(64, 32), ImageFormat::Jpeg);
     assert_eq!(reserved_bytes(&plain), Ok(64 * 32 * 6));
-    let at = plain.windows(2).position(|marker| marker == [0xFF, 0xDA]).unwrap();
-    let scan = [0xFF, 0xDA, 0, 8, 1, plain[at + 5], 0, 0, 63, 0];
-    let separate = [&plain[..at], &scan, &plain[at + 14..]].concat();
+    let offset = plain.windows(2).position(|marker| marker == [0xFF, 0xDA]).unwrap();
+    let scan = [0xFF, 0xDA, 0, 8, 1, plain[offset + 5], 0, 0, 63, 0];
+    let separate = [&plain[..offset], &scan, &plain[offset + 14..]].concat();
     assert_eq!(reserved_bytes(&separate), Ok(64 * 32 * (6 + 8)));
     // The decoder treats a restart before the frame as a segment; an end marker or a frame in it has no effect.
     let frame = plain.windows(2).position(|marker| marker == [0xFF, 0xC0]).unwrap();
@@ -201,7 +205,7 @@ fn a_jpeg_of_separate_scans_reserves_memory_for_its_coefficients() {
     assert_eq!(reserved_bytes(&progressive), Ok(64 * 32 * (6 + 8)));
 }
 
-/// A picture whose right half is transparent and whose left half is black.
+/// An image whose right half is transparent and whose left half is black.
 fn half_transparent() -> image::RgbaImage {
     image::RgbaImage::from_fn(8, 4, |x, _| {
         image::Rgba(if x < 4 { [0, 0, 0, 255] } else { [0, 0, 0, 0] })
@@ -211,24 +215,24 @@ fn half_transparent() -> image::RgbaImage {
 #[test]
 fn transparent_pixels_are_white_in_all_formats() {
     let image = DynamicImage::from(half_transparent());
-    let deep = [
+    let high_depth = [
         DynamicImage::from(image.to_luma_alpha16()),
         DynamicImage::from(image.to_rgba16()),
     ];
-    let kinds = [image.clone(), DynamicImage::from(image.to_luma_alpha8())]
+    let variants = [image.clone(), DynamicImage::from(image.to_luma_alpha8())]
         .into_iter()
-        .chain(deep);
-    let mut files: Vec<_> = kinds.map(|image| encoded(image, ImageFormat::Png)).collect();
-    files.extend([ImageFormat::Gif, ImageFormat::WebP, ImageFormat::Tiff].map(|f| encoded(half_transparent(), f)));
+        .chain(high_depth);
+    let mut files: Vec<_> = variants.map(|image| encode(image, ImageFormat::Png)).collect();
+    files.extend([ImageFormat::Gif, ImageFormat::WebP, ImageFormat::Tiff].map(|f| encode(half_transparent(), f)));
     files.extend([
         png(3, &[0, 0, 0, 255, 0, 0], &[255, 0]),
         png(0, &[], &[0, 1]),
         png(2, &[], &[0, 1, 0, 1, 0, 1]),
     ]);
     for (i, file) in files.iter().enumerate() {
-        let laid = decode(file, MAX_PIXELS).unwrap();
+        let flattened = decode(file, MAX_PIXELS).unwrap();
         assert_eq!(
-            (laid.get_pixel(0, 0)[1], laid.get_pixel(7, 0)),
+            (flattened.get_pixel(0, 0)[1], flattened.get_pixel(7, 0)),
             (0, &Rgb([255; 3])),
             "{i}"
         );
@@ -236,16 +240,16 @@ fn transparent_pixels_are_white_in_all_formats() {
     // Alpha values of zero are ignored in a BMP.
     let unused = image::RgbaImage::from_pixel(2, 2, image::Rgba([10, 20, 30, 0]));
     assert_eq!(
-        decode(&encoded(unused, ImageFormat::Bmp), MAX_PIXELS)
+        decode(&encode(unused, ImageFormat::Bmp), MAX_PIXELS)
             .unwrap()
             .get_pixel(0, 0),
         &Rgb([10, 20, 30])
     );
 }
 
-/// A PNG of 8 x 1 pixels without an alpha channel, of colour type `kind`: samples 0 on the left and 1 on the right,
-/// with these `palette` and `transparency` chunks.
-fn png(kind: u8, palette: &[u8], transparency: &[u8]) -> Vec<u8> {
+/// Builds a PNG of 8 x 1 pixels without an alpha channel. The samples are 0 in the left half and 1 in the right half.
+/// Empty `palette` and `transparency` chunks are omitted.
+fn png(color_type: u8, palette: &[u8], transparency: &[u8]) -> Vec<u8> {
     let mut bytes = b"\x89PNG\r\n\x1a\n".to_vec();
     let mut chunk = |name: &[u8; 4], data: &[u8]| {
         if !data.is_empty() || name == b"IEND" {
@@ -255,13 +259,13 @@ fn png(kind: u8, palette: &[u8], transparency: &[u8]) -> Vec<u8> {
             bytes.extend(crc32fast::hash(&body).to_be_bytes());
         }
     };
-    chunk(b"IHDR", &[0, 0, 0, 8, 0, 0, 0, 1, 8, kind, 0, 0, 0]);
+    chunk(b"IHDR", &[0, 0, 0, 8, 0, 0, 0, 1, 8, color_type, 0, 0, 0]);
     chunk(b"PLTE", palette);
     chunk(b"tRNS", transparency);
-    let samples = if kind == 2 { 3 } else { 1 };
+    let samples = if color_type == 2 { 3 } else { 1 };
     let row = [vec![0; 1 + 4 * samples], vec![1; 4 * samples]].concat();
-    // Uncompressed: zlib's header, one block with its length twice, the checksum.
-    let sum = row.iter().fold((1u32, 0), |(a, b), &byte| {
+    // A zlib stream with one stored block: the header, the length and its complement, the data, and the Adler-32 checksum.
+    let checksum = row.iter().fold((1u32, 0), |(a, b), &byte| {
         ((a + u32::from(byte)) % 65521, (a + u32::from(byte) + b) % 65521)
     });
     let length = row.len() as u16;
@@ -270,7 +274,7 @@ fn png(kind: u8, palette: &[u8], transparency: &[u8]) -> Vec<u8> {
         &length.to_le_bytes(),
         &(!length).to_le_bytes(),
         &row,
-        &(sum.1 << 16 | sum.0).to_be_bytes(),
+        &(checksum.1 << 16 | checksum.0).to_be_bytes(),
     ];
     chunk(b"IDAT", &data.concat());
     chunk(b"IEND", &[]);
@@ -279,8 +283,10 @@ fn png(kind: u8, palette: &[u8], transparency: &[u8]) -> Vec<u8> {
 
 #[test]
 fn the_first_frame_with_content_represents_an_animation() {
-    let frame = |shows: bool| {
-        let rgba = RgbImage::from_fn(20, 20, |x, _| Rgb(if shows && x < 10 { [250, 240, 0] } else { [0; 3] }));
+    let frame = |has_content: bool| {
+        let rgba = RgbImage::from_fn(20, 20, |x, _| {
+            Rgb(if has_content && x < 10 { [250, 240, 0] } else { [0; 3] })
+        });
         image::Frame::new(DynamicImage::from(rgba).into_rgba8())
     };
     let mut gif = Vec::new();
@@ -290,11 +296,11 @@ fn the_first_frame_with_content_represents_an_animation() {
         .unwrap();
     drop(encoder);
     assert!(decode(&gif, MAX_PIXELS).unwrap().get_pixel(3, 3)[0] > 200);
-    // Truncated further frames do not matter.
+    // A truncated later frame is not an error.
     assert!(decode(&gif[..gif.len() - 20], MAX_PIXELS).is_ok());
 }
 
-/// `jpeg` with an orientation that turns it by a quarter.
+/// Adds an Exif orientation to `jpeg` that rotates it by 90 degrees.
 fn rotated(jpeg: &[u8]) -> Vec<u8> {
     let directory = [1, 0, 0x12, 1, 3, 0, 1, 0, 0, 0, 6, 0, 0, 0, 0, 0, 0, 0];
     let exif = [&b"Exif\0\0II*\0\x08\0\0\0"[..], &directory].concat();
@@ -303,40 +309,44 @@ fn rotated(jpeg: &[u8]) -> Vec<u8> {
 
 #[test]
 fn a_large_jpeg_is_decoded_at_a_reduced_size() {
-    let read = |jpeg: &[u8], needed| {
-        let decode = Decode {
+    let read = |jpeg: &[u8], min_short_side| {
+        let decode = DecodeRequest {
             max_pixels: 1_000_000,
-            needed,
+            min_short_side,
             page: 0,
             reserve: &mut |_| Ok(()),
         };
-        decode.run(jpeg).map(|picture| picture.pixels).ok()
+        decode.run(jpeg).map(|image| image.pixels).ok()
     };
-    let soft = RgbImage::from_fn(1100, 900, |x, y| Rgb([(x / 5) as u8, (y / 4) as u8, 90]));
-    let jpeg = encoded(soft.clone(), ImageFormat::Jpeg);
-    let gray = encoded(DynamicImage::from(soft).into_luma8(), ImageFormat::Jpeg);
+    let gradient = RgbImage::from_fn(1100, 900, |x, y| Rgb([(x / 5) as u8, (y / 4) as u8, 90]));
+    let jpeg = encode(gradient.clone(), ImageFormat::Jpeg);
+    let gray = encode(DynamicImage::from(gradient).into_luma8(), ImageFormat::Jpeg);
     for jpeg in [&jpeg, &gray] {
         let whole = read(jpeg, u32::MAX).unwrap();
-        for (needed, size) in [
+        for (min_short_side, size) in [
             (194, (1100, 900)),
             (193, (275, 225)),
             (97, (275, 225)),
             (96, (138, 113)),
         ] {
-            let part = read(jpeg, needed).unwrap();
-            assert_eq!(part.dimensions(), size, "{needed}");
+            let reduced = read(jpeg, min_short_side).unwrap();
+            assert_eq!(reduced.dimensions(), size, "{min_short_side}");
             let same = [(1, 8), (5, 4), (8, 2)].iter().all(|(x, y)| {
-                let at = |picture: &RgbImage| *picture.get_pixel(picture.width() * x / 9, picture.height() * y / 9);
-                at(&part).0.iter().zip(at(&whole).0).all(|(a, b)| a.abs_diff(b) < 4)
+                let probe = |image: &RgbImage| *image.get_pixel(image.width() * x / 9, image.height() * y / 9);
+                probe(&reduced)
+                    .0
+                    .iter()
+                    .zip(probe(&whole).0)
+                    .all(|(a, b)| a.abs_diff(b) < 4)
             });
-            assert!(same, "{needed}");
+            assert!(same, "{min_short_side}");
         }
     }
     assert_eq!(
-        read(&rotated(&jpeg), 190).map(|part| part.dimensions()),
+        read(&rotated(&jpeg), 190).map(|reduced| reduced.dimensions()),
         Some((225, 275))
     );
-    // Half of it is lost, whatever the size.
+    // A file that has lost half of its data is rejected at every size.
     let damaged = [&jpeg[..jpeg.len() / 2], &[0xFF, 0xD9]].concat();
     assert!(read(&damaged, 190).is_none() && read(&damaged, u32::MAX).is_none());
     assert!(read(&jpeg[..jpeg.len() / 2], 190).is_none());

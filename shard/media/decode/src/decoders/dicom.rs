@@ -1,4 +1,4 @@
-//! Decodes a frame of a DICOM file as a viewer shows it at first. DICOM PS3.3, C.7.6.3 and C.11.
+//! Decodes one frame of a DICOM file with a viewer's default presentation (DICOM PS3.3, sections C.7.6.3 and C.11).
 
 use std::borrow::Cow;
 
@@ -9,259 +9,301 @@ use dicom_pixeldata::{
 };
 use image::RgbImage;
 
-use crate::colours::ycbcr_to_rgb;
-use crate::decode::{Decode, Decoded, area};
+use crate::color::ycbcr_to_rgb;
+use crate::decode::{DecodeRequest, DecoderOutput, area};
 use crate::error::{DecodeError, unreadable, unsupported};
-use crate::facts::{self, Facts, MAX_TEXT_BYTES};
 use crate::format::{Format, has_preamble};
+use crate::metadata::{MAX_TEXT_BYTES, page_metadata};
 
-/// All that is told of a file. Nothing else is read, so no name, date or number of a patient can get out.
-const TOLD: [(&str, Tag); 3] = [
+/// The only tags that are copied into the metadata. This allowlist keeps patient names, dates and IDs from leaking.
+const EXPORTED_TAGS: [(&str, Tag); 3] = [
     ("modality", Tag(0x0008, 0x0060)),
     ("body_part", Tag(0x0018, 0x0015)),
     ("series", Tag(0x0020, 0x000E)),
 ];
-const PHOTOMETRIC: Tag = Tag(0x0028, 0x0004);
-const FRAMES: Tag = Tag(0x0028, 0x0008);
-const PRESENTATION: Tag = Tag(0x2050, 0x0020);
-const PADDING: [Tag; 2] = [Tag(0x0028, 0x0120), Tag(0x0028, 0x0121)];
-const PIXELS: Tag = Tag(0x7FE0, 0x0010);
+const PHOTOMETRIC_INTERPRETATION: Tag = Tag(0x0028, 0x0004);
+const NUMBER_OF_FRAMES: Tag = Tag(0x0028, 0x0008);
 const ROWS: Tag = Tag(0x0028, 0x0010);
 const COLUMNS: Tag = Tag(0x0028, 0x0011);
-/// The transfer syntax whose decoder leaves the colours as they are stored.
-const RUN_LENGTHS: &str = "1.2.840.10008.1.2.5";
-/// The one whose samples of 32 bits the library gets wrong.
-const BIG_ENDIAN: &str = "1.2.840.10008.1.2.2";
-/// Memory per pixel, in bytes: the planes of a decoder of JPEG 2000, the samples, and the pixels.
+const PIXEL_PADDING_VALUE: Tag = Tag(0x0028, 0x0120);
+const PIXEL_PADDING_RANGE_LIMIT: Tag = Tag(0x0028, 0x0121);
+const PRESENTATION_LUT_SHAPE: Tag = Tag(0x2050, 0x0020);
+const PIXEL_DATA: Tag = Tag(0x7FE0, 0x0010);
+
+// Transfer syntaxes. A UID that is written to a file is padded to an even length.
+const IMPLICIT_VR_LITTLE_ENDIAN: &str = "1.2.840.10008.1.2\0";
+const EXPLICIT_VR_LITTLE_ENDIAN: &str = "1.2.840.10008.1.2.1\0";
+const EXPLICIT_VR_BIG_ENDIAN: &str = "1.2.840.10008.1.2.2";
+const RLE_LOSSLESS: &str = "1.2.840.10008.1.2.5";
+
+/// The length of the preamble that precedes the magic number "DICM".
+const PREAMBLE_BYTES: usize = 128;
+/// The memory per pixel for the planes of a JPEG 2000 decoder, the samples, and the output.
 const BYTES_PER_PIXEL: u64 = 24;
 
-impl Decode<'_> {
-    pub(crate) fn dicom(&mut self, picture: &[u8]) -> Result<Decoded, DecodeError> {
-        // The library's messages may quote the file, and so the patient.
-        let file = dicom_object::from_reader(&*with_meta(picture))
+impl DecodeRequest<'_> {
+    pub(crate) fn decode_dicom(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
+        // The library's error is discarded, because it may quote patient data.
+        let object = dicom_object::from_reader(&*with_file_meta(file))
             .map_err(|_| unreadable("DICOM", "it is cut off, or its tags are unusual"))?;
-        let number = |tag| file.get(tag)?.to_int::<u32>().ok();
+        let number = |tag| object.get(tag)?.to_int::<u32>().ok();
         let size = number(COLUMNS)
             .zip(number(ROWS))
             .ok_or_else(|| unreadable("DICOM", "the file has no picture"))?;
         self.check_size(Format::Dicom, size)?;
-        (self.reserve)(area(size) * BYTES_PER_PIXEL + picture.len() as u64)?;
-        let pixels = match file.get(PIXELS).and_then(|pixels| pixels.value().primitive()) {
-            // The library expects three samples for each pixel.
-            Some(all) if text(&file, PHOTOMETRIC).is_some_and(|name| name == "YBR_FULL_422") => all
+        (self.reserve)(area(size) * BYTES_PER_PIXEL + file.len() as u64)?;
+
+        let is_subsampled = || text(&object, PHOTOMETRIC_INTERPRETATION).is_some_and(|name| name == "YBR_FULL_422");
+        let rgb = match object.get(PIXEL_DATA).and_then(|pixels| pixels.value().primitive()) {
+            // The library expects three samples per pixel, so it cannot read uncompressed 4:2:2 data.
+            Some(uncompressed) if is_subsampled() => uncompressed
                 .to_bytes()
                 .chunks_exact(2 * area(size) as usize)
                 .nth(self.page as usize)
-                .map(from_pairs),
-            _ => shown(
-                &file,
-                &file
+                .map(ycbcr_422_to_rgb),
+            _ => {
+                let frame = object
                     .decode_pixel_data_frame(self.page)
-                    .map_err(|error| unreadable("DICOM", error))?,
-            ),
+                    .map_err(|error| unreadable("DICOM", error))?;
+                render_frame(&object, &frame)
+            }
         };
-        let pixels = pixels.and_then(|pixels| RgbImage::from_raw(size.0, size.1, pixels));
-        let pixels = pixels.ok_or_else(|| unsupported("this kind of DICOM picture"))?;
-        let mut facts: Facts = facts::pages(self.page, number(FRAMES).unwrap_or(1));
-        facts.extend(
-            TOLD.iter()
-                .filter_map(|(name, tag)| Some(((*name).to_owned(), text(&file, *tag)?.into()))),
-        );
-        Ok(Decoded {
-            facts,
-            ..Decoded::of(pixels)
+        let pixels = rgb
+            .and_then(|rgb| RgbImage::from_raw(size.0, size.1, rgb))
+            .ok_or_else(|| unsupported("this kind of DICOM picture"))?;
+
+        let mut metadata = page_metadata(self.page, number(NUMBER_OF_FRAMES).unwrap_or(1));
+        for (name, tag) in EXPORTED_TAGS {
+            if let Some(value) = text(&object, tag) {
+                metadata.insert(name.to_owned(), value.into());
+            }
+        }
+        Ok(DecoderOutput {
+            metadata,
+            ..DecoderOutput::from_pixels(pixels)
         })
     }
 }
 
-/// The file from its magic code on. Older scanners and archives write only the data set, which then gets the meta information.
-fn with_meta(picture: &[u8]) -> Cow<'_, [u8]> {
-    let text = |number: u8, uid: &str| [&[2, 0, number, 0, b'U', b'I', uid.len() as u8, 0], uid.as_bytes()].concat();
-    match picture {
-        _ if has_preamble(picture) => Cow::Borrowed(&picture[128..]),
-        [2, 0, ..] => [b"DICM", picture].concat().into(),
-        _ => {
-            let is_explicit = picture
-                .get(4..6)
-                .is_some_and(|kind| kind.iter().all(u8::is_ascii_uppercase));
-            let syntax = if is_explicit {
-                "1.2.840.10008.1.2.1\0"
-            } else {
-                "1.2.840.10008.1.2\0"
-            };
-            let meta = [text(2, "1.2\0"), text(3, "1.2\0"), text(0x10, syntax)].concat();
-            [
-                b"DICM\x02\0\0\0UL\x04\0",
-                &(meta.len() as u32).to_le_bytes()[..],
-                &meta,
-                picture,
-            ]
-            .concat()
-            .into()
-        }
+/// Returns the file in the form that the library reads: the magic number, the file meta information, and the data set.
+///
+/// Older scanners and archives write only the data set. The missing parts are then synthesized.
+fn with_file_meta(file: &[u8]) -> Cow<'_, [u8]> {
+    if has_preamble(file) {
+        return Cow::Borrowed(&file[PREAMBLE_BYTES..]);
     }
+    // The file meta information is group 2.
+    if file.starts_with(&[2, 0]) {
+        return Cow::Owned([b"DICM", file].concat());
+    }
+
+    let has_explicit_vr = file.get(4..6).is_some_and(|vr| vr.iter().all(u8::is_ascii_uppercase));
+    let transfer_syntax = if has_explicit_vr {
+        EXPLICIT_VR_LITTLE_ENDIAN
+    } else {
+        IMPLICIT_VR_LITTLE_ENDIAN
+    };
+
+    // The SOP class and SOP instance UIDs are placeholders.
+    let element = |number: u8, uid: &str| [&[2, 0, number, 0, b'U', b'I', uid.len() as u8, 0], uid.as_bytes()].concat();
+    let meta = [element(2, "1.2\0"), element(3, "1.2\0"), element(0x10, transfer_syntax)].concat();
+    let group_length = (meta.len() as u32).to_le_bytes();
+    Cow::Owned([b"DICM\x02\0\0\0UL\x04\0", &group_length[..], &meta, file].concat())
 }
 
-/// The number of frames: 0 for reports and other files without a picture. `None` if the file cannot be read.
-pub(crate) fn frames(picture: &[u8]) -> Option<u32> {
-    let file = OpenFileOptions::new()
+/// Returns the number of frames, which is 0 for reports and other files without an image, or `None` if the file is
+/// unreadable.
+pub(crate) fn frame_count(file: &[u8]) -> Option<u32> {
+    let object = OpenFileOptions::new()
         .read_until(COLUMNS)
-        .from_reader(&*with_meta(picture))
+        .from_reader(&*with_file_meta(file))
         .ok()?;
-    let frames = file
-        .get(FRAMES)
+    let count = object
+        .get(NUMBER_OF_FRAMES)
         .and_then(|frames| frames.to_int().ok())
         .unwrap_or(1)
         .max(1);
-    Some(if file.get(ROWS).is_some() { frames } else { 0 })
+    Some(if object.get(ROWS).is_some() { count } else { 0 })
 }
 
-/// The pixels of a frame in which each two share their colour.
-fn from_pairs(frame: &[u8]) -> Vec<u8> {
-    let pair = |&[left, right, blue, red]: &[u8; 4]| [left, right].map(|luma| ycbcr_to_rgb([luma, blue, red]));
-    frame.as_chunks().0.iter().flat_map(pair).flatten().collect()
+/// Converts a frame in which each pair of pixels shares its chroma samples.
+fn ycbcr_422_to_rgb(frame: &[u8]) -> Vec<u8> {
+    let convert_pair = |&[left, right, cb, cr]: &[u8; 4]| [left, right].map(|luma| ycbcr_to_rgb([luma, cb, cr]));
+    frame.as_chunks().0.iter().flat_map(convert_pair).flatten().collect()
 }
 
-fn text(file: &DefaultDicomObject, tag: Tag) -> Option<String> {
-    Some(file.get(tag)?.to_str().ok()?.trim_matches([' ', '\0']).to_owned())
-        .filter(|text| (1..=MAX_TEXT_BYTES).contains(&text.len()))
+/// Returns the trimmed string in `tag`, unless it is empty or too long.
+fn text(object: &DefaultDicomObject, tag: Tag) -> Option<String> {
+    let text = object.get(tag)?.to_str().ok()?.trim_matches([' ', '\0']).to_owned();
+    (1..=MAX_TEXT_BYTES).contains(&text.len()).then_some(text)
 }
 
-/// The pixels, three bytes each.
-fn shown(file: &DefaultDicomObject, frame: &DecodedPixelData<'_>) -> Option<Vec<u8>> {
-    let samples = samples(frame, file.meta().transfer_syntax() == BIG_ENDIAN)?;
+/// Converts a frame to RGB, three bytes per pixel. Returns `None` if its pixel format is not supported.
+fn render_frame(object: &DefaultDicomObject, frame: &DecodedPixelData<'_>) -> Option<Vec<u8>> {
+    let samples = read_samples(frame, object.meta().transfer_syntax() == EXPLICIT_VR_BIG_ENDIAN)?;
     match (frame.photometric_interpretation(), frame.samples_per_pixel()) {
-        (PhotometricInterpretation::PaletteColor, 1) => {
-            let [red, green, blue] = [0, 1, 2].map(|channel| palette(file, channel));
-            let tables = [red?, green?, blue?];
-            let colour = |index| tables.each_ref().map(|(first, table)| *look_up(table, index - first));
-            Some(samples.into_iter().flat_map(colour).collect())
-        }
-        (photometric, 1) => {
-            let gray = window(frame, &samples, padding(file))?;
-            let is_negative = *photometric == PhotometricInterpretation::Monochrome1
-                || text(file, PRESENTATION).is_some_and(|shape| shape == "INVERSE");
-            let byte = |sample| (255.0 * if is_negative { 1.0 - gray(sample) } else { gray(sample) }).round() as u8;
-            Some(samples.iter().flat_map(|sample| [byte(*sample); 3]).collect())
-        }
-        (photometric, 3) => {
-            let (count, shift) = (samples.len() / 3, frame.bits_stored().saturating_sub(8));
-            let is_planar = frame.planar_configuration() != PlanarConfiguration::Standard;
-            let stays_ycbcr = file.meta().transfer_syntax() == RUN_LENGTHS && text(file, PHOTOMETRIC)? != "RGB";
-            let is_ycbcr = stays_ycbcr || *photometric != PhotometricInterpretation::Rgb;
-            let at = |pixel, channel| {
-                if is_planar {
-                    channel * count + pixel
-                } else {
-                    3 * pixel + channel
-                }
-            };
-            let stored = (0..count).map(|pixel| [0, 1, 2].map(|channel| (samples[at(pixel, channel)] >> shift) as u8));
-            Some(
-                stored
-                    .flat_map(|colour| if is_ycbcr { ycbcr_to_rgb(colour) } else { colour })
-                    .collect(),
-            )
-        }
+        (PhotometricInterpretation::PaletteColor, 1) => render_palette(object, samples),
+        (_, 1) => Some(render_gray(object, frame, &samples)),
+        (_, 3) => render_color(object, frame, &samples),
         _ => None,
     }
 }
 
-/// The stored numbers. Bits above those that are in use may have anything.
-fn samples(frame: &DecodedPixelData<'_>, is_big_endian: bool) -> Option<Vec<i64>> {
-    let (bytes, bits) = match frame.bits_allocated() {
-        // The library has made a byte of each.
+fn render_palette(object: &DefaultDicomObject, indices: Vec<i64>) -> Option<Vec<u8>> {
+    let [red, green, blue] = [0, 1, 2].map(|channel| read_palette(object, channel));
+    let tables = [red?, green?, blue?];
+    let color = |index: i64| {
+        tables
+            .each_ref()
+            .map(|(first_index, table)| *look_up(table, index - first_index))
+    };
+    Some(indices.into_iter().flat_map(color).collect())
+}
+
+fn render_gray(object: &DefaultDicomObject, frame: &DecodedPixelData<'_>, samples: &[i64]) -> Vec<u8> {
+    let to_gray = gray_transform(frame, samples, padding_predicate(object));
+    let is_inverted = *frame.photometric_interpretation() == PhotometricInterpretation::Monochrome1
+        || text(object, PRESENTATION_LUT_SHAPE).is_some_and(|shape| shape == "INVERSE");
+
+    let to_byte = |sample: i64| {
+        let gray = to_gray(sample);
+        let brightness = if is_inverted { 1.0 - gray } else { gray };
+        (255.0 * brightness).round() as u8
+    };
+    samples.iter().flat_map(|sample| [to_byte(*sample); 3]).collect()
+}
+
+fn render_color(object: &DefaultDicomObject, frame: &DecodedPixelData<'_>, samples: &[i64]) -> Option<Vec<u8>> {
+    let pixel_count = samples.len() / 3;
+    let shift = frame.bits_stored().saturating_sub(8);
+    let is_planar = frame.planar_configuration() != PlanarConfiguration::Standard;
+    // The RLE decoder leaves the colors as they are stored, so the file's tag decides.
+    let is_rle_ycbcr =
+        object.meta().transfer_syntax() == RLE_LOSSLESS && text(object, PHOTOMETRIC_INTERPRETATION)? != "RGB";
+    let is_ycbcr = is_rle_ycbcr || *frame.photometric_interpretation() != PhotometricInterpretation::Rgb;
+
+    let sample_index = |pixel: usize, channel: usize| {
+        if is_planar {
+            channel * pixel_count + pixel
+        } else {
+            3 * pixel + channel
+        }
+    };
+    let to_rgb = |pixel: usize| {
+        let stored = [0, 1, 2].map(|channel| (samples[sample_index(pixel, channel)] >> shift) as u8);
+        if is_ycbcr { ycbcr_to_rgb(stored) } else { stored }
+    };
+    Some((0..pixel_count).flat_map(to_rgb).collect())
+}
+
+/// Returns the stored sample values. Bits above the stored bit depth may contain anything, and are discarded.
+fn read_samples(frame: &DecodedPixelData<'_>, is_big_endian: bool) -> Option<Vec<i64>> {
+    let (sample_bytes, bits) = match frame.bits_allocated() {
+        // The library has already expanded each bit to a byte.
         1 => (1, 8),
+        // The library decodes 32-bit big-endian samples incorrectly.
         32 if is_big_endian => return None,
         allocated @ (8 | 16 | 32) => (usize::from(allocated / 8), frame.bits_stored().clamp(1, allocated)),
         _ => return None,
     };
     let is_signed = frame.pixel_representation() == PixelRepresentation::Signed;
-    let number = |sample: &[u8]| {
-        let high = sample
+    let unused_bits = 64 - bits;
+
+    let parse_sample = |bytes: &[u8]| {
+        let value = bytes
             .iter()
             .rev()
-            .fold(0u64, |number, byte| number << 8 | u64::from(*byte))
-            << (64 - bits);
+            .fold(0u64, |value, byte| value << 8 | u64::from(*byte));
+        // Shifting left and back again clears the unused bits, or fills them with the sign.
+        let left_aligned = value << unused_bits;
         if is_signed {
-            high as i64 >> (64 - bits)
+            left_aligned as i64 >> unused_bits
         } else {
-            (high >> (64 - bits)) as i64
+            (left_aligned >> unused_bits) as i64
         }
     };
-    Some(frame.data().chunks_exact(bytes).map(number).collect())
+    Some(frame.data().chunks_exact(sample_bytes).map(parse_sample).collect())
 }
 
-/// Maps a sample to a gray from 0 to 1: by the file's window or table, else from the least sample to the greatest.
-fn window<'a>(
+/// Returns a function that maps a sample to a gray level from 0 to 1.
+///
+/// It uses the file's window if there is one, else its VOI lookup table, else the range of the non-padding samples.
+fn gray_transform<'a>(
     frame: &'a DecodedPixelData<'_>,
     samples: &[i64],
     is_padding: impl Fn(i64) -> bool,
-) -> Option<Box<dyn Fn(i64) -> f64 + 'a>> {
+) -> Box<dyn Fn(i64) -> f64 + 'a> {
     let rescale = frame
         .rescale()
         .ok()
-        .and_then(|all| all.first().copied())
+        .and_then(|rescales| rescales.first().copied())
         .unwrap_or(Rescale::new(1.0, 0.0));
-    let value = move |sample: i64| rescale.apply(sample as f64);
-    let level = frame
-        .window()
-        .ok()
-        .flatten()
-        .and_then(|all| all.first())
-        .filter(|level| level.width > 0.0);
-    if let Some(level) = level {
+    let rescaled = move |sample: i64| rescale.apply(sample as f64);
+
+    let window = frame.window().ok().flatten().and_then(|windows| windows.first());
+    if let Some(window) = window.filter(|window| window.width > 0.0) {
         let function = frame
             .voi_lut_function()
             .ok()
             .flatten()
-            .and_then(|all| all.first().copied());
-        let transform = WindowLevelTransform::new(function.unwrap_or(VoiLutFunction::Linear), *level);
-        return Some(Box::new(move |sample| transform.apply(value(sample), 1.0)));
+            .and_then(|functions| functions.first().copied());
+        let transform = WindowLevelTransform::new(function.unwrap_or(VoiLutFunction::Linear), *window);
+        return Box::new(move |sample| transform.apply(rescaled(sample), 1.0));
     }
-    let table = frame.voi_lut_sequence().ok().flatten().and_then(|all| all.first());
+
+    let table = frame
+        .voi_lut_sequence()
+        .ok()
+        .flatten()
+        .and_then(|tables| tables.first());
     if let Some(table) = table.filter(|table| !table.data.is_empty()) {
-        let (first, white) = (
-            i64::from(table.min_pixel_value),
-            2f64.powi(table.bits_stored.into()) - 1.0,
-        );
-        return Some(Box::new(move |sample| {
-            f64::from(*look_up(&table.data, value(sample) as i64 - first)) / white
-        }));
+        let first_index = i64::from(table.min_pixel_value);
+        let white = 2f64.powi(table.bits_stored.into()) - 1.0;
+        return Box::new(move |sample| f64::from(*look_up(&table.data, rescaled(sample) as i64 - first_index)) / white);
     }
+
+    // A negative rescale slope swaps the two ends of the range.
     let scanned = || samples.iter().filter(|sample| !is_padding(**sample));
-    let [one, other] = [scanned().min(), scanned().max()].map(|sample| value(sample.copied().unwrap_or(0)));
-    let (least, range) = (one.min(other), (one - other).abs().max(f64::MIN_POSITIVE));
-    Some(Box::new(move |sample| (value(sample) - least) / range))
+    let [start, end] = [scanned().min(), scanned().max()].map(|sample| rescaled(sample.copied().unwrap_or(0)));
+    let black = start.min(end);
+    let range = (start - end).abs().max(f64::MIN_POSITIVE);
+    Box::new(move |sample| (rescaled(sample) - black) / range)
 }
 
-/// Whether a sample only fills the corners outside the scan. Files mix up signed and unsigned numbers here, so the bits count.
-fn padding(file: &DefaultDicomObject) -> impl Fn(i64) -> bool {
-    let [value, limit] = PADDING.map(|tag| file.get(tag)?.to_int::<i32>().ok().map(|number| number as i16));
-    let range = value.map(|value| value.min(limit.unwrap_or(value))..=value.max(limit.unwrap_or(value)));
+/// Returns a function that tells whether a sample is padding, which fills the corners outside the scanned area.
+///
+/// Files confuse signed and unsigned values in the padding tags, so values are compared by their low 16 bits.
+fn padding_predicate(object: &DefaultDicomObject) -> impl Fn(i64) -> bool {
+    let [value, limit] = [PIXEL_PADDING_VALUE, PIXEL_PADDING_RANGE_LIMIT]
+        .map(|tag| object.get(tag)?.to_int::<i32>().ok().map(|number| number as i16));
+    let range = value.map(|value| {
+        let limit = limit.unwrap_or(value);
+        value.min(limit)..=value.max(limit)
+    });
     move |sample| range.as_ref().is_some_and(|range| range.contains(&(sample as i16)))
 }
 
-/// The first index and the values of one channel of the palette. It is not empty.
-fn palette(file: &DefaultDicomObject, channel: u16) -> Option<(i64, Vec<u8>)> {
-    let descriptor = file.get(Tag(0x0028, 0x1101 + channel))?.to_multi_int::<i64>().ok()?;
-    let &[count, first, bits] = &descriptor[..] else {
+/// Returns the first mapped index and the non-empty lookup table for one channel of the palette.
+fn read_palette(object: &DefaultDicomObject, channel: u16) -> Option<(i64, Vec<u8>)> {
+    let descriptor_tag = Tag(0x0028, 0x1101 + channel);
+    let data_tag = Tag(0x0028, 0x1201 + channel);
+    let descriptor = object.get(descriptor_tag)?.to_multi_int::<i64>().ok()?;
+    let &[entry_count, first_index, bits] = &descriptor[..] else {
         return None;
     };
-    let data = file.get(Tag(0x0028, 0x1201 + channel))?.to_bytes().ok()?;
-    let table: Vec<u8> = match data.len() as i64 == count {
-        true => data.to_vec(),
-        false => data
-            .as_chunks::<2>()
-            .0
-            .iter()
-            .map(|word| word[usize::from(bits > 8)])
-            .collect(),
+
+    let data = object.get(data_tag)?.to_bytes().ok()?;
+    let table: Vec<u8> = if data.len() as i64 == entry_count {
+        data.to_vec()
+    } else {
+        // Entries are 16-bit words. Keep the high byte, unless only the low one is used.
+        let words = data.as_chunks::<2>().0;
+        words.iter().map(|word| word[usize::from(bits > 8)]).collect()
     };
-    (!table.is_empty()).then_some((first, table))
+    (!table.is_empty()).then_some((first_index, table))
 }
 
-/// Indices beyond a table get its first or last value.
+/// Looks up `index`, clamped to the bounds of the non-empty `table`.
 fn look_up<T>(table: &[T], index: i64) -> &T {
     &table[index.clamp(0, table.len() as i64 - 1) as usize]
 }
@@ -272,8 +314,8 @@ mod tests {
 
     use super::*;
 
-    fn element(group: u16, number: u16, kind: &str, value: &[u8]) -> Vec<u8> {
-        let length = if kind == "OW" {
+    fn element(group: u16, number: u16, vr: &str, value: &[u8]) -> Vec<u8> {
+        let length = if vr == "OW" {
             [&[0; 2][..], &(value.len() as u32).to_le_bytes()].concat()
         } else {
             (value.len() as u16).to_le_bytes().into()
@@ -281,17 +323,17 @@ mod tests {
         [
             &group.to_le_bytes()[..],
             &number.to_le_bytes(),
-            kind.as_bytes(),
+            vr.as_bytes(),
             &length,
             value,
         ]
         .concat()
     }
 
-    /// Two frames of a CT, of four signed samples each, with a window from 0 to 100.
+    /// Builds a CT scan with two frames of four signed samples each, and a window from 0 to 100.
     fn file(photometric: &str) -> Vec<u8> {
         let number = |number, value: u16| element(0x28, number, "US", &value.to_le_bytes());
-        let text = |group, number, kind, text: &str| element(group, number, kind, text.as_bytes());
+        let text = |group, number, vr, text: &str| element(group, number, vr, text.as_bytes());
         let meta = [(2, "1.2\0"), (3, "1.3\0"), (0x10, "1.2.840.10008.1.2.1\0")]
             .map(|(n, uid)| text(2, n, "UI", uid))
             .concat();
@@ -340,24 +382,27 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_is_windowed_and_tells_nothing_of_the_patient() {
+    fn a_frame_is_windowed_and_its_metadata_has_no_patient_data() {
         for (photometric, expected) in [("MONOCHROME2 ", [0, 64, 191, 255]), ("MONOCHROME1 ", [255, 191, 64, 0])] {
             let file = file(photometric);
-            let picture = Decode {
+            let image = DecodeRequest {
                 max_pixels: 4,
-                needed: 1,
+                min_short_side: 1,
                 page: 1,
                 reserve: &mut |_| Ok(()),
             }
             .run(&file)
             .unwrap();
             assert_eq!(
-                picture.pixels.pixels().map(|pixel| pixel[1]).collect::<Vec<_>>(),
+                image.pixels.pixels().map(|pixel| pixel[1]).collect::<Vec<_>>(),
                 expected
             );
-            let told = json!({ "format": "DICOM", "width": 4, "height": 1, "bytes": file.len(), "page": 2, "pages": 2,
+            let expected_metadata = json!({ "format": "DICOM", "width": 4, "height": 1, "bytes": file.len(), "page": 2, "pages": 2,
                 "modality": "CT", "body_part": "HEAD", "series": "1.4" });
-            assert_eq!((json!(picture.facts), frames(&file)), (told, Some(2)));
+            assert_eq!(
+                (json!(image.metadata), frame_count(&file)),
+                (expected_metadata, Some(2))
+            );
         }
     }
 
@@ -366,9 +411,9 @@ mod tests {
         let file = file("MONOCHROME2 ");
         let data_set = memchr::memmem::find(&file, b"\x08\0\x20\0DA").unwrap();
         let pixels = |file| {
-            Decode {
+            DecodeRequest {
                 max_pixels: 4,
-                needed: 1,
+                min_short_side: 1,
                 page: 1,
                 reserve: &mut |_| Ok(()),
             }

@@ -1,149 +1,183 @@
-//! Develops the uncompressed sensor data of a DNG that has no large preview, at half its size. DNG 1.7, chapters 4 to 6.
+//! Develops the uncompressed sensor data of a DNG that has no large preview (DNG 1.7, chapters 4 to 6).
 //!
-//! Each 2 x 2 pixels of the colour filter become one. The picture gets the white balance of the shot, but not the camera's colour
-//! matrix or tone curve, so it is paler than a photo.
+//! Instead of demosaicing, each 2 x 2 block of the color filter array becomes one pixel, which halves the size. The
+//! as-shot white balance is applied, but not the camera's color matrix or tone curve, so the result is paler than the
+//! camera's JPEG would be.
 
 use image::metadata::Orientation;
 use image::{Rgb, RgbImage};
 
-use super::raw::{COLOUR_FILTER_ARRAY, DNG_VERSION, LINEAR_RAW};
-use super::tiff_directory::{BITS, COMPRESSION, Directory, ORIENTATION, PHOTOMETRIC, SAMPLES, STRIPS, Tiff};
-use crate::decode::Decoded;
+use super::raw::{COLOR_FILTER_ARRAY, DNG_VERSION, LINEAR_RAW};
+use super::tiff_directory::{
+    BITS_PER_SAMPLE, COMPRESSION, Directory, PHOTOMETRIC, SAMPLES_PER_PIXEL, STRIP_OFFSETS, Tiff,
+};
+use crate::decode::DecoderOutput;
 
-/// Memory for each pixel of the sensor: a quarter of a pixel, twice.
+/// The memory per sensor pixel, rounded up: two copies of an RGB image with a quarter as many pixels.
 pub(crate) const BYTES_PER_PIXEL: u64 = 2;
 
-const SIDES: [u16; 2] = [256, 257];
+const IMAGE_WIDTH: u16 = 256;
+const IMAGE_LENGTH: u16 = 257;
 const ROWS_PER_STRIP: u16 = 278;
-const TILE_SIDES: [u16; 2] = [322, 323];
-const TILES: u16 = 324;
-const PATTERN: u16 = 33422;
-const LINEARISATION: u16 = 50712;
-const BLACK: u16 = 50714;
-const WHITE: u16 = 50717;
-const NEUTRAL: u16 = 50728;
+const TILE_WIDTH: u16 = 322;
+const TILE_LENGTH: u16 = 323;
+const TILE_OFFSETS: u16 = 324;
+const CFA_PATTERN: u16 = 33422;
+const LINEARIZATION_TABLE: u16 = 50712;
+const BLACK_LEVEL: u16 = 50714;
+const WHITE_LEVEL: u16 = 50717;
+const AS_SHOT_NEUTRAL: u16 = 50728;
 
-pub(crate) struct Sensor<'a> {
+const UNCOMPRESSED: u32 = 1;
+/// The last index of the lookup table for gamma encoding.
+const MAX_GAMMA_INDEX: u16 = 4095;
+
+/// The location and layout of the sensor data in a DNG.
+pub(crate) struct SensorData<'a> {
     file: &'a [u8],
     is_big_endian: bool,
-    first: Directory<'a>,
-    data: Directory<'a>,
+    root: Directory<'a>,
+    /// The directory that describes the sensor data.
+    directory: Directory<'a>,
     pub(crate) size: (u32, u32),
-    /// The channels of 2 x 2 pixels behind a colour filter; `None` if each pixel has all.
-    pattern: Option<[u8; 4]>,
-    /// For each pixel, and the bits of each.
-    samples: usize,
-    bits: usize,
+    /// The RGB channel of each pixel in a 2 x 2 block of the color filter array, or `None` if there is no such filter.
+    cfa_pattern: Option<[u8; 4]>,
+    samples_per_pixel: usize,
+    bits_per_sample: usize,
 }
 
-impl<'a> Sensor<'a> {
-    /// `None` if `file` is no DNG, or has sensor data of another kind.
-    pub(crate) fn of(file: &'a [u8]) -> Option<Self> {
-        let tiff = Tiff::of(file)?;
+impl<'a> SensorData<'a> {
+    /// Returns `None` if `file` is not a DNG, or if its sensor data is compressed or has an unsupported layout.
+    pub(crate) fn from_file(file: &'a [u8]) -> Option<Self> {
+        let tiff = Tiff::new(file)?;
         let directories = tiff.directories();
-        let first = *directories
-            .first()
-            .filter(|first| first.number(DNG_VERSION).is_some())?;
-        let data = *directories
+        let root = *directories.first().filter(|root| root.number(DNG_VERSION).is_some())?;
+        let directory = *directories
             .iter()
-            .find(|d| matches!(d.number(PHOTOMETRIC), Some(COLOUR_FILTER_ARRAY | LINEAR_RAW)))?;
-        let (samples, bits) = (data.number(SAMPLES).unwrap_or(1) as usize, data.number(BITS)? as usize);
-        let pattern = match data.number(PHOTOMETRIC) {
-            Some(COLOUR_FILTER_ARRAY) => Some(<[u8; 4]>::try_from(data.bytes(PATTERN)?).ok()?),
+            .find(|directory| matches!(directory.number(PHOTOMETRIC), Some(COLOR_FILTER_ARRAY | LINEAR_RAW)))?;
+
+        let samples_per_pixel = directory.number(SAMPLES_PER_PIXEL).unwrap_or(1) as usize;
+        let bits_per_sample = directory.number(BITS_PER_SAMPLE)? as usize;
+        let cfa_pattern = match directory.number(PHOTOMETRIC) {
+            Some(COLOR_FILTER_ARRAY) => Some(<[u8; 4]>::try_from(directory.bytes(CFA_PATTERN)?).ok()?),
             _ => None,
         };
-        let size = (data.number(SIDES[0])?, data.number(SIDES[1])?);
-        let is_known = pattern.map_or([1, 3].contains(&samples), |pattern| {
-            samples == 1 && pattern.iter().all(|c| *c < 3)
-        });
-        (is_known && data.number(COMPRESSION) == Some(1) && (8..=16).contains(&bits) && size.0.min(size.1) >= 2)
-            .then_some(Self {
-                file,
-                is_big_endian: tiff.big_endian,
-                first,
-                data,
-                size,
-                pattern,
-                samples,
-                bits,
-            })
-    }
+        let size = (directory.number(IMAGE_WIDTH)?, directory.number(IMAGE_LENGTH)?);
 
-    /// `None` if data are missing.
-    pub(crate) fn develop(&self) -> Option<Decoded> {
-        let (data, (width, height)) = (self.data, self.size);
-        let tile = TILE_SIDES.map(|tag| data.number(tag));
-        let tile = [
-            tile[0].unwrap_or(width),
-            tile[1].or(data.number(ROWS_PER_STRIP)).unwrap_or(height),
-        ]
-        .map(|n| n.max(1) as usize);
-        let starts = Vec::from_iter(data.numbers(TILES).chain(data.numbers(STRIPS)));
-        let (across, row_bytes) = (
-            (width as usize).div_ceil(tile[0]),
-            (tile[0] * self.samples * self.bits).div_ceil(8),
-        );
-        let levels = self.levels();
-        let sample = |x: usize, y: usize, channel: usize| {
-            let row = *starts.get(y / tile[1] * across + x / tile[0])? as usize + y % tile[1] * row_bytes;
-            Some(levels[self.read(self.file.get(row..)?, x % tile[0] * self.samples + channel)?])
+        let has_known_channels = match cfa_pattern {
+            Some(pattern) => samples_per_pixel == 1 && pattern.iter().all(|channel| *channel < 3),
+            None => matches!(samples_per_pixel, 1 | 3),
         };
-        let mut neutral = self
-            .first
-            .fractions(NEUTRAL)
-            .map(|share| share.clamp(0.05, 20.0) as f32);
-        let neutral = [(); 3].map(|()| neutral.next().unwrap_or(1.0));
-        let gamma =
-            Vec::from_iter((0..4096_u16).map(|level| ((f32::from(level) / 4095.0).powf(1.0 / 2.2) * 255.0) as u8));
-        let mut pixels = RgbImage::new(width / 2, height / 2);
-        for (x, y, pixel) in pixels.enumerate_pixels_mut() {
-            let (left, top, mut colour) = (2 * x as usize, 2 * y as usize, [0.0; 3]);
-            match self.pattern {
-                Some(pattern) => (0..4).try_for_each(|at| {
-                    sample(left + at % 2, top + at / 2, 0).map(|level| colour[usize::from(pattern[at])] = level)
-                }),
-                None => (0..3).try_for_each(|at| sample(left, top, at % self.samples).map(|level| colour[at] = level)),
-            }?;
-            *pixel = Rgb([0, 1, 2].map(|at| gamma[((colour[at] / neutral[at] * 4095.0) as usize).min(4095)]));
-        }
-        let orientation = self
-            .first
-            .number(ORIENTATION)
-            .and_then(|tag| Orientation::from_exif(tag.try_into().ok()?));
-        Some(Decoded {
-            orientation: orientation.unwrap_or(Orientation::NoTransforms),
-            ..Decoded::of(pixels)
+        let is_supported = has_known_channels
+            && directory.number(COMPRESSION) == Some(UNCOMPRESSED)
+            && (8..=16).contains(&bits_per_sample)
+            && size.0.min(size.1) >= 2;
+        is_supported.then_some(Self {
+            file,
+            is_big_endian: tiff.big_endian,
+            root,
+            directory,
+            size,
+            cfa_pattern,
+            samples_per_pixel,
+            bits_per_sample,
         })
     }
 
-    /// The light from 0 to 1 for each stored number.
-    fn levels(&self) -> Vec<f32> {
-        let number = |tag| {
-            self.data
-                .number(tag)
-                .map(f64::from)
-                .or_else(|| self.data.fractions(tag).next())
+    /// Converts the sensor data to an RGB image of half the size. Returns `None` if the data is truncated.
+    pub(crate) fn develop(&self) -> Option<DecoderOutput> {
+        let directory = self.directory;
+        let (width, height) = self.size;
+
+        // A strip is treated as a tile that is as wide as the image.
+        let tile_width = directory.number(TILE_WIDTH).unwrap_or(width).max(1) as usize;
+        let tile_height = directory.number(TILE_LENGTH).or(directory.number(ROWS_PER_STRIP));
+        let tile_height = tile_height.unwrap_or(height).max(1) as usize;
+        let tile_offsets: Vec<u32> = directory
+            .numbers(TILE_OFFSETS)
+            .chain(directory.numbers(STRIP_OFFSETS))
+            .collect();
+        let tiles_across = (width as usize).div_ceil(tile_width);
+        let row_bytes = (tile_width * self.samples_per_pixel * self.bits_per_sample).div_ceil(8);
+
+        let levels = self.linear_levels();
+        let level_at = |x: usize, y: usize, channel: usize| {
+            let tile_offset = *tile_offsets.get(y / tile_height * tiles_across + x / tile_width)? as usize;
+            let row = self.file.get(tile_offset + y % tile_height * row_bytes..)?;
+            let sample = self.read_sample(row, x % tile_width * self.samples_per_pixel + channel)?;
+            Some(levels[sample])
         };
-        let (black, white) = (
-            number(BLACK).unwrap_or(0.0),
-            number(WHITE).unwrap_or(f64::from((1 << self.bits) - 1)),
-        );
-        let table = Vec::from_iter(self.data.numbers(LINEARISATION).take(1 << 16));
-        let linear = |stored: u32| f64::from(*table.get(stored as usize).or(table.last()).unwrap_or(&stored));
-        (0..1 << self.bits)
-            .map(|stored| ((linear(stored) - black) / (white - black).max(1.0)) as f32)
+
+        let neutral = self.as_shot_neutral();
+        let max_index = f32::from(MAX_GAMMA_INDEX);
+        let gamma: Vec<u8> = (0..=MAX_GAMMA_INDEX)
+            .map(|index| ((f32::from(index) / max_index).powf(1.0 / 2.2) * 255.0) as u8)
+            .collect();
+        let encode = |light: f32| gamma[((light * max_index) as usize).min(usize::from(MAX_GAMMA_INDEX))];
+
+        let mut pixels = RgbImage::new(width / 2, height / 2);
+        for (x, y, pixel) in pixels.enumerate_pixels_mut() {
+            let left = 2 * x as usize;
+            let top = 2 * y as usize;
+            let mut color = [0.0_f32; 3];
+            if let Some(pattern) = self.cfa_pattern {
+                for (cell, channel) in pattern.into_iter().enumerate() {
+                    color[usize::from(channel)] = level_at(left + cell % 2, top + cell / 2, 0)?;
+                }
+            } else {
+                for (channel, level) in color.iter_mut().enumerate() {
+                    *level = level_at(left, top, channel % self.samples_per_pixel)?;
+                }
+            }
+            *pixel = Rgb([0, 1, 2].map(|channel| encode(color[channel] / neutral[channel])));
+        }
+
+        Some(DecoderOutput {
+            orientation: self.root.orientation().unwrap_or(Orientation::NoTransforms),
+            ..DecoderOutput::from_pixels(pixels)
+        })
+    }
+
+    /// Returns the white balance: the relative level of each channel for a neutral gray.
+    fn as_shot_neutral(&self) -> [f32; 3] {
+        let mut neutral = [1.0; 3];
+        for (level, stored) in neutral.iter_mut().zip(self.root.rationals(AS_SHOT_NEUTRAL)) {
+            *level = stored.clamp(0.05, 20.0) as f32;
+        }
+        neutral
+    }
+
+    /// Returns a lookup table from stored samples to linear light, where 0 is the black level and 1 the white level.
+    fn linear_levels(&self) -> Vec<f32> {
+        let level = |tag| {
+            let integer = self.directory.number(tag).map(f64::from);
+            integer.or_else(|| self.directory.rationals(tag).next())
+        };
+        let black = level(BLACK_LEVEL).unwrap_or(0.0);
+        let white = level(WHITE_LEVEL).unwrap_or(f64::from((1 << self.bits_per_sample) - 1));
+
+        let table: Vec<u32> = self.directory.numbers(LINEARIZATION_TABLE).take(1 << 16).collect();
+        let linearize = |stored: u32| f64::from(*table.get(stored as usize).or(table.last()).unwrap_or(&stored));
+        (0..1 << self.bits_per_sample)
+            .map(|stored| ((linearize(stored) - black) / (white - black).max(1.0)) as f32)
             .collect()
     }
 
-    /// The sample at a position of a row. Those of odd widths are packed, the highest bit first.
-    fn read(&self, row: &[u8], position: usize) -> Option<usize> {
-        let (start, end) = (position * self.bits, (position + 1) * self.bits);
-        let bytes = row.get(start / 8..end.div_ceil(8))?;
+    /// Reads the sample with the given `index` from a row.
+    ///
+    /// 16-bit samples have the file's byte order. Shorter samples are packed, most significant bit first.
+    fn read_sample(&self, row: &[u8], index: usize) -> Option<usize> {
+        let bits = self.bits_per_sample;
+        let start_bit = index * bits;
+        let end_bit = start_bit + bits;
+        let bytes = row.get(start_bit / 8..end_bit.div_ceil(8))?;
+
         Some(match bytes {
-            [low, high] if self.bits == 16 && !self.is_big_endian => u16::from_le_bytes([*low, *high]).into(),
+            [low, high] if bits == 16 && !self.is_big_endian => u16::from_le_bytes([*low, *high]).into(),
             _ => {
-                let all = bytes.iter().fold(0, |all, byte| all << 8 | usize::from(*byte));
-                all >> (end.next_multiple_of(8) - end) & ((1 << self.bits) - 1)
+                let packed = bytes.iter().fold(0, |packed, byte| packed << 8 | usize::from(*byte));
+                let trailing_bits = end_bit.next_multiple_of(8) - end_bit;
+                (packed >> trailing_bits) & ((1 << bits) - 1)
             }
         })
     }
@@ -158,29 +192,33 @@ mod tests {
     fn four_pixels_of_the_sensor_become_one() {
         let pattern = u32::from_le_bytes([0, 1, 1, 2]);
         // Red is at the white level, green at a quarter of it, and blue is black.
-        let (words, packed) = (
-            [4095_u16, 1024, 1024, 0].map(u16::to_le_bytes).concat(),
-            [0xFF, 0xF4, 0, 0x40, 0, 0],
-        );
+        let words = [4095_u16, 1024, 1024, 0].map(u16::to_le_bytes).concat();
+        let packed = [0xFF, 0xF4, 0, 0x40, 0, 0];
         for (bits, data) in [(16, &words[..]), (12, &packed)] {
-            let kind = [
+            let format_tags = [
                 (DNG_VERSION, 1),
-                (PHOTOMETRIC, COLOUR_FILTER_ARRAY),
+                (PHOTOMETRIC, COLOR_FILTER_ARRAY),
                 (COMPRESSION, 1),
-                (PATTERN, pattern),
+                (CFA_PATTERN, pattern),
             ];
             let file = |start| {
                 tiff(
                     data,
                     &[&[
-                        &kind[..],
-                        &[(256, 2), (257, 2), (BITS, bits), (WHITE, 4095), (STRIPS, start)],
+                        &format_tags[..],
+                        &[
+                            (256, 2),
+                            (257, 2),
+                            (BITS_PER_SAMPLE, bits),
+                            (WHITE_LEVEL, 4095),
+                            (STRIP_OFFSETS, start),
+                        ],
                     ]
                     .concat()],
                 )
             };
             let develop = |file: Vec<u8>| {
-                Sensor::of(&file)
+                SensorData::from_file(&file)
                     .unwrap()
                     .develop()
                     .map(|decoded| decoded.pixels.into_raw())

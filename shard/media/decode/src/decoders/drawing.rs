@@ -1,69 +1,84 @@
-//! What formats without pixels of their own share: the size at which they are drawn, and their text.
+//! Code that the vector formats PDF and SVG share: choosing the size to render at, and storing extracted text.
 
 use image::RgbImage;
 
-use crate::decode::{Decode, Decoded, area};
+use crate::decode::{DecodeRequest, DecoderOutput, area};
 use crate::error::{DecodeError, damaged};
 use crate::format::Format;
 
-/// The shorter side in pixels: as a rule, and if more are needed. Only the latter depends on the caller, so embeddings do not.
-const SHORT: [u32; 2] = [1024, 1600];
-const MAX_LONG: f32 = 8192.0;
-/// Memory for each pixel, in bytes: the canvas, some layers, and the result.
+/// The usual length of the shorter side, in pixels. Callers that need fewer pixels all get this size, so embeddings do
+/// not depend on the caller.
+const DEFAULT_SHORT_SIDE: u32 = 1024;
+/// The maximum length of the shorter side, for callers that need more pixels.
+const MAX_SHORT_SIDE: u32 = 1600;
+const MAX_LONG_SIDE: f32 = 8192.0;
+/// The memory per pixel for the canvas, a few layers, and the output.
 const BYTES_PER_PIXEL: u64 = 32;
-/// Memory for the pictures inside, in bytes. The sandbox spares as much again, so a scan of A4 at 600 dpi fits.
-const EMBEDDED_BYTES: u64 = 256 << 20;
-/// As `omma_common::limits::MAX_EXTRACTED_TEXT_BYTES`.
+/// The memory for embedded images. The sandbox allows the same amount again as headroom, so an A4 scan at 600 dpi fits.
+const EMBEDDED_IMAGE_BYTES: u64 = 256 << 20;
+/// Equal to `omma_common::limits::MAX_EXTRACTED_TEXT_BYTES`.
 pub(super) const MAX_TEXT_BYTES: usize = 8 << 10;
+const MAX_TITLE_BYTES: usize = 256;
 
-impl Decode<'_> {
-    /// The size in pixels for a drawing of this size in its own units. Reserves the memory for it and its `file`.
-    pub(super) fn canvas(
+impl DecodeRequest<'_> {
+    /// Chooses the canvas size in pixels for a drawing whose size is given in the document's units, and reserves the
+    /// memory for parsing and rendering `file`.
+    pub(super) fn reserve_canvas(
         &mut self,
         format: Format,
         file: &[u8],
         (width, height): (f32, f32),
     ) -> Result<(u32, u32), DecodeError> {
         if !(width * height).is_normal() || width.min(height) < 0.0 {
-            return Err(damaged(
-                format.name(),
-                format!("it declares a size of {width} x {height}"),
-            ));
+            let reason = format!("it declares a size of {width} x {height}");
+            return Err(damaged(format.name(), reason));
         }
-        let short = self.needed.clamp(SHORT[0], SHORT[1]) as f32;
-        let scale = (short / width.min(height)).min(MAX_LONG / width.max(height));
-        let scale = scale.min((0.99 * self.max_pixels as f32 / (width * height)).sqrt());
-        let [across, down] = [width, height].map(|side| ((side * scale).round() as u32).max(1));
-        self.check_size(format, (across, down))?;
-        (self.reserve)(parsing_bytes(file) + EMBEDDED_BYTES + area((across, down)) * BYTES_PER_PIXEL)?;
-        Ok((across, down))
+
+        let short_side = self.min_short_side.clamp(DEFAULT_SHORT_SIDE, MAX_SHORT_SIDE) as f32;
+        let scale_for_sides = (short_side / width.min(height)).min(MAX_LONG_SIDE / width.max(height));
+        // The margin of 1 % leaves room for rounding the sides up.
+        let scale_for_area = (0.99 * self.max_pixels as f32 / (width * height)).sqrt();
+        let scale = scale_for_sides.min(scale_for_area);
+        let scaled = |side: f32| ((side * scale).round() as u32).max(1);
+        let canvas = (scaled(width), scaled(height));
+
+        self.check_size(format, canvas)?;
+        (self.reserve)(parsing_bytes(file) + EMBEDDED_IMAGE_BYTES + area(canvas) * BYTES_PER_PIXEL)?;
+        Ok(canvas)
     }
 }
 
-/// Memory for the structure of a file, in bytes.
+/// Estimates the memory for the parsed structure of a file.
 pub(crate) fn parsing_bytes(file: &[u8]) -> u64 {
     3 * file.len() as u64
 }
 
-/// A drawing with its `text`, which is not in its pixels for sure, and with its `title`.
-pub(super) fn drawn(pixels: RgbImage, text: &str, title: &str) -> Decoded {
-    let mut decoded = Decoded::of(pixels).with("document", true);
-    for (name, text, most) in [("page_text", text, MAX_TEXT_BYTES), ("title", title, 256)] {
-        let line = |line: &str| {
-            Vec::from_iter(
-                line.split(|c: char| c.is_whitespace() || c.is_control())
-                    .filter(|word| !word.is_empty()),
-            )
-            .join(" ")
-        };
-        let text = Vec::from_iter(text.lines().map(line).filter(|line| !line.is_empty())).join("\n");
-        if !text.is_empty() {
-            decoded
-                .facts
-                .insert(name.to_owned(), text[..text.floor_char_boundary(most)].into());
+/// Combines a rendered page with its text and title. The text is not necessarily visible in the pixels.
+pub(super) fn document_output(pixels: RgbImage, text: &str, title: &str) -> DecoderOutput {
+    let mut output = DecoderOutput::from_pixels(pixels).with_trait_if("document", true);
+    for (name, value, max_bytes) in [("page_text", text, MAX_TEXT_BYTES), ("title", title, MAX_TITLE_BYTES)] {
+        let value = normalize_whitespace(value);
+        if !value.is_empty() {
+            let truncated = &value[..value.floor_char_boundary(max_bytes)];
+            output.metadata.insert(name.to_owned(), truncated.into());
         }
     }
-    decoded
+    output
+}
+
+/// Replaces each run of whitespace and control characters within a line with one space, and removes empty lines.
+fn normalize_whitespace(text: &str) -> String {
+    let mut lines = Vec::new();
+    for line in text.lines() {
+        let words: Vec<&str> = line
+            .split(|c: char| c.is_whitespace() || c.is_control())
+            .filter(|word| !word.is_empty())
+            .collect();
+        if !words.is_empty() {
+            lines.push(words.join(" "));
+        }
+    }
+    lines.join("\n")
 }
 
 #[cfg(test)]

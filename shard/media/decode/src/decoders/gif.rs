@@ -1,49 +1,55 @@
-//! Reads the size of a GIF's first frame, which may exceed the screen size in the file header. GIF89a, 20 and 24.
+//! Reads the size of a GIF's first frame, which may exceed the logical screen size in the file header, and detects
+//! animations (GIF89a, sections 20 and 24).
 
-/// Bytes of the signature and the screen descriptor, before the colour table.
+/// The length of the signature and the logical screen descriptor, which precede the global color table.
 const HEADER_BYTES: usize = 13;
-const EXTENSION: u8 = 0x21;
-const IMAGE: u8 = 0x2C;
+const EXTENSION_INTRODUCER: u8 = 0x21;
+const IMAGE_SEPARATOR: u8 = 0x2C;
 
-/// Width and height of the first frame, and what follows its marker. `None` if there is none, or invalid data before.
+/// Returns the width and height of the first frame, and the bytes after its image separator.
+///
+/// Returns `None` if there is no frame, or if invalid data precedes it.
 pub(crate) fn first_frame(gif: &[u8]) -> Option<((u32, u32), &[u8])> {
     let (header, rest) = gif.split_at_checked(HEADER_BYTES)?;
-    let frame = next_frame(rest.get(colour_table_bytes(header[10])..)?)?;
-    let &[a, b, c, d] = frame.get(4..8)? else { return None };
-    Some((
-        (u16::from_le_bytes([a, b]).into(), u16::from_le_bytes([c, d]).into()),
-        frame,
-    ))
+    let screen_flags = header[10];
+    let frame = next_frame(rest.get(color_table_bytes(screen_flags)..)?)?;
+
+    let &[width_low, width_high, height_low, height_high] = frame.get(4..8)? else {
+        return None;
+    };
+    let width = u16::from_le_bytes([width_low, width_high]);
+    let height = u16::from_le_bytes([height_low, height_high]);
+    Some(((width.into(), height.into()), frame))
 }
 
-/// Whether another frame follows `frame`, which begins behind its marker.
+/// Whether another frame follows `frame`, which starts just after its image separator.
 pub(crate) fn has_next_frame(frame: &[u8]) -> bool {
     let next = || {
-        // Position and size, flags, an optional colour table, the code size.
-        let data = frame.get(10 + colour_table_bytes(*frame.get(8)?)..)?;
+        // Skip the position and size (8 bytes), the flags, the optional local color table, and the LZW code size.
+        let data = frame.get(10 + color_table_bytes(*frame.get(8)?)..)?;
         next_frame(skip_sub_blocks(data)?)
     };
     next().is_some()
 }
 
-/// Bytes of the colour table that `flags` declare: three per colour.
-fn colour_table_bytes(flags: u8) -> usize {
+/// Returns the length of the color table that `flags` declares. Each color takes three bytes.
+fn color_table_bytes(flags: u8) -> usize {
     if flags & 0x80 != 0 { 3 << ((flags & 7) + 1) } else { 0 }
 }
 
-/// The next frame, from behind its marker on.
+/// Skips extensions, and returns the bytes after the next image separator.
 fn next_frame(mut rest: &[u8]) -> Option<&[u8]> {
     loop {
         let (kind, after) = rest.split_first()?;
         rest = match *kind {
-            EXTENSION => skip_sub_blocks(after.get(1..)?)?,
-            IMAGE => return Some(after),
+            EXTENSION_INTRODUCER => skip_sub_blocks(after.get(1..)?)?,
+            IMAGE_SEPARATOR => return Some(after),
             _ => return None,
         }
     }
 }
 
-/// The data behind a sequence of sub-blocks, which ends with an empty one.
+/// Returns the bytes after a sequence of sub-blocks, which an empty sub-block terminates.
 fn skip_sub_blocks(mut rest: &[u8]) -> Option<&[u8]> {
     loop {
         let (size, after) = rest.split_first()?;
@@ -69,32 +75,64 @@ pub(crate) mod tests {
         .concat();
         gif.extend([0, 0, 0, 255, 255, 255]);
         gif.extend(extensions.concat());
-        gif.push(IMAGE);
+        gif.push(IMAGE_SEPARATOR);
         gif.extend([[0, 0], [0, 0], frame.0.to_le_bytes(), frame.1.to_le_bytes()].concat());
         gif.extend([0, 2, 2, 0x4C, 0x01, 0, 0x3B]);
         gif
     }
 
     #[test]
-    fn finds_the_frame_behind_tables_and_extensions() {
-        let control = [EXTENSION, 0xF9, 4, 0, 0, 0, 0, 0];
+    fn finds_the_frame_after_tables_and_extensions() {
+        let control = [EXTENSION_INTRODUCER, 0xF9, 4, 0, 0, 0, 0, 0];
         let comment = [
-            &[EXTENSION, 0xFE, 2, IMAGE, IMAGE, 1, IMAGE, 0][..],
-            &[EXTENSION, 0xFE, 0],
+            &[
+                EXTENSION_INTRODUCER,
+                0xFE,
+                2,
+                IMAGE_SEPARATOR,
+                IMAGE_SEPARATOR,
+                1,
+                IMAGE_SEPARATOR,
+                0,
+            ][..],
+            &[EXTENSION_INTRODUCER, 0xFE, 0],
         ]
         .concat();
         for extensions in [&[][..], &[&control[..]], &[&comment, &control]] {
             let gif = gif((1, 1), (300, 200), extensions);
             assert_eq!(first_frame(&gif).unwrap().0, (300, 200));
-            let whole = gif.len() - 7;
+            let descriptor_end = gif.len() - 7;
             for end in 0..gif.len() {
-                assert_eq!(first_frame(&gif[..end]).is_some(), end >= whole, "{end}");
+                assert_eq!(first_frame(&gif[..end]).is_some(), end >= descriptor_end, "{end}");
             }
         }
-        let frame = [IMAGE, 0, 0, 0, 0, 1, 0, 1, 0, 0x80, 0, 0, 0, 1, 1, 1, 2, 1, 0, 0];
-        let two = gif((1, 1), (300, 200), &[&frame]);
+        let frame = [
+            IMAGE_SEPARATOR,
+            0,
+            0,
+            0,
+            0,
+            1,
+            0,
+            1,
+            0,
+            0x80,
+            0,
+            0,
+            0,
+            1,
+            1,
+            1,
+            2,
+            1,
+            0,
+            0,
+        ];
+        let two_frames = gif((1, 1), (300, 200), &[&frame]);
         let is_animated = |gif: &[u8]| has_next_frame(first_frame(gif).unwrap().1);
-        assert!(is_animated(&two) && !is_animated(&two[..39]) && !is_animated(&gif((1, 1), (300, 200), &[])));
+        assert!(
+            is_animated(&two_frames) && !is_animated(&two_frames[..39]) && !is_animated(&gif((1, 1), (300, 200), &[]))
+        );
         let trailer_first = gif((1, 1), (300, 200), &[&[0x3B]]);
         assert_eq!(first_frame(&trailer_first), None);
     }

@@ -1,4 +1,4 @@
-//! Decodes HEIC and AVIF: still pictures in the video formats HEVC and AV1, in the container HEIF (ISO/IEC 23008-12).
+//! Decodes HEIC and AVIF, which are still images coded with HEVC and AV1 in a HEIF container (ISO/IEC 23008-12).
 
 mod libheif;
 
@@ -6,78 +6,103 @@ use std::borrow::Cow;
 
 use image::{DynamicImage, RgbImage, RgbaImage};
 pub use libheif::load as load_libheif;
-use libheif::{Error, Primary};
+use libheif::{Error, PrimaryImage};
 
-use crate::colours::SrgbConversion;
-use crate::decode::{Decode, Decoded, TRUNCATED, area, opaque};
+use crate::color::SrgbConversion;
+use crate::decode::{DecodeRequest, DecoderOutput, TRUNCATED, area, flatten_to_rgb};
 use crate::error::{DecodeError, damaged, unreadable};
 use crate::format::Format;
 
-/// Memory that libheif and its decoders need per pixel, in bytes, with our copy: for 8 bits and 4:2:0 about half of it.
+/// The memory per pixel for libheif, its codecs, and our copy of the pixels. 8-bit 4:2:0 images need about half of it.
 const BYTES_PER_PIXEL: u64 = 14;
 const PACKAGES: &str = "Debian and Ubuntu: libheif1, from version 1.17 on with libheif-plugin-libde265 and \
     libheif-plugin-dav1d; Fedora: libheif-freeworld; macOS: `brew install libheif`";
 
-impl Decode<'_> {
-    pub(crate) fn heif(&mut self, format: Format, picture: &[u8]) -> Result<Decoded, DecodeError> {
-        let (error, file) = (|error| refusal(format.name(), error), without_shared_items(picture));
-        let primary = Primary::open(&file).map_err(error)?;
+/// The length of a box header: the size and the type.
+const BOX_HEADER_BYTES: usize = 8;
+/// The length of the header of a "full box", which also has a version and flags.
+const FULL_BOX_HEADER_BYTES: usize = 12;
+
+impl DecodeRequest<'_> {
+    pub(crate) fn decode_heif(&mut self, format: Format, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
+        let map_error = |error| map_libheif_error(format.name(), error);
+        let file = hide_multi_item_references(file);
+        let primary = PrimaryImage::open(&file).map_err(map_error)?;
         self.check_size(format, primary.size())?;
         (self.reserve)(area(primary.size()) * BYTES_PER_PIXEL)?;
-        // It is turned by the container's properties. An orientation in the Exif data only repeats these.
-        let ((width, height), mut bytes) = primary.decode().map_err(error)?;
+
+        // libheif applies the container's rotation. An Exif orientation only repeats it, and is ignored.
+        let ((width, height), mut bytes) = primary.decode().map_err(map_error)?;
         self.check_size(format, (width, height))?;
-        // libheif leaves the range of a gray picture as it is.
+
+        // libheif does not expand limited-range monochrome images. The cheap test comes first, because
+        // `is_limited_range_gray` decodes the image again.
         let channels = if primary.has_alpha() { 4 } else { 3 };
-        if is_pale_gray(&bytes, channels) && primary.is_limited_gray() {
-            bytes.chunks_exact_mut(channels).for_each(stretch);
+        if looks_like_limited_range_gray(&bytes, channels) && primary.is_limited_range_gray() {
+            bytes.chunks_exact_mut(channels).for_each(expand_to_full_range);
         }
         if primary.is_premultiplied() {
-            bytes.as_chunks_mut().0.iter_mut().for_each(divide_by_alpha);
+            bytes.as_chunks_mut().0.iter_mut().for_each(unpremultiply);
         }
-        let image = match primary.has_alpha() {
-            true => RgbaImage::from_raw(width, height, bytes).map(DynamicImage::from),
-            false => RgbImage::from_raw(width, height, bytes).map(DynamicImage::from),
+
+        let image = if primary.has_alpha() {
+            RgbaImage::from_raw(width, height, bytes).map(DynamicImage::from)
+        } else {
+            RgbImage::from_raw(width, height, bytes).map(DynamicImage::from)
         };
-        let pixels = opaque(image.ok_or_else(|| unreadable(format.name(), "pixels are missing"))?);
-        let by_codes = primary
-            .colour_codes()
-            .and_then(|(primaries, transfer)| SrgbConversion::of_codes(primaries, transfer));
-        let colours = match (primary.profile(), by_codes) {
-            (_, hdr @ Some(SrgbConversion::Hdr(_))) | (None, hdr) => hdr,
-            (Some(profile), _) => SrgbConversion::of(&profile, false),
-        };
-        let is_hdr = matches!(colours, Some(SrgbConversion::Hdr(_)));
-        let decoded = Decoded {
-            colours,
+        let image = image.ok_or_else(|| unreadable(format.name(), "pixels are missing"))?;
+        let pixels = flatten_to_rgb(image);
+
+        let color_conversion = choose_color_conversion(&primary);
+        let is_hdr = matches!(color_conversion, Some(SrgbConversion::Hdr(_)));
+        let output = DecoderOutput {
+            color_conversion,
             exif: primary.exif(),
-            ..Decoded::of(pixels)
+            ..DecoderOutput::from_pixels(pixels)
         };
-        Ok(decoded
-            .with("high_depth", is_hdr)
-            .with("transparency", primary.has_alpha()))
+        Ok(output
+            .with_trait_if("high_depth", is_hdr)
+            .with_trait_if("transparency", primary.has_alpha()))
     }
 }
 
-/// Whether all pixels are gray, and hardly any is black or white: compression overshoots the range a little.
-fn is_pale_gray(pixels: &[u8], channels: usize) -> bool {
-    let pixels = pixels.chunks_exact(channels);
-    let extreme = || pixels.clone().filter(|pixel| !(8..=247).contains(&pixel[0])).count();
-    pixels.clone().all(|pixel| pixel[0] == pixel[1] && pixel[1] == pixel[2]) && extreme() <= pixels.len() / 1000
+/// An ICC profile takes precedence over the H.273 code points, unless these declare HDR.
+fn choose_color_conversion(primary: &PrimaryImage<'_>) -> Option<SrgbConversion> {
+    let from_cicp = primary
+        .cicp()
+        .and_then(|(primaries, transfer)| SrgbConversion::from_cicp(primaries, transfer));
+    let is_hdr = matches!(from_cicp, Some(SrgbConversion::Hdr(_)));
+
+    match primary.icc_profile() {
+        Some(profile) if !is_hdr => SrgbConversion::from_icc_profile(&profile, false),
+        _ => from_cicp,
+    }
 }
 
-fn stretch(pixel: &mut [u8]) {
+/// Whether all pixels are gray, and almost none is near black or white. Compression overshoots the range a little.
+fn looks_like_limited_range_gray(pixels: &[u8], channels: usize) -> bool {
+    let pixels = pixels.chunks_exact(channels);
+    if !pixels.clone().all(|pixel| pixel[0] == pixel[1] && pixel[1] == pixel[2]) {
+        return false;
+    }
+
+    let out_of_range_count = pixels.clone().filter(|pixel| !(8..=247).contains(&pixel[0])).count();
+    out_of_range_count <= pixels.len() / 1000
+}
+
+/// Maps a gray pixel from the range 16 to 235 onto the range 0 to 255.
+fn expand_to_full_range(pixel: &mut [u8]) {
     let gray = ((f32::from(pixel[0]) - 16.0) * (255.0 / 219.0)).round() as u8;
     pixel[..3].fill(gray);
 }
 
-fn divide_by_alpha([red, green, blue, alpha]: &mut [u8; 4]) {
-    for colour in [red, green, blue] {
-        *colour = (u32::from(*colour) * 255 / u32::from(*alpha).max(1)).min(255) as u8;
+fn unpremultiply([red, green, blue, alpha]: &mut [u8; 4]) {
+    for value in [red, green, blue] {
+        *value = (u32::from(*value) * 255 / u32::from(*alpha).max(1)).min(255) as u8;
     }
 }
 
-fn refusal(format: &str, error: Error) -> DecodeError {
+fn map_libheif_error(format: &str, error: Error) -> DecodeError {
     match error {
         Error::NotInstalled => DecodeError::Unsupported(format!(
             "{format} pictures need the library libheif: install it ({PACKAGES}), and start Omma again"
@@ -86,37 +111,60 @@ fn refusal(format: &str, error: Error) -> DecodeError {
             "libheif has no decoder for this {format} picture: install one ({PACKAGES}), and start Omma again"
         )),
         Error::Truncated => damaged(format, TRUNCATED),
-        // Each version calls some good files invalid.
+        // Every version of libheif rejects some valid files, so the file is not reported as damaged.
         Error::Other { version, message } => unreadable(format, format!("libheif {version} says: {message}")),
     }
 }
 
-/// Hides the references from one item to several: iPhones since iOS 18 attach their gain map and Exif data both to the photo and
-/// to its HDR form, and libheif before 1.18 refuses the whole file for that. ISO/IEC 14496-12, 8.11.12.
-fn without_shared_items(picture: &[u8]) -> Cow<'_, [u8]> {
-    let mut file = Cow::Borrowed(picture);
-    let inside = |from: usize, to: usize, kind: &[u8]| boxes(picture, from, to).find(|(.., own)| *own == kind);
-    // Both boxes begin with their version and flags.
-    let references = inside(0, picture.len(), b"meta").and_then(|(at, end, _)| inside(at + 12, end, b"iref"));
-    let Some((start, end, _)) = references else { return file };
-    let id_bytes = if picture.get(start + 8) == Some(&0) { 2 } else { 4 };
-    for (at, _, kind) in boxes(picture, start + 12, end) {
-        let count = picture.get(at + 8 + id_bytes..at + 10 + id_bytes);
-        if matches!(kind, b"auxl" | b"cdsc") && count.is_some_and(|count| count > &[0, 1][..]) {
-            file.to_mut()[at + 4..at + 8].copy_from_slice(b"skip");
+/// Disables the `auxl` and `cdsc` references that point to more than one item (ISO/IEC 14496-12, section 8.11.12).
+///
+/// Since iOS 18, iPhones attach the gain map and the Exif data to both the photo and its HDR version. libheif before
+/// 1.18 rejects the whole file because of that.
+fn hide_multi_item_references(file: &[u8]) -> Cow<'_, [u8]> {
+    let mut patched = Cow::Borrowed(file);
+    let find_box = |start: usize, end: usize, kind: &[u8]| boxes(file, start, end).find(|found| found.kind == kind);
+    let Some(meta) = find_box(0, file.len(), b"meta") else {
+        return patched;
+    };
+    let Some(iref) = find_box(meta.start + FULL_BOX_HEADER_BYTES, meta.end, b"iref") else {
+        return patched;
+    };
+
+    let version = file.get(iref.start + BOX_HEADER_BYTES);
+    let item_id_bytes = if version == Some(&0) { 2 } else { 4 };
+    for reference in boxes(file, iref.start + FULL_BOX_HEADER_BYTES, iref.end) {
+        // The ID of the source item is followed by the number of targets, a big-endian `u16`.
+        let count_offset = reference.start + BOX_HEADER_BYTES + item_id_bytes;
+        let target_count = file.get(count_offset..count_offset + 2);
+        let has_several_targets = target_count.is_some_and(|count| count > &[0, 1][..]);
+        if matches!(reference.kind, b"auxl" | b"cdsc") && has_several_targets {
+            patched.to_mut()[reference.start + 4..reference.start + BOX_HEADER_BYTES].copy_from_slice(b"skip");
         }
     }
-    file
+    patched
 }
 
-/// Start, end and type of each box from `at` to `end`.
-fn boxes(file: &[u8], mut at: usize, end: usize) -> impl Iterator<Item = (usize, usize, &[u8])> {
+/// The type and the byte range, including the header, of a box in an ISO base media file.
+struct IsoBox<'a> {
+    kind: &'a [u8],
+    start: usize,
+    end: usize,
+}
+
+/// Iterates over the boxes between the offsets `position` and `end`, up to the first invalid one.
+fn boxes(file: &[u8], mut position: usize, end: usize) -> impl Iterator<Item = IsoBox<'_>> {
     std::iter::from_fn(move || {
-        let header = file.get(at..end)?.get(..8)?;
+        let header = file.get(position..end)?.get(..BOX_HEADER_BYTES)?;
         let size = u32::from_be_bytes(*header.first_chunk()?) as usize;
-        let start = at;
-        at = at.checked_add(size)?;
-        (size >= 8 && at <= end).then(|| (start, at, &header[4..]))
+        let start = position;
+        position = position.checked_add(size)?;
+
+        let found = IsoBox {
+            kind: &header[4..],
+            start,
+            end: position,
+        };
+        (size >= BOX_HEADER_BYTES && position <= end).then_some(found)
     })
 }
 
@@ -124,31 +172,34 @@ fn boxes(file: &[u8], mut at: usize, end: usize) -> impl Iterator<Item = (usize,
 mod tests {
     use super::*;
 
-    fn boxed(kind: &[u8], content: &[u8]) -> Vec<u8> {
+    fn make_box(kind: &[u8], content: &[u8]) -> Vec<u8> {
         [&(content.len() as u32 + 8).to_be_bytes(), kind, content].concat()
     }
 
     #[test]
     fn only_references_to_several_items_are_hidden() {
-        let file = |shared: &[u8]| {
-            let (one, two) = ([0, 7, 0, 1, 0, 1], [0, 8, 0, 2, 0, 1, 0, 9]);
+        let file = |reference_type: &[u8]| {
+            let one_target = [0, 7, 0, 1, 0, 1];
+            let two_targets = [0, 8, 0, 2, 0, 1, 0, 9];
             let references = [
                 vec![0; 4],
-                boxed(b"auxl", &one),
-                boxed(shared, &two),
-                boxed(b"dimg", &two),
+                make_box(b"auxl", &one_target),
+                make_box(reference_type, &two_targets),
+                make_box(b"dimg", &two_targets),
             ]
             .concat();
             [
-                boxed(b"ftyp", b"heic"),
-                boxed(b"meta", &[vec![0; 4], boxed(b"iref", &references)].concat()),
+                make_box(b"ftyp", b"heic"),
+                make_box(b"meta", &[vec![0; 4], make_box(b"iref", &references)].concat()),
             ]
             .concat()
         };
         for kind in [b"auxl", b"cdsc"] {
-            assert_eq!(without_shared_items(&file(kind)), file(b"skip"));
+            assert_eq!(hide_multi_item_references(&file(kind)), file(b"skip"));
         }
         let whole = file(b"auxl");
-        (0..whole.len()).for_each(|end| assert_eq!(without_shared_items(&whole[..end]), &whole[..end]));
+        for end in 0..whole.len() {
+            assert_eq!(hide_multi_item_references(&whole[..end]), &whole[..end]);
+        }
     }
 }

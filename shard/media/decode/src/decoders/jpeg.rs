@@ -1,80 +1,110 @@
-//! Reads from the markers of a JPEG how much memory its decoding takes and whether it is complete. ITU-T T.81, B.1.1.
+//! Parses the markers of a JPEG to find out how much memory decoding needs, and whether the file is complete
+//! (ITU-T T.81, section B.1.1).
 //!
-//! Up to the first scan, the markers are parsed exactly as the decoder parses them: it treats markers without a length,
-//! such as restarts, as segments. Otherwise a file could hide from this check what the decoder sees.
+//! Up to the first scan, this parser copies the decoder's behavior exactly, including its quirk of treating standalone
+//! markers such as restarts as segments with a length. Otherwise, a crafted file could show the decoder a frame header
+//! that this check never sees.
 
-mod bare;
 mod decoder;
 mod end_marker;
 mod quality;
 mod read;
 mod restarts;
+mod strip;
 
-pub use bare::strip_metadata;
 pub(crate) use decoder::JpegDecoder;
 pub(crate) use end_marker::End;
 use end_marker::Scans;
 use quality::LumaSteps;
+pub use strip::strip_metadata;
 
-/// Size of a coefficient in bytes. The decoder may keep one per pixel and component until the last scan.
+/// The second bytes of the markers, named as in ITU-T T.81, table B.1. The first byte is always 0xFF.
+mod marker {
+    /// For temporary use in arithmetic coding. It has no length.
+    pub(super) const TEM: u8 = 0x01;
+    /// Start of a baseline frame.
+    pub(super) const SOF0: u8 = 0xC0;
+    /// Start of a progressive frame.
+    pub(super) const SOF2: u8 = 0xC2;
+    /// Define Huffman tables.
+    pub(super) const DHT: u8 = 0xC4;
+    /// Define arithmetic coding conditioning.
+    pub(super) const DAC: u8 = 0xCC;
+    /// The first of the eight restart markers.
+    pub(super) const RST0: u8 = 0xD0;
+    pub(super) const RST7: u8 = 0xD7;
+    /// Start of image.
+    pub(super) const SOI: u8 = 0xD8;
+    /// End of image.
+    pub(super) const EOI: u8 = 0xD9;
+    /// Start of scan.
+    pub(super) const SOS: u8 = 0xDA;
+    /// Define quantization tables.
+    pub(super) const DQT: u8 = 0xDB;
+    /// Define number of lines.
+    pub(super) const DNL: u8 = 0xDC;
+    /// Define restart interval.
+    pub(super) const DRI: u8 = 0xDD;
+    /// The application segment for JFIF.
+    pub(super) const APP0: u8 = 0xE0;
+    /// The application segment for Exif and XMP.
+    pub(super) const APP1: u8 = 0xE1;
+    /// The application segment for Adobe's color transform flag.
+    pub(super) const APP14: u8 = 0xEE;
+    pub(super) const APP15: u8 = 0xEF;
+    /// Comment.
+    pub(super) const COM: u8 = 0xFE;
+}
+
+/// The size of a DCT coefficient. The decoder may keep one per pixel and component until the last scan.
 const COEFFICIENT_BYTES: u64 = 2;
-/// Most components of a frame.
+/// The maximum number of color components in a frame.
 const MAX_COMPONENTS: u64 = 4;
-/// Frames are padded to a multiple of this many pixels: up to four blocks of eight pixels form a unit of the scan.
-const MAX_UNIT_SIDE: u64 = 32;
+/// The longest side of a minimum coded unit (MCU): four blocks of eight pixels. Frames are padded to whole MCUs.
+const MAX_MCU_SIDE: u64 = 32;
 
-/// Properties of a JPEG, from its markers.
+/// The properties of a JPEG that its markers reveal.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Markers {
     /// Where the compressed data ends.
     pub end: End,
-    /// Width and height, from the frame header.
+    /// The width and height from the frame header.
     pub size: (u32, u32),
     /// Whether the decoder keeps all coefficients: the JPEG is progressive, or its first scan lacks some components.
     keeps_coefficients: bool,
 }
 
 impl Markers {
-    pub(crate) fn of(jpeg: &[u8]) -> Self {
-        match Header::of(jpeg) {
-            Some((
-                Header {
-                    progressive,
-                    components,
-                    scan_components,
-                    size,
-                    ..
-                },
-                scan,
-                rest,
-            )) => {
-                let mut scans = Scans::new(progressive, components);
-                let end = scans
-                    .add(scan)
-                    .map_or(End::Truncated, |()| end_marker::find_end(jpeg, rest, scans));
-                Self {
-                    end,
-                    size,
-                    keeps_coefficients: progressive || scan_components != components,
-                }
-            }
-            // The decoder reports what is wrong with it.
-            None => Self {
+    pub(crate) fn parse(jpeg: &[u8]) -> Self {
+        let Some(header) = Header::parse(jpeg) else {
+            // The decoder will report what is wrong with the header.
+            return Self {
                 end: End::Marked,
                 size: (0, 0),
                 keeps_coefficients: true,
-            },
+            };
+        };
+
+        let mut scans = Scans::new(header.progressive, header.components);
+        let end = match scans.add(header.scan_header) {
+            Some(()) => end_marker::find_end(jpeg, header.scan_data, scans),
+            None => End::Truncated,
+        };
+        Self {
+            end,
+            size: header.size,
+            keeps_coefficients: header.has_several_scans(),
         }
     }
 
-    /// Bytes before the data of the first scan; 0 if the header cannot be read.
+    /// Returns the offset at which the data of the first scan begins, or 0 if the header is unreadable.
     pub(crate) fn header_bytes(jpeg: &[u8]) -> usize {
-        Header::of(jpeg).map_or(0, |(.., rest)| jpeg.len() - rest.len())
+        Header::parse(jpeg).map_or(0, |header| jpeg.len() - header.scan_data.len())
     }
 
-    /// Memory that the decoder holds beside the pixels, in bytes.
+    /// Returns the bytes that the decoder holds in addition to the pixels.
     pub(crate) fn extra_bytes(&self, (width, height): (u32, u32)) -> u64 {
-        let padded = |side: u32| u64::from(side).next_multiple_of(MAX_UNIT_SIDE);
+        let padded = |side: u32| u64::from(side).next_multiple_of(MAX_MCU_SIDE);
         if self.keeps_coefficients {
             padded(width) * padded(height) * MAX_COMPONENTS * COEFFICIENT_BYTES
         } else {
@@ -83,117 +113,130 @@ impl Markers {
     }
 }
 
-/// Width and height, if the decoder can read the header of `jpeg`.
+/// Returns the width and height, or `None` if the header is unreadable or declares an empty image.
 pub(crate) fn size(jpeg: &[u8]) -> Option<(u32, u32)> {
-    Header::of(jpeg)
-        .map(|(header, ..)| header.size)
-        .filter(|(width, height)| *width > 0 && *height > 0)
+    let (width, height) = Header::parse(jpeg)?.size;
+    (width > 0 && height > 0).then_some((width, height))
 }
 
 /// Estimates the quality from 1 to 100 with which a JPEG was written. Returns `None` if its header cannot be read.
 pub(crate) fn estimate_quality(jpeg: &[u8]) -> Option<u8> {
-    let (header, ..) = Header::of(jpeg)?;
+    let header = Header::parse(jpeg)?;
     header.luma_steps.as_ref().map(quality::estimate)
 }
 
-/// A JPEG that claims to have only its first `rows`, so that a decoder ends there.
-pub(crate) fn top(jpeg: &[u8], rows: u32) -> Option<Vec<u8>> {
-    let (Header { behind_height, .. }, mut top) = (Header::of(jpeg)?.0, jpeg.to_vec());
-    top.get_mut(jpeg.len() - behind_height..)?
-        .first_chunk_mut::<2>()?
-        .copy_from_slice(&u16::try_from(rows).ok()?.to_be_bytes());
-    Some(top)
+/// Returns a copy of `jpeg` whose frame header declares this `height`, so that a decoder stops after that many rows.
+pub(crate) fn with_height(jpeg: &[u8], height: u32) -> Option<Vec<u8>> {
+    let offset = Header::parse(jpeg)?.height_offset?;
+    let height = u16::try_from(height).ok()?;
+
+    let mut copy = jpeg.to_vec();
+    copy.get_mut(offset..offset + 2)?.copy_from_slice(&height.to_be_bytes());
+    Some(copy)
 }
 
-/// The header, up to the data of the first scan.
+/// Everything that precedes the data of the first scan.
 #[derive(Default)]
-struct Header {
-    /// Whether the frame is progressive.
+struct Header<'a> {
     progressive: bool,
-    /// Number of components in the frame.
+    /// The number of components in the frame.
     components: u8,
-    /// Number of components in the first scan.
+    /// The number of components in the first scan.
     scan_components: u8,
-    /// The largest width and height of all frame headers.
+    /// The largest width and the largest height in any frame header.
     size: (u32, u32),
-    /// Bytes from the frame's height to the end of the file.
-    behind_height: usize,
+    /// The file offset of the height in the last frame header.
+    height_offset: Option<usize>,
     luma_steps: Option<LumaSteps>,
+    /// The header of the first scan, starting at its length.
+    scan_header: &'a [u8],
+    /// The rest of the file after `scan_header`.
+    scan_data: &'a [u8],
 }
 
-impl Header {
-    /// Parses the header. Also returns the first scan's header, from its length on, and what follows it. `None` if the
-    /// decoder cannot read the header either.
-    fn of(jpeg: &[u8]) -> Option<(Self, &[u8], &[u8])> {
-        let (mut header, mut rest) = (Self::default(), jpeg.get(2..)?);
+impl<'a> Header<'a> {
+    /// Returns `None` only if the decoder cannot read the header either.
+    fn parse(jpeg: &'a [u8]) -> Option<Self> {
+        let mut header = Self::default();
+        let mut rest = jpeg.get(2..)?;
         loop {
-            let (marker, after) = next_marker(rest)?;
-            let &[high, low] = after.get(..2)? else { return None };
-            let mut length = usize::from(u16::from_be_bytes([high, low]));
-            let segment = after.get(..length).filter(|_| length >= 2)?;
-            match marker {
+            let (code, after_marker) = next_marker(rest)?;
+            let mut length = usize::from(u16::from_be_bytes(*after_marker.first_chunk()?));
+            let segment = after_marker.get(..length).filter(|_| length >= 2)?;
+
+            match code {
                 // The decoder stops at these markers.
-                0xD9 | 0xCC | 0xDC => return None,
-                0xC0..=0xC2 => {
-                    header.progressive |= marker == 0xC2;
-                    let &[a, b, c, d, components] = segment.get(3..8)? else {
+                marker::EOI | marker::DAC | marker::DNL => return None,
+                marker::SOF0..=marker::SOF2 => {
+                    let &[height_high, height_low, width_high, width_low, components] = segment.get(3..8)? else {
                         return None;
                     };
-                    let side = |most: u32, bytes| most.max(u16::from_be_bytes(bytes).into());
-                    header.size = (side(header.size.0, [c, d]), side(header.size.1, [a, b]));
-                    (header.components, header.behind_height) = (components, after.len() - 3);
+                    let width = u32::from(u16::from_be_bytes([width_high, width_low]));
+                    let height = u32::from(u16::from_be_bytes([height_high, height_low]));
+                    header.progressive |= code == marker::SOF2;
+                    header.size = (header.size.0.max(width), header.size.1.max(height));
+                    header.components = components;
+                    header.height_offset = Some(jpeg.len() - after_marker.len() + 3);
                 }
-                0xDB => header.luma_steps = first_table(&segment[2..]).or(header.luma_steps),
-                0xDA => {
+                marker::DQT => header.luma_steps = luma_steps(&segment[2..]).or(header.luma_steps),
+                marker::SOS => {
                     header.scan_components = *segment.get(2)?;
-                    return Some((header, segment, after.get(length..)?));
+                    header.scan_header = segment;
+                    header.scan_data = after_marker.get(length..)?;
+                    return Some(header);
                 }
-                // The decoder reads five bytes of this segment, even if it has four.
-                0xE0 if length == 6 => length = 7,
+                // The decoder reads five bytes of this segment's content, even if it has only four.
+                marker::APP0 if length == 6 => length = 7,
                 _ => {}
             }
-            rest = after.get(length..)?;
+            rest = after_marker.get(length..)?;
         }
+    }
+
+    fn has_several_scans(&self) -> bool {
+        self.progressive || self.scan_components != self.components
     }
 }
 
-/// The first steps of the table 0 in a segment of quantisation tables.
-fn first_table(mut tables: &[u8]) -> Option<LumaSteps> {
+/// Finds quantization table 0, which is the luma table, in the content of a DQT segment, and returns its first steps.
+fn luma_steps(mut tables: &[u8]) -> Option<LumaSteps> {
     loop {
-        let (kind, rest) = tables.split_first()?;
-        let width = 1 + usize::from(kind >> 4 != 0);
-        let (table, rest) = rest.split_at_checked(64 * width)?;
-        if kind & 15 == 0 {
-            let step = |at: usize| {
-                table[at * width..][..width]
-                    .iter()
-                    .fold(0, |step, byte| step << 8 | u16::from(*byte))
+        let (precision_and_id, rest) = tables.split_first()?;
+        let step_bytes = 1 + usize::from(precision_and_id >> 4 != 0);
+        let (table, rest) = rest.split_at_checked(64 * step_bytes)?;
+
+        if precision_and_id & 15 == 0 {
+            let read_step = |index: usize| {
+                let bytes = &table[index * step_bytes..][..step_bytes];
+                bytes.iter().fold(0, |step, byte| step << 8 | u16::from(*byte))
             };
-            return Some(std::array::from_fn(step));
+            return Some(std::array::from_fn(read_step));
         }
         tables = rest;
     }
 }
 
-/// The next marker and what follows it.
+/// Returns the code of the next marker, and the bytes after it.
 fn next_marker(bytes: &[u8]) -> Option<(u8, &[u8])> {
     let is_fill = |byte| matches!(byte, 0x00 | 0xFF);
-    let (mut at, mut last) = (0, 0);
+    let mut position = 0;
+    let mut previous = 0;
     loop {
-        let mut byte = *bytes.get(at)?;
-        // Skips fill bytes. A byte after a zero is no marker.
-        if last == 0xFF {
+        let mut byte = *bytes.get(position)?;
+        // Skip fill bytes. A byte that follows a zero is not a marker.
+        if previous == 0xFF {
             while is_fill(byte) {
-                last = byte;
-                at += 1;
-                byte = *bytes.get(at)?;
+                previous = byte;
+                position += 1;
+                byte = *bytes.get(position)?;
             }
         }
-        at += 1;
-        if last == 0xFF {
-            return Some((byte, bytes.get(at..)?));
+
+        position += 1;
+        if previous == 0xFF {
+            return Some((byte, bytes.get(position..)?));
         }
-        last = byte;
+        previous = byte;
     }
 }
 
@@ -221,9 +264,9 @@ pub(crate) mod tests {
         .concat()
     }
 
-    fn keeps(parts: &[&[u8]]) -> bool {
+    fn keeps_coefficients(parts: &[&[u8]]) -> bool {
         let jpeg = [&[0xFF, 0xD8][..], TABLES, &parts.concat(), &[7, 0xFF, 0, 7, 0xFF, 0xD9]].concat();
-        let markers = Markers::of(&jpeg);
+        let markers = Markers::parse(&jpeg);
         assert_eq!(markers.end, End::Marked);
         assert_eq!(
             markers.extra_bytes((40, 30)),
@@ -234,15 +277,15 @@ pub(crate) mod tests {
 
     #[test]
     fn progressive_and_separate_scans_keep_all_coefficients() {
-        assert!(!keeps(&[&frame(0xC0, 3), &scan(3)]) && !keeps(&[&frame(0xC1, 1), &scan(1)]));
-        assert!(keeps(&[&frame(0xC2, 3), &scan(3)]), "progressive");
+        assert!(!keeps_coefficients(&[&frame(0xC0, 3), &scan(3)]) && !keeps_coefficients(&[&frame(0xC1, 1), &scan(1)]));
+        assert!(keeps_coefficients(&[&frame(0xC2, 3), &scan(3)]), "progressive");
         assert!(
-            keeps(&[&frame(0xC0, 3), &scan(1)]) && keeps(&[&frame(0xC0, 4), &scan(3)]),
+            keeps_coefficients(&[&frame(0xC0, 3), &scan(1)]) && keeps_coefficients(&[&frame(0xC0, 4), &scan(3)]),
             "one component after another"
         );
         assert!(
-            keeps(&[&scan(3)]) && keeps(&[&frame(0xC0, 3)]),
-            "what the decoder will refuse"
+            keeps_coefficients(&[&scan(3)]) && keeps_coefficients(&[&frame(0xC0, 3)]),
+            "a header that the decoder will reject"
         );
     }
 
@@ -250,19 +293,25 @@ pub(crate) mod tests {
     #[test]
     fn no_marker_hides_the_frame() {
         let decoy = [&frame(0xC0, 3)[..], &scan(3)].concat();
-        for hiding in [0x01, 0x02, 0xD0, 0xD7, 0xD8, 0xFE, 0xE0] {
-            let end: &[u8] = &[0xFF, hiding, 0, 4, 0xFF, 0xD9];
-            let another = [&[0xFF, hiding, 0, decoy.len() as u8 + 2], &decoy[..]].concat();
-            for before in [end, &another, &[end, &another].concat()] {
-                assert!(keeps(&[before, &frame(0xC2, 3), &scan(3)]), "{hiding:#x}");
-                assert!(!keeps(&[before, &frame(0xC0, 3), &scan(3)]), "{hiding:#x}");
+        for hiding_marker in [0x01, 0x02, 0xD0, 0xD7, 0xD8, 0xFE, 0xE0] {
+            let end: &[u8] = &[0xFF, hiding_marker, 0, 4, 0xFF, 0xD9];
+            let hidden_frame = [&[0xFF, hiding_marker, 0, decoy.len() as u8 + 2], &decoy[..]].concat();
+            for before in [end, &hidden_frame, &[end, &hidden_frame].concat()] {
+                assert!(
+                    keeps_coefficients(&[before, &frame(0xC2, 3), &scan(3)]),
+                    "{hiding_marker:#x}"
+                );
+                assert!(
+                    !keeps_coefficients(&[before, &frame(0xC0, 3), &scan(3)]),
+                    "{hiding_marker:#x}"
+                );
             }
         }
         // The decoder reads one byte beyond the end of this segment.
         let short = &[0xFF, 0xE0, 0, 6, 1, 2, 3, 4, 0xFF];
-        assert!(keeps(&[short, &[0xC2], &decoy]) == keeps(&[&decoy]));
+        assert!(keeps_coefficients(&[short, &[0xC2], &decoy]) == keeps_coefficients(&[&decoy]));
         // Fill bytes start a marker, a zero after them does not.
-        assert!(keeps(&[&[0xFF, 0xFF, 0xFF], &frame(0xC2, 3), &scan(3)]));
-        assert!(!keeps(&[&[0xFF, 0, 0xC2], &decoy]));
+        assert!(keeps_coefficients(&[&[0xFF, 0xFF, 0xFF], &frame(0xC2, 3), &scan(3)]));
+        assert!(!keeps_coefficients(&[&[0xFF, 0, 0xC2], &decoy]));
     }
 }

@@ -1,4 +1,4 @@
-//! Draws a page of a PDF with hayro, which runs no scripts and opens nothing, and collects the page's own text.
+//! Renders a PDF page with hayro, which runs no scripts and opens no other files, and extracts the page's text.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,17 +16,21 @@ use hayro::vello_cpu::color::palette::css::WHITE;
 use hayro::{PixmapSettings, RenderCache, RenderSettings};
 use image::RgbImage;
 
-use super::drawing::{MAX_TEXT_BYTES, drawn, parsing_bytes};
-use crate::decode::{Decode, Decoded};
+use super::drawing::{MAX_TEXT_BYTES, document_output, parsing_bytes};
+use crate::decode::{DecodeRequest, DecoderOutput};
 use crate::error::{DecodeError, damaged, unsupported};
-use crate::facts;
 use crate::format::Format;
+use crate::metadata;
 
-/// The units of a glyph in its size.
+/// The number of glyph space units per em.
 const EM: f64 = 1000.0;
-/// A gap of more than this share of that separates words.
-const SPACE: f64 = 0.15;
-/// Joins the parts of a word on two lines. Searches find both the parts and the whole.
+/// A horizontal gap of more than this many ems separates words.
+const WORD_GAP: f64 = 0.15;
+/// A vertical offset of more than this many ems starts a new line.
+const LINE_GAP: f64 = 0.5;
+/// Kerning moves a glyph back a little. Moving back by more than this many ems separates words.
+const MAX_KERNING: f64 = 1.0;
+/// Joins the parts of a word that is hyphenated across lines. Keyword search finds both the parts and the whole word.
 const HYPHEN: char = '\u{2010}';
 
 fn open(file: &[u8]) -> Result<Pdf, DecodeError> {
@@ -36,19 +40,15 @@ fn open(file: &[u8]) -> Result<Pdf, DecodeError> {
     })
 }
 
-/// `None` if the file cannot be read.
+/// Returns the number of pages, or `None` if the file is unreadable or has none.
 pub(crate) fn page_count(file: &[u8]) -> Option<u32> {
-    open(file)
-        .ok()?
-        .pages()
-        .len()
-        .try_into()
-        .ok()
-        .filter(|count| *count > 0)
+    let pdf = open(file).ok()?;
+    let count = u32::try_from(pdf.pages().len()).ok()?;
+    (count > 0).then_some(count)
 }
 
-impl Decode<'_> {
-    pub(crate) fn pdf(&mut self, file: &[u8]) -> Result<Decoded, DecodeError> {
+impl DecodeRequest<'_> {
+    pub(crate) fn decode_pdf(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
         (self.reserve)(parsing_bytes(file))?;
         let pdf = open(file)?;
         let page = pdf
@@ -56,24 +56,23 @@ impl Decode<'_> {
             .get(self.page as usize)
             .ok_or_else(|| damaged("PDF", "a page is missing"))?;
         let (width, height) = page.render_dimensions();
-        let (across, down) = self.canvas(Format::Pdf, file, (width, height))?;
-        let lacks_picture = Arc::new(AtomicBool::new(false));
-        let noted = lacks_picture.clone();
-        let note = move |warning| {
-            _ = noted.fetch_or(
-                matches!(warning, InterpreterWarning::ImageDecodeFailure),
-                Ordering::Relaxed,
-            )
+        let (canvas_width, canvas_height) = self.reserve_canvas(Format::Pdf, file, (width, height))?;
+
+        let has_failed_image = Arc::new(AtomicBool::new(false));
+        let failure_flag = has_failed_image.clone();
+        let on_warning = move |warning| {
+            if matches!(warning, InterpreterWarning::ImageDecodeFailure) {
+                failure_flag.store(true, Ordering::Relaxed);
+            }
         };
         let settings = InterpreterSettings {
-            warning_sink: Arc::new(note),
+            warning_sink: Arc::new(on_warning),
             ..InterpreterSettings::default()
         };
-        // It rounds the size down.
-        let (x_scale, y_scale) = ((across as f32 + 0.01) / width, (down as f32 + 0.01) / height);
+        // hayro rounds the scaled size down, so a small margin is added.
         let canvas = PixmapSettings {
-            x_scale,
-            y_scale,
+            x_scale: (canvas_width as f32 + 0.01) / width,
+            y_scale: (canvas_height as f32 + 0.01) / height,
             bg_color: WHITE,
         };
         let pixmap = hayro::render(
@@ -83,110 +82,127 @@ impl Decode<'_> {
             &RenderSettings::default(),
             &canvas,
         );
-        let text = text_of(page);
-        if text.is_empty() && lacks_picture.load(Ordering::Relaxed) {
+
+        let text = extract_text(page);
+        if text.is_empty() && has_failed_image.load(Ordering::Relaxed) {
             return Err(damaged("PDF", "a picture in it cannot be decoded"));
         }
-        let bytes = pixmap
+
+        let rgb = pixmap
             .data()
             .iter()
             .flat_map(|pixel| [pixel.r, pixel.g, pixel.b])
             .collect();
-        let pixels = RgbImage::from_raw(pixmap.width().into(), pixmap.height().into(), bytes);
-        let title = string(pdf.metadata().title.as_deref().unwrap_or_default());
-        let mut decoded = drawn(
-            pixels.ok_or_else(|| damaged("PDF", "its page has no size"))?,
-            &text,
-            &title,
-        );
-        decoded.facts.extend(facts::pages(self.page, pdf.pages().len() as u32));
-        Ok(decoded)
+        let pixels = RgbImage::from_raw(pixmap.width().into(), pixmap.height().into(), rgb)
+            .ok_or_else(|| damaged("PDF", "its page has no size"))?;
+        let title = decode_string(pdf.metadata().title.as_deref().unwrap_or_default());
+
+        let mut output = document_output(pixels, &text, &title);
+        output
+            .metadata
+            .extend(metadata::page_metadata(self.page, pdf.pages().len() as u32));
+        Ok(output)
     }
 }
 
-/// A string of the metadata: UTF-16 after its mark, or else nearly Latin-1.
-fn string(bytes: &[u8]) -> String {
-    match bytes.strip_prefix(b"\xFE\xFF") {
-        Some(units) => String::from_utf16_lossy(&Vec::from_iter(
-            units.as_chunks().0.iter().map(|unit| u16::from_be_bytes(*unit)),
-        )),
-        None => facts::decoded(bytes),
-    }
+/// Decodes a PDF text string. It is UTF-16 if it has a byte order mark. Otherwise, its encoding is close to Latin-1.
+fn decode_string(bytes: &[u8]) -> String {
+    let Some(utf16) = bytes.strip_prefix(b"\xFE\xFF") else {
+        return metadata::decode_text(bytes);
+    };
+    let units: Vec<u16> = utf16
+        .as_chunks()
+        .0
+        .iter()
+        .map(|unit| u16::from_be_bytes(*unit))
+        .collect();
+    String::from_utf16_lossy(&units)
 }
 
-/// In the order of drawing, which is mostly that of reading. Invisible text counts: scanners lay it over their pictures.
-fn text_of(page: &Page<'_>) -> String {
-    let ((width, height), cache, mut text) = (page.render_dimensions(), InterpreterCache::new(), Text::default());
-    let (transform, bounds) = (
-        page.initial_transform(true).to_kurbo(),
-        Rect::new(0.0, 0.0, width.into(), height.into()),
-    );
-    interpret_page(
-        page,
-        &mut Context::new(transform, bounds, &cache, page.xref(), InterpreterSettings::default()),
-        &mut text,
-    );
-    text.so_far
+/// Returns the text of a page in drawing order, which is usually the reading order.
+///
+/// Invisible text is included, because scanners place their OCR results over the scanned image that way.
+fn extract_text(page: &Page<'_>) -> String {
+    let (width, height) = page.render_dimensions();
+    let transform = page.initial_transform(true).to_kurbo();
+    let bounds = Rect::new(0.0, 0.0, width.into(), height.into());
+
+    let cache = InterpreterCache::new();
+    let mut context = Context::new(transform, bounds, &cache, page.xref(), InterpreterSettings::default());
+    let mut extractor = TextExtractor::default();
+    interpret_page(page, &mut context, &mut extractor);
+    extractor.text
 }
 
-/// Draws nothing, and notes the glyphs.
+/// A rendering device that draws nothing, and assembles the glyphs into words and lines.
 #[derive(Default)]
-struct Text {
-    so_far: String,
-    /// Where the next glyph of the same word would be.
-    next: Point,
-    /// Where the latest letters begin in `so_far`, if they are read from the right.
-    reversed_from: Option<usize>,
+struct TextExtractor {
+    text: String,
+    /// The position at which the next glyph of the same word is expected.
+    expected_position: Point,
+    /// The offset in `text` at which the current run of right-to-left letters begins, if there is one.
+    rtl_run_start: Option<usize>,
 }
 
-impl Text {
-    /// `gap`: from the glyph back to where the one before it has ended, in the size of its font.
+impl TextExtractor {
+    /// Adds the letters of one glyph. `gap` points from the glyph back to the end of the previous one, in ems.
     fn add(&mut self, letters: &str, gap: Vec2) {
+        if !self.text.is_empty() {
+            self.add_separator(gap);
+        }
+
+        // Hebrew and Arabic are usually drawn from left to right as well, so each letter is inserted before its run.
+        let is_rtl = letters.chars().all(is_rtl_letter);
+        let is_adjacent = gap.x.abs() <= WORD_GAP && gap.y.abs() <= LINE_GAP;
+        let offset = match self.rtl_run_start {
+            Some(run_start) if is_rtl && is_adjacent => run_start,
+            _ => self.text.len(),
+        };
+        self.text.insert_str(offset, letters);
+        self.rtl_run_start = is_rtl.then_some(offset);
+    }
+
+    /// Appends the line break or space that `gap` stands for, if any.
+    fn add_separator(&mut self, gap: Vec2) {
+        let is_new_line = gap.y.abs() > LINE_GAP;
         let is_hyphenated = self
-            .so_far
+            .text
             .strip_suffix(['-', HYPHEN])
             .is_some_and(|word| word.ends_with(char::is_alphabetic));
-        match gap {
-            _ if self.so_far.is_empty() => {}
-            _ if gap.y.abs() > 0.5 && is_hyphenated => {
-                self.so_far.pop();
-                self.so_far.push(HYPHEN);
-            }
-            _ if gap.y.abs() > 0.5 => self.so_far.push('\n'),
-            // Kerning goes back a little.
-            _ if gap.x < -SPACE || gap.x > 1.0 => self.so_far.push(' '),
-            _ => {}
+
+        if is_new_line && is_hyphenated {
+            self.text.pop();
+            self.text.push(HYPHEN);
+        } else if is_new_line {
+            self.text.push('\n');
+        } else if gap.x < -WORD_GAP || gap.x > MAX_KERNING {
+            self.text.push(' ');
         }
-        // Hebrew and Arabic are mostly drawn from the left, too.
-        let is_reversed = letters.chars().all(|c| {
-            matches!(c, '\u{590}'..='\u{7bf}' | '\u{fb1d}'..='\u{fdff}' | '\u{fe70}'..='\u{fefc}') && !c.is_numeric()
-        });
-        let at = self
-            .reversed_from
-            .filter(|_| is_reversed && gap.x.abs() <= SPACE && gap.y.abs() <= 0.5)
-            .unwrap_or(self.so_far.len());
-        self.so_far.insert_str(at, letters);
-        self.reversed_from = is_reversed.then_some(at);
     }
 }
 
-impl<'a> Device<'a> for Text {
+/// Whether `c` belongs to a right-to-left script such as Hebrew or Arabic. Their digits are written left to right.
+fn is_rtl_letter(c: char) -> bool {
+    matches!(c, '\u{590}'..='\u{7bf}' | '\u{fb1d}'..='\u{fdff}' | '\u{fe70}'..='\u{fefc}') && !c.is_numeric()
+}
+
+impl<'a> Device<'a> for TextExtractor {
     fn draw_glyph_run(&mut self, run: &GlyphRun<'_, 'a>, props: DrawProps<'a>, _: &DrawMode) {
         for glyph in run.glyphs() {
-            let Some(meaning) = glyph.as_unicode().filter(|_| self.so_far.len() < MAX_TEXT_BYTES) else {
+            let Some(unicode) = glyph.as_unicode().filter(|_| self.text.len() < MAX_TEXT_BYTES) else {
                 continue;
             };
             let transform = props.transform * glyph.transform();
-            let gap = (transform.inverse() * self.next).to_vec2() / EM;
-            match meaning {
-                BfString::Char(one) => self.add(one.encode_utf8(&mut [0; 4]), gap),
-                BfString::String(several) => self.add(&several, gap),
+            let gap = (transform.inverse() * self.expected_position).to_vec2() / EM;
+            match unicode {
+                BfString::Char(letter) => self.add(letter.encode_utf8(&mut [0; 4]), gap),
+                BfString::String(letters) => self.add(&letters, gap),
             }
             let advance = match &**glyph {
-                Glyph::Outline(own) => own.advance_width(),
-                Glyph::Type3(own) => own.advance_width(),
+                Glyph::Outline(inner) => inner.advance_width(),
+                Glyph::Type3(inner) => inner.advance_width(),
             };
-            self.next = transform * Point::new(advance.map_or(EM, f64::from), 0.0);
+            self.expected_position = transform * Point::new(advance.map_or(EM, f64::from), 0.0);
         }
     }
 
@@ -203,15 +219,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_are_put_together_as_they_are_read() {
-        let (mut text, mut gap) = (Text::default(), Vec2::ZERO);
+    fn glyphs_are_assembled_in_reading_order() {
+        let mut extractor = TextExtractor::default();
+        let mut gap = Vec2::ZERO;
         for letter in "photo-\nsynthesis 4-\n5 םולש 12".chars() {
             match letter {
                 '\n' => gap = Vec2::new(9.0, 1.2),
                 ' ' => gap = Vec2::new(-0.3, 0.0),
-                _ => text.add(&letter.to_string(), std::mem::take(&mut gap)),
+                _ => extractor.add(&letter.to_string(), std::mem::take(&mut gap)),
             }
         }
-        assert_eq!(text.so_far, "photo\u{2010}synthesis 4-\n5 שלום 12");
+        assert_eq!(extractor.text, "photo\u{2010}synthesis 4-\n5 שלום 12");
     }
 }

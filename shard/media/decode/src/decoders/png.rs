@@ -1,40 +1,41 @@
-//! Removes the chunks of a PNG that its decoder would inflate to any size: texts and colour profiles. W3C PNG, 5.3.
+//! Parses PNG chunks, and strips the text and ICC profile chunks that the decoder would inflate without any limit on
+//! their size (W3C PNG, section 5.3).
 
 use std::borrow::Cow;
 use std::io::Read;
 
-use crate::colours::MAX_PROFILE_BYTES;
+use crate::color::MAX_PROFILE_BYTES;
 
-/// Bytes of the signature, before the first chunk.
+/// The length of the signature that precedes the first chunk.
 pub(crate) const SIGNATURE_BYTES: usize = 8;
-/// Bytes of a chunk beside its data: length, type and checksum.
+/// The bytes that a chunk has in addition to its data: the length, the type and the checksum.
 pub(crate) const CHUNK_OVERHEAD: usize = 12;
 /// The final chunk, which some programs omit. It has no data, so its checksum is always the same.
 const FINAL_CHUNK: &[u8] = b"\0\0\0\0IEND\xAE\x42\x60\x82";
-const UNWANTED: [&[u8]; 4] = [b"iCCP", b"zTXt", b"iTXt", b"tEXt"];
+const STRIPPED_CHUNKS: [&[u8]; 4] = [b"iCCP", b"zTXt", b"iTXt", b"tEXt"];
 
-/// Type and size of the first chunk in `bytes`, with its length and checksum; `None` if it is cut off.
-fn chunk(bytes: &[u8]) -> Option<(&[u8], usize)> {
+/// Returns the type and the total size of the first chunk in `bytes`, or `None` if it is truncated.
+fn peek_chunk(bytes: &[u8]) -> Option<(&[u8], usize)> {
     let length = u32::from_be_bytes(bytes.get(..4)?.try_into().ok()?);
     let size = usize::try_from(length).ok()?.checked_add(CHUNK_OVERHEAD)?;
     (size <= bytes.len()).then_some((bytes.get(4..8)?, size))
 }
 
-/// The types and the data of all chunks that are whole.
+/// Iterates over the type and the data of each complete chunk.
 pub(crate) fn chunks(png: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     let mut rest = png.get(SIGNATURE_BYTES..).unwrap_or_default();
     std::iter::from_fn(move || {
-        let (kind, size) = chunk(rest)?;
+        let (kind, size) = peek_chunk(rest)?;
         Some((kind, &rest.split_off(..size)?[8..size - 4]))
     })
 }
 
-/// The colour profile in the data of its chunk. `None` if it is damaged or too large.
-pub(crate) fn inflate(chunk: &[u8]) -> Option<Vec<u8>> {
-    // The name ends with a zero. The compression method follows, of which there is only one.
-    let packed = chunk.get(chunk.iter().position(|&byte| byte == 0)? + 2..)?;
+/// Decompresses the ICC profile in the data of an `iCCP` chunk. Returns `None` if it is damaged or too large.
+pub(crate) fn inflate_profile(chunk: &[u8]) -> Option<Vec<u8>> {
+    // Skip the NUL-terminated profile name and the compression method, which is always zlib.
+    let compressed = chunk.get(chunk.iter().position(|&byte| byte == 0)? + 2..)?;
     let mut profile = Vec::new();
-    flate2::read::ZlibDecoder::new(packed)
+    flate2::read::ZlibDecoder::new(compressed)
         .take(MAX_PROFILE_BYTES as u64 + 1)
         .read_to_end(&mut profile)
         .ok()?;
@@ -42,8 +43,8 @@ pub(crate) fn inflate(chunk: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Whether `rest` consists of complete chunks without a final one.
-fn lacks_end(mut rest: &[u8]) -> bool {
-    while let Some((kind, size)) = chunk(rest) {
+fn lacks_final_chunk(mut rest: &[u8]) -> bool {
+    while let Some((kind, size)) = peek_chunk(rest) {
         if kind == b"IEND" {
             return false;
         }
@@ -52,35 +53,38 @@ fn lacks_end(mut rest: &[u8]) -> bool {
     rest.is_empty()
 }
 
-/// Returns `png` without the unwanted chunks before its pixels, and with a final chunk; borrows it if nothing changes.
-/// Invalid chunks stay, for the decoder to refuse. Also returns the data of the first colour profile.
+/// Removes the [`STRIPPED_CHUNKS`] that precede the pixels, and appends the final chunk if it is missing.
+///
+/// Returns the resulting file, which is borrowed if nothing changed, and the data of the first `iCCP` chunk. Invalid
+/// chunks are kept, so that the decoder rejects them.
 pub(crate) fn without_metadata(png: &[u8]) -> (Cow<'_, [u8]>, Option<&[u8]>) {
     let mut rest = png.get(SIGNATURE_BYTES..).unwrap_or_default();
-    let (mut kept, mut profile) = (None::<Vec<u8>>, None);
-    while let Some((kind, size)) = chunk(rest)
+    // A copy of the chunks that are kept. It is only made once a chunk has to be removed.
+    let mut kept: Option<Vec<u8>> = None;
+    let mut profile = None;
+
+    while let Some((kind, size)) = peek_chunk(rest)
         && kind != b"IDAT"
     {
-        let (whole, next) = rest.split_at(size);
-        if UNWANTED.contains(&kind) {
+        let (chunk, next) = rest.split_at(size);
+        if STRIPPED_CHUNKS.contains(&kind) {
             kept.get_or_insert_with(|| png[..png.len() - rest.len()].to_vec());
         } else if let Some(kept) = &mut kept {
-            kept.extend_from_slice(whole);
+            kept.extend_from_slice(chunk);
         }
         if kind == b"iCCP" && profile.is_none() {
-            profile = Some(&whole[8..size - 4]);
+            profile = Some(&chunk[8..size - 4]);
         }
         rest = next;
     }
-    let end: &[u8] = if !rest.is_empty() && lacks_end(rest) {
-        FINAL_CHUNK
-    } else {
-        b""
-    };
-    let start: &[u8] = match &kept {
-        None if end.is_empty() => return (Cow::Borrowed(png), profile),
-        None => &png[..png.len() - rest.len()],
-        Some(kept) => kept,
-    };
+
+    let needs_final_chunk = !rest.is_empty() && lacks_final_chunk(rest);
+    if kept.is_none() && !needs_final_chunk {
+        return (Cow::Borrowed(png), profile);
+    }
+
+    let start = kept.as_deref().unwrap_or(&png[..png.len() - rest.len()]);
+    let end: &[u8] = if needs_final_chunk { FINAL_CHUNK } else { b"" };
     (Cow::Owned([start, rest, end].concat()), profile)
 }
 
@@ -88,29 +92,29 @@ pub(crate) fn without_metadata(png: &[u8]) -> (Cow<'_, [u8]>, Option<&[u8]>) {
 mod tests {
     use super::*;
 
-    fn made_of(kinds: &[&[u8; 4]]) -> Vec<u8> {
+    fn png_with_chunks(kinds: &[&[u8; 4]]) -> Vec<u8> {
         let chunk = |kind: &&[u8; 4]| [&3u32.to_be_bytes()[..], &kind[..], b"xyz", &[0; 4]].concat();
         [b"\x89PNG\r\n\x1a\n".to_vec(), kinds.iter().flat_map(chunk).collect()].concat()
     }
 
     #[test]
     fn only_texts_and_profiles_before_the_pixels_are_removed() {
-        let plain = made_of(&[b"IHDR", b"eXIf", b"PLTE", b"IDAT", b"IEND"]);
+        let plain = png_with_chunks(&[b"IHDR", b"eXIf", b"PLTE", b"IDAT", b"IEND"]);
         assert!(matches!(without_metadata(&plain).0, Cow::Borrowed(same) if same == plain));
-        let full = made_of(&[
+        let full = png_with_chunks(&[
             b"IHDR", b"iCCP", b"eXIf", b"zTXt", b"PLTE", b"tEXt", b"iTXt", b"IDAT", b"IEND",
         ]);
         assert_eq!(without_metadata(&full).0, plain);
-        let after = made_of(&[b"IHDR", b"IDAT", b"zTXt", b"IEND"]);
+        let after = png_with_chunks(&[b"IHDR", b"IDAT", b"zTXt", b"IEND"]);
         assert_eq!(without_metadata(&after).0, after);
     }
 
     #[test]
     fn a_missing_final_chunk_is_added() {
-        let whole = made_of(&[b"IHDR", b"tEXt", b"IDAT", b"IDAT"]);
+        let whole = png_with_chunks(&[b"IHDR", b"tEXt", b"IDAT", b"IDAT"]);
         assert_eq!(
             without_metadata(&whole).0,
-            [&made_of(&[b"IHDR", b"IDAT", b"IDAT"]), FINAL_CHUNK].concat()
+            [&png_with_chunks(&[b"IHDR", b"IDAT", b"IDAT"]), FINAL_CHUNK].concat()
         );
         assert_eq!(
             without_metadata(&whole[..whole.len() - 1]).0.len(),
@@ -120,19 +124,19 @@ mod tests {
     }
 
     #[test]
-    fn invalid_chunks_stay() {
-        let whole = made_of(&[b"IHDR", b"tEXt", b"PLTE"]);
+    fn invalid_chunks_are_kept() {
+        let whole = png_with_chunks(&[b"IHDR", b"tEXt", b"PLTE"]);
         for end in 0..whole.len() {
-            let cut = &whole[..end];
+            let truncated = &whole[..end];
             // The second chunk is 15 bytes from byte 23 on.
             let expected = if end < 38 {
-                cut.to_vec()
+                truncated.to_vec()
             } else {
-                [&cut[..23], &cut[38..]].concat()
+                [&truncated[..23], &truncated[38..]].concat()
             };
-            assert_eq!(without_metadata(cut).0, expected, "{end}");
+            assert_eq!(without_metadata(truncated).0, expected, "{end}");
         }
-        let endless = [&whole[..8], &u32::MAX.to_be_bytes(), b"tEXt"].concat();
-        assert_eq!(without_metadata(&endless).0, endless);
+        let oversized = [&whole[..8], &u32::MAX.to_be_bytes(), b"tEXt"].concat();
+        assert_eq!(without_metadata(&oversized).0, oversized);
     }
 }

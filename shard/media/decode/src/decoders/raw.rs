@@ -1,91 +1,101 @@
-//! Camera raw files: sensor data in the formats of the camera makers. Most of them also contain the photo as a JPEG, as
-//! the camera shows it. That one is decoded, not the smaller previews.
+//! Recognizes camera raw files, and finds their embedded previews.
+//!
+//! Raw files hold sensor data in proprietary formats. Most also contain one or more JPEG previews, as rendered by the
+//! camera. The largest one is decoded in place of the sensor data.
 
 use image::metadata::Orientation;
 
 use super::jpeg;
-use super::tiff_directory::{COMPRESSION, Directory, ORIENTATION, PHOTOMETRIC, Tiff};
+use super::tiff_directory::{COMPRESSION, Directory, PHOTOMETRIC, Tiff};
 use crate::format::has_raw_signature;
 
-/// Photometric interpretations of sensor data: one colour per pixel behind a colour filter array, or all colours,
-/// unprocessed.
-pub(super) const COLOUR_FILTER_ARRAY: u32 = 32803;
+/// The photometric interpretation of sensor data with one color per pixel.
+pub(super) const COLOR_FILTER_ARRAY: u32 = 32803;
+/// The photometric interpretation of unprocessed sensor data with all colors for each pixel.
 pub(super) const LINEAR_RAW: u32 = 34892;
-/// Compression schemes that only raw files of Nikon, Sony, Samsung and Pentax have.
+/// The compression schemes that occur only in raw files from Nikon, Sony, Samsung and Pentax.
 const RAW_COMPRESSIONS: [u32; 4] = [34713, 32767, 32770, 65535];
-/// Tag that every DNG file has.
+/// A tag that every DNG file has.
 pub(super) const DNG_VERSION: u16 = 50706;
 
-/// Least pixels on the shorter side of the photo: as many as the model sees. Smaller JPEGs are previews.
-pub(crate) const MIN_SIDE: u32 = 224;
-/// The same of a preview that is better than nothing.
-pub(crate) const MIN_PREVIEW_SIDE: u32 = 96;
-/// In files whose directories list no JPEG: most JPEG starts that are examined, and most bytes of each header.
+/// The minimum shorter side of a fully usable preview, in pixels. This is the input size of the model.
+pub(crate) const MIN_LARGE_PREVIEW_SIDE: u32 = 224;
+/// The minimum shorter side of a preview that is used as a last resort, in pixels.
+pub(crate) const MIN_SMALL_PREVIEW_SIDE: u32 = 96;
+/// The maximum number of JPEG signatures that are examined in a file whose directories list no usable preview.
 const MAX_JPEG_STARTS: usize = 64;
+/// The maximum number of bytes that are searched for a header.
 const MAX_HEADER_BYTES: usize = 1 << 18;
 
-/// Whether `picture` is a camera raw file.
-pub(crate) fn is_raw(picture: &[u8]) -> bool {
-    let Some(tiff) = Tiff::of(picture) else {
-        return has_raw_signature(picture);
+pub(crate) fn is_raw(file: &[u8]) -> bool {
+    let Some(tiff) = Tiff::new(file) else {
+        return has_raw_signature(file);
     };
-    has_raw_signature(picture) || picture.get(8..10) == Some(b"CR") || tiff.directories().iter().any(has_sensor_data)
+    let is_canon_cr2 = file.get(8..10) == Some(b"CR");
+    has_raw_signature(file) || is_canon_cr2 || tiff.directories().iter().any(has_sensor_data)
 }
 
 fn has_sensor_data(directory: &Directory<'_>) -> bool {
-    matches!(directory.number(PHOTOMETRIC), Some(COLOUR_FILTER_ARRAY | LINEAR_RAW))
-        || directory
-            .number(COMPRESSION)
-            .is_some_and(|how| RAW_COMPRESSIONS.contains(&how))
+    let compression = directory.number(COMPRESSION);
+    has_raw_photometric(directory)
+        || compression.is_some_and(|scheme| RAW_COMPRESSIONS.contains(&scheme))
         || directory.number(DNG_VERSION).is_some()
 }
 
-/// The photo in `picture`: its largest JPEG with no side below `least` and at most `pixels`, and the orientation that the file
-/// declares.
-pub(crate) fn photo(picture: &[u8], least: u32, pixels: u64) -> Option<(&[u8], Orientation)> {
-    let directories = Tiff::of(picture).map(Tiff::directories).unwrap_or_default();
-    let first = directories
+fn has_raw_photometric(directory: &Directory<'_>) -> bool {
+    matches!(directory.number(PHOTOMETRIC), Some(COLOR_FILTER_ARRAY | LINEAR_RAW))
+}
+
+/// Returns the largest embedded JPEG with no side below `min_side` and at most `max_pixels`, and the orientation that the
+/// raw file declares.
+pub(crate) fn largest_preview(file: &[u8], min_side: u32, max_pixels: u64) -> Option<(&[u8], Orientation)> {
+    let directories = Tiff::new(file).map(Tiff::directories).unwrap_or_default();
+    let root = directories.first().copied().or_else(|| canon_directory(file, b"CMT1"));
+    let orientation = root.and_then(|root| root.orientation());
+
+    // The sensor data itself may be stored as JPEG tiles with unprocessed colors. These must not be mistaken for previews.
+    let listed_jpegs = directories
+        .iter()
+        .filter(|directory| !has_raw_photometric(directory))
+        .flat_map(Directory::jpegs);
+    let may_have_raw_tiles = directories
+        .iter()
+        .any(|directory| directory.number(PHOTOMETRIC) == Some(LINEAR_RAW));
+
+    let mut preview = largest_jpeg(listed_jpegs, min_side, max_pixels);
+    if preview.is_none() && !may_have_raw_tiles {
+        preview = largest_jpeg(scan_for_jpegs(file), min_side, max_pixels);
+    }
+    Some((preview?, orientation.unwrap_or(Orientation::NoTransforms)))
+}
+
+/// Returns the directory in one of the metadata boxes of a Canon CR3 file, each of which is a small TIFF.
+///
+/// `CMT1` holds the root directory, `CMT2` the Exif directory, and `CMT4` the GPS directory.
+pub(crate) fn canon_directory<'a>(file: &'a [u8], box_type: &[u8; 4]) -> Option<Directory<'a>> {
+    let offset = memchr::memmem::find(&file[..file.len().min(MAX_HEADER_BYTES)], box_type)?;
+    Tiff::new(&file[offset + box_type.len()..])?
+        .directories()
         .first()
         .copied()
-        .or_else(|| canon_directory(picture, b"CMT1"));
-    let orientation = first.and_then(|first| Orientation::from_exif(first.number(ORIENTATION)?.try_into().ok()?));
-    // Sensor data may itself be stored as JPEGs: tiles of the photo in unprocessed colours.
-    let listed = directories
-        .iter()
-        .filter(|d| !matches!(d.number(PHOTOMETRIC), Some(COLOUR_FILTER_ARRAY | LINEAR_RAW)));
-    let photo = largest(listed.flat_map(Directory::jpegs), least, pixels).or_else(|| {
-        let has_tiles = directories.iter().any(|d| d.number(PHOTOMETRIC) == Some(LINEAR_RAW));
-        if has_tiles {
-            None
-        } else {
-            largest(jpeg_starts(picture), least, pixels)
-        }
-    });
-    Some((photo?, orientation.unwrap_or(Orientation::NoTransforms)))
 }
 
-/// The directory in a box of a CR3, each of which is a TIFF: `CMT1` has the first one, `CMT2` the Exif data, `CMT4` the place.
-pub(crate) fn canon_directory<'a>(picture: &'a [u8], kind: &[u8; 4]) -> Option<Directory<'a>> {
-    let at = memchr::memmem::find(&picture[..picture.len().min(MAX_HEADER_BYTES)], kind)?;
-    Tiff::of(&picture[at + kind.len()..])?.directories().first().copied()
-}
-
-/// Everything from a JPEG signature on.
-fn jpeg_starts(picture: &[u8]) -> impl Iterator<Item = &[u8]> {
-    let starts = picture
-        .windows(3)
+/// Iterates over the suffixes of `file` that begin with a JPEG signature.
+fn scan_for_jpegs(file: &[u8]) -> impl Iterator<Item = &[u8]> {
+    file.windows(3)
         .enumerate()
-        .filter(|(_, bytes)| *bytes == b"\xFF\xD8\xFF");
-    starts.map(|(at, _)| &picture[at..]).take(MAX_JPEG_STARTS)
+        .filter(|(_, bytes)| *bytes == b"\xFF\xD8\xFF")
+        .map(|(offset, _)| &file[offset..])
+        .take(MAX_JPEG_STARTS)
 }
 
-fn largest<'a>(jpegs: impl Iterator<Item = &'a [u8]>, least: u32, pixels: u64) -> Option<&'a [u8]> {
-    let sized = jpegs.filter_map(|bytes| {
+fn largest_jpeg<'a>(jpegs: impl Iterator<Item = &'a [u8]>, min_side: u32, max_pixels: u64) -> Option<&'a [u8]> {
+    let candidates = jpegs.filter_map(|bytes| {
         let (width, height) = jpeg::size(&bytes[..bytes.len().min(MAX_HEADER_BYTES)])?;
         let area = u64::from(width) * u64::from(height);
-        (width.min(height) >= least && area <= pixels).then_some((area, bytes))
+        (width.min(height) >= min_side && area <= max_pixels).then_some((area, bytes))
     });
-    sized.max_by_key(|(area, _)| *area).map(|(_, bytes)| bytes)
+    candidates.max_by_key(|(area, _)| *area).map(|(_, bytes)| bytes)
 }
 
 #[cfg(test)]
@@ -93,10 +103,11 @@ mod tests {
     use image::{Rgb, RgbImage};
     use proptest::prelude::*;
 
+    use super::super::tiff_directory::ORIENTATION;
     use super::super::tiff_directory::tests::tiff;
     use super::*;
 
-    const ANY: u64 = 1 << 30;
+    const NO_PIXEL_LIMIT: u64 = 1 << 30;
 
     fn jpeg(width: u32, height: u32) -> Vec<u8> {
         let pixels = RgbImage::from_fn(width, height, |x, y| Rgb([x as u8, y as u8, 90]));
@@ -108,15 +119,15 @@ mod tests {
     }
 
     #[test]
-    fn raw_files_are_recognised() {
+    fn raw_files_are_recognized() {
         let plain = tiff(&[], &[&[(PHOTOMETRIC, 2)]]);
-        let below = tiff(
+        let nested = tiff(
             &[],
-            &[&[(PHOTOMETRIC, 2), (330, 0)], &[(PHOTOMETRIC, COLOUR_FILTER_ARRAY)]],
+            &[&[(PHOTOMETRIC, 2), (330, 0)], &[(PHOTOMETRIC, COLOR_FILTER_ARRAY)]],
         );
-        let packed = tiff(&[], &[&[(COMPRESSION, 34713)]]);
+        let compressed = tiff(&[], &[&[(COMPRESSION, 34713)]]);
         let canon = tiff(b"CR\x02\0", &[&[(COMPRESSION, 6)]]);
-        for (file, raw) in [(&plain, false), (&below, true), (&packed, true), (&canon, true)] {
+        for (file, raw) in [(&plain, false), (&nested, true), (&compressed, true), (&canon, true)] {
             assert_eq!(is_raw(file), raw, "{file:?}");
         }
         assert!(
@@ -126,31 +137,33 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_jpeg_is_the_photo() {
-        let (small, large) = (jpeg(160, 120), jpeg(400, 300));
+    fn the_largest_preview_is_chosen() {
+        let small = jpeg(160, 120);
+        let large = jpeg(400, 300);
         let data = [&small[..], &large].concat();
-        let [first, second] = [small.len() as u32, large.len() as u32];
+        let small_length = small.len() as u32;
+        let large_length = large.len() as u32;
         let listed = tiff(
             &data,
             &[
                 &[(PHOTOMETRIC, 2), (ORIENTATION, 8), (330, 0)],
-                &[(513, 8), (514, first)],
-                &[(COMPRESSION, 6), (273, 8 + first), (279, second)],
+                &[(513, 8), (514, small_length)],
+                &[(COMPRESSION, 6), (273, 8 + small_length), (279, large_length)],
             ],
         );
         assert_eq!(
-            photo(&listed, MIN_SIDE, ANY),
+            largest_preview(&listed, MIN_LARGE_PREVIEW_SIDE, NO_PIXEL_LIMIT),
             Some((&large[..], Orientation::Rotate270))
         );
         assert_eq!(
-            photo(&listed, MIN_SIDE, 400 * 300 - 1),
+            largest_preview(&listed, MIN_LARGE_PREVIEW_SIDE, 400 * 300 - 1),
             None,
             "the other one is a thumbnail"
         );
         // No directory lists the JPEGs.
-        let other = [b"FUJIFILMCCD-RAW ", &data[..]].concat();
+        let unlisted = [b"FUJIFILMCCD-RAW ", &data[..]].concat();
         assert_eq!(
-            photo(&other, MIN_SIDE, ANY).map(|(jpeg, _)| jpeg.len()),
+            largest_preview(&unlisted, MIN_LARGE_PREVIEW_SIDE, NO_PIXEL_LIMIT).map(|(jpeg, _)| jpeg.len()),
             Some(large.len())
         );
         // Tiles of sensor data are not photos.
@@ -159,24 +172,24 @@ mod tests {
             &[&[
                 (PHOTOMETRIC, LINEAR_RAW),
                 (COMPRESSION, 7),
-                (273, 8 + first),
-                (279, second),
+                (273, 8 + small_length),
+                (279, large_length),
             ]],
         );
-        assert_eq!(photo(&tiles, MIN_SIDE, ANY), None);
+        assert_eq!(largest_preview(&tiles, MIN_LARGE_PREVIEW_SIDE, NO_PIXEL_LIMIT), None);
     }
 
     proptest! {
         #[test]
         fn damaged_files_cause_no_panic(changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..20)) {
             let data = jpeg(230, 230);
-            let mut file = tiff(&data, &[&[(PHOTOMETRIC, COLOUR_FILTER_ARRAY), (330, 0)], &[(513, 8), (514, data.len() as u32)]]);
-            for (at, value) in changes {
-                let at = at.index(file.len());
-                file[at] = value;
+            let mut file = tiff(&data, &[&[(PHOTOMETRIC, COLOR_FILTER_ARRAY), (330, 0)], &[(513, 8), (514, data.len() as u32)]]);
+            for (offset, value) in changes {
+                let offset = offset.index(file.len());
+                file[offset] = value;
             }
             is_raw(&file);
-            prop_assert!(photo(&file, MIN_SIDE, ANY).is_none_or(|(jpeg, _)| jpeg.starts_with(b"\xFF\xD8")));
+            prop_assert!(largest_preview(&file, MIN_LARGE_PREVIEW_SIDE, NO_PIXEL_LIMIT).is_none_or(|(jpeg, _)| jpeg.starts_with(b"\xFF\xD8")));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Draws an SVG with resvg, which has neither scripts nor animations, and collects its text.
+//! Renders an SVG with resvg, which runs no scripts or animations, and extracts its text.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -7,32 +7,32 @@ use memchr::memmem;
 use resvg::tiny_skia::{Pixmap, Transform};
 use resvg::usvg::{Font, FontData, FontKey, FontResolver, Group, ImageHrefResolver, Node, Options, Resolvers, Tree};
 
-use super::drawing::{MAX_TEXT_BYTES, drawn, parsing_bytes};
-use crate::decode::{Decode, Decoded, opaque};
-use crate::error::{DecodeError, damaged, short};
-use crate::facts;
+use super::drawing::{MAX_TEXT_BYTES, document_output, parsing_bytes};
+use crate::decode::{DecodeRequest, DecoderOutput, flatten_to_rgb};
+use crate::error::{DecodeError, damaged, sanitize};
 use crate::format::Format;
+use crate::metadata;
 
-/// The root element must begin within so many bytes.
+/// The root element must begin within this many bytes.
 const PROLOGUE_BYTES: usize = 4096;
-/// Deeper elements could overflow the stack.
+/// The maximum nesting depth of elements. Deeper nesting could overflow the stack.
 const MAX_DEPTH: u32 = 256;
+const UTF8_BOM: &[u8] = b"\xEF\xBB\xBF";
 
 /// Whether a file is XML with an SVG in it.
 pub(crate) fn is_svg(file: &[u8]) -> bool {
-    let start = file[..file.len().min(PROLOGUE_BYTES)]
-        .strip_prefix(b"\xEF\xBB\xBF")
-        .unwrap_or(&file[..file.len().min(PROLOGUE_BYTES)]);
+    let start = &file[..file.len().min(PROLOGUE_BYTES)];
+    let start = start.strip_prefix(UTF8_BOM).unwrap_or(start);
     let is_xml = ["<svg", "<?xml", "<!--", "<!DOCTYPE svg"]
         .iter()
-        .any(|first| start.trim_ascii_start().starts_with(first.as_bytes()));
+        .any(|prefix| start.trim_ascii_start().starts_with(prefix.as_bytes()));
     is_xml && memmem::find(start, b"<svg").is_some()
 }
 
-/// One font stands in for all: the sandbox cannot read those of the system, and all machines must draw the same.
-struct OneFont;
+/// Resolves every font to one bundled font. The sandbox cannot read system fonts, and all machines must render alike.
+struct BundledFont;
 
-impl FontResolver for OneFont {
+impl FontResolver for BundledFont {
     fn select_font(&self, _: &Font) -> Option<FontKey> {
         Some(FontKey(0))
     }
@@ -46,48 +46,56 @@ impl FontResolver for OneFont {
     }
 }
 
-impl Decode<'_> {
-    pub(crate) fn svg(&mut self, file: &[u8]) -> Result<Decoded, DecodeError> {
+impl DecodeRequest<'_> {
+    pub(crate) fn decode_svg(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
         (self.reserve)(parsing_bytes(file))?;
-        let names_file = AtomicBool::new(false);
-        let image_href = ImageHrefResolver {
-            resolve_data: ImageHrefResolver::default_data_resolver(),
-            resolve_string: Box::new(|_, _, _| {
-                names_file.store(true, Ordering::Relaxed);
-                None
-            }),
-        };
-        let options = Options {
-            max_depth: MAX_DEPTH,
-            ..Options::default()
-        };
-        let tree = Tree::from_data(
-            facts::decoded(file).as_bytes(),
-            &options,
-            &Resolvers {
-                image_href,
-                font: &OneFont,
-            },
-        )
-        .map_err(|e| damaged("SVG", short(&e)))?;
-        if names_file.load(Ordering::Relaxed) {
-            let problem = "the SVG shows another file or address, which is never opened: embed that picture in it";
-            return Err(DecodeError::Unsupported(problem.to_owned()));
-        }
-        let (width, height) = (tree.size().width(), tree.size().height());
-        let (across, down) = self.canvas(Format::Svg, file, (width, height))?;
+        let tree = parse(file)?;
+        let width = tree.size().width();
+        let height = tree.size().height();
+        let (canvas_width, canvas_height) = self.reserve_canvas(Format::Svg, file, (width, height))?;
+
         let no_size = || damaged("SVG", "it has no size");
-        let mut pixmap = Pixmap::new(across, down).ok_or_else(no_size)?;
-        resvg::render(
-            &tree,
-            Transform::from_scale(across as f32 / width, down as f32 / height),
-            &mut pixmap.as_mut(),
-        );
-        let pixels = RgbaImage::from_raw(across, down, pixmap.take_demultiplied()).ok_or_else(no_size)?;
+        let mut pixmap = Pixmap::new(canvas_width, canvas_height).ok_or_else(no_size)?;
+        let transform = Transform::from_scale(canvas_width as f32 / width, canvas_height as f32 / height);
+        resvg::render(&tree, transform, &mut pixmap.as_mut());
+        let rgba = RgbaImage::from_raw(canvas_width, canvas_height, pixmap.take_demultiplied()).ok_or_else(no_size)?;
+
         let mut text = String::new();
         collect_text(tree.root(), &mut text);
-        Ok(drawn(opaque(DynamicImage::ImageRgba8(pixels)), &text, ""))
+        Ok(document_output(
+            flatten_to_rgb(DynamicImage::ImageRgba8(rgba)),
+            &text,
+            "",
+        ))
     }
+}
+
+/// Parses an SVG. External images are never loaded, and a file that references one is rejected.
+fn parse(file: &[u8]) -> Result<Tree, DecodeError> {
+    let has_external_image = AtomicBool::new(false);
+    let image_href = ImageHrefResolver {
+        resolve_data: ImageHrefResolver::default_data_resolver(),
+        resolve_string: Box::new(|_, _, _| {
+            has_external_image.store(true, Ordering::Relaxed);
+            None
+        }),
+    };
+    let resolvers = Resolvers {
+        image_href,
+        font: &BundledFont,
+    };
+    let options = Options {
+        max_depth: MAX_DEPTH,
+        ..Options::default()
+    };
+
+    let tree = Tree::from_data(metadata::decode_text(file).as_bytes(), &options, &resolvers)
+        .map_err(|e| damaged("SVG", sanitize(&e)))?;
+    if has_external_image.load(Ordering::Relaxed) {
+        let problem = "the SVG shows another file or address, which is never opened: embed that picture in it";
+        return Err(DecodeError::Unsupported(problem.to_owned()));
+    }
+    Ok(tree)
 }
 
 fn collect_text(group: &Group, text: &mut String) {
@@ -95,7 +103,12 @@ fn collect_text(group: &Group, text: &mut String) {
         match node {
             _ if text.len() >= MAX_TEXT_BYTES => return,
             Node::Group(inner) => collect_text(inner, text),
-            Node::Text(own) => own.chunks().iter().for_each(|chunk| text.extend([chunk.text(), "\n"])),
+            Node::Text(text_node) => {
+                for chunk in text_node.chunks() {
+                    text.push_str(chunk.text());
+                    text.push('\n');
+                }
+            }
             Node::Path(_) | Node::Image(_) => {}
         }
     }

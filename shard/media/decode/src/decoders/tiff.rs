@@ -1,5 +1,7 @@
-//! Checks how much data a TIFF decompresses to, by its directory: it may be far more than its pixels, and the decoder
-//! does not limit it.
+//! Prepares TIFFs for decoding, and guards against decompression bombs.
+//!
+//! A TIFF can decompress to far more data than its pixels need, and the decoder does not limit that. This module
+//! therefore checks the amount beforehand, from the directory.
 
 use std::borrow::Cow;
 use std::io::Cursor;
@@ -8,32 +10,34 @@ use tiff::decoder::{ChunkType, Decoder};
 use tiff::tags::{CompressionMethod, Tag};
 
 use super::jpeg::{End, Markers};
-use super::tiff_directory::{COMPRESSION, STRIP_BYTES, STRIPS, Tiff};
+use super::tiff_directory::{
+    COMPRESSION, JPEG_COMPRESSION, OLD_JPEG_COMPRESSION, STRIP_BYTE_COUNTS, STRIP_OFFSETS, Tiff,
+};
 use crate::decode::{MAX_SIDE, TRUNCATED};
 use crate::error::{DecodeError, damaged, unsupported};
 
+mod fallback;
 mod pages;
-mod samples;
 
-pub(crate) use pages::page;
-pub(crate) use samples::Samples;
+pub(crate) use fallback::FallbackDecoder;
+pub(crate) use pages::select_page;
 
-/// Most samples per pixel. At most four are used; the decoder decompresses and drops the others.
+/// The maximum number of samples per pixel. At most four are used, but the decoder also decompresses the others.
 const MAX_SAMPLES: u16 = 8;
-/// Most rows of a JPEG's blocks: some programs count the padding of the last strip.
+/// The maximum height of a JPEG block. Some programs include the padding to whole blocks in the last strip's height.
 const MAX_BLOCK_ROWS: u32 = 16;
-/// Most bytes that the decoder reads in all, beyond twice the file's size: it reads the shared tables again for each
-/// JPEG.
+/// The bytes that the decoder may read beyond twice the file size. It rereads the shared tables for each embedded JPEG.
 const MAX_TABLE_BYTES: usize = 16 << 20;
 
-/// Refuses a TIFF that decompresses to more than twice `max_pixels`. Returns the memory for the largest JPEG inside, in
-/// bytes; 0 if there is none.
-pub(crate) fn check(picture: &[u8], max_pixels: u64) -> Result<u64, DecodeError> {
-    // The decoder parses the directory in the same way, and reports what is wrong with it.
-    let Ok(mut directory) = Decoder::new(Cursor::new(picture)) else {
+/// Rejects a TIFF that decompresses to more than twice `max_pixels`.
+///
+/// Returns the bytes needed to decode the largest embedded JPEG, or 0 if there is none.
+pub(crate) fn check_decompressed_size(file: &[u8], max_pixels: u64) -> Result<u64, DecodeError> {
+    // The real decoder parses the directory in the same way, and will report what is wrong with it.
+    let Ok(mut decoder) = Decoder::new(Cursor::new(file)) else {
         return Ok(0);
     };
-    let samples = directory
+    let samples = decoder
         .find_tag_unsigned(Tag::SamplesPerPixel)
         .ok()
         .flatten()
@@ -41,102 +45,129 @@ pub(crate) fn check(picture: &[u8], max_pixels: u64) -> Result<u64, DecodeError>
     if samples > MAX_SAMPLES {
         return Err(unsupported("a TIFF with more than 8 samples per pixel"));
     }
-    let Ok((width, height)) = directory.dimensions() else {
+
+    let Ok((width, height)) = decoder.dimensions() else {
         return Ok(0);
     };
-    // Tiles are decompressed at full width, the last ones too.
-    let (chunk_width, chunk_height) = directory.chunk_dimensions();
-    let row = u64::from(width).next_multiple_of(u64::from(chunk_width.max(1)));
-    if chunk_width > MAX_SIDE || row.saturating_mul(height.into()) > max_pixels.saturating_mul(2) {
+    // Every tile is decompressed at its full width, even the last one in a row.
+    let (chunk_width, chunk_height) = decoder.chunk_dimensions();
+    let padded_width = u64::from(width).next_multiple_of(u64::from(chunk_width.max(1)));
+    if chunk_width > MAX_SIDE || padded_width.saturating_mul(height.into()) > max_pixels.saturating_mul(2) {
         return Err(unsupported("a TIFF whose tiles are much larger than the picture"));
     }
-    let compression = directory.find_tag_unsigned(Tag::Compression).ok().flatten();
+
+    let compression = decoder.find_tag_unsigned(Tag::Compression).ok().flatten();
     if compression != Some(CompressionMethod::ModernJPEG.to_u16()) {
         return Ok(0);
     }
-    let chunk_height = match directory.get_chunk_type() {
+    let chunk_height = match decoder.get_chunk_type() {
         ChunkType::Strip => chunk_height.min(height.next_multiple_of(MAX_BLOCK_ROWS)),
         ChunkType::Tile => chunk_height,
     };
-    check_jpegs(picture, &mut directory, (chunk_width, chunk_height), max_pixels)
+    check_jpegs(file, &mut decoder, (chunk_width, chunk_height), max_pixels)
 }
 
-/// Checks the JPEGs inside, since the decoder trusts the size that each declares. All must be as wide as the directory
-/// says and no higher, and together have at most twice `max_pixels`. Returns the memory for the largest one, in bytes.
+/// Checks the embedded JPEGs, because the decoder trusts the size that each of them declares.
+///
+/// Each must be exactly as wide as a strip or tile, and no taller. Together, they may have at most twice `max_pixels`.
+/// Returns the bytes needed to decode the largest one.
 fn check_jpegs(
-    picture: &[u8],
-    directory: &mut Decoder<Cursor<&[u8]>>,
+    file: &[u8],
+    decoder: &mut Decoder<Cursor<&[u8]>>,
     (chunk_width, chunk_height): (u32, u32),
     max_pixels: u64,
 ) -> Result<u64, DecodeError> {
-    let (starts, lengths) = match directory.get_chunk_type() {
+    let (offsets_tag, lengths_tag) = match decoder.get_chunk_type() {
         ChunkType::Strip => (Tag::StripOffsets, Tag::StripByteCounts),
         ChunkType::Tile => (Tag::TileOffsets, Tag::TileByteCounts),
     };
     let mut numbers = |tag| {
-        directory
+        decoder
             .find_tag_unsigned_vec::<u64>(tag)
             .ok()
             .flatten()
             .unwrap_or_default()
     };
-    let pieces = numbers(starts).into_iter().zip(numbers(lengths));
-    let tables = directory
+    let offsets = numbers(offsets_tag);
+    let lengths = numbers(lengths_tag);
+    let tables = decoder
         .find_tag(Tag::JPEGTables)
         .ok()
         .flatten()
         .and_then(|tables| tables.into_u8_vec().ok());
-    let (mut pixels, mut bytes, mut largest) = (0, 0, 0);
-    for (start, length) in pieces {
-        let piece = usize::try_from(start).ok().zip(usize::try_from(length).ok());
-        let piece = piece.and_then(|(start, length)| picture.get(start..start.checked_add(length)?));
-        let piece = piece.ok_or_else(|| damaged("TIFF", TRUNCATED))?;
-        // Joined as the decoder does it: the tables without their end marker, the JPEG without its start marker.
-        let whole = match tables.as_deref() {
-            Some([tables @ .., _, _]) => Cow::Owned([tables, piece.get(2..).unwrap_or_default()].concat()),
-            _ => Cow::Borrowed(piece),
+
+    let mut total_pixels = 0;
+    let mut total_bytes = 0;
+    let mut peak_memory = 0;
+    for (offset, length) in offsets.into_iter().zip(lengths) {
+        let chunk = byte_range(file, offset, length).ok_or_else(|| damaged("TIFF", TRUNCATED))?;
+        // Join them as the decoder does: the tables without their end marker, then the chunk without its start marker.
+        let jpeg = match tables.as_deref() {
+            Some([tables @ .., _, _]) => Cow::Owned([tables, chunk.get(2..).unwrap_or_default()].concat()),
+            _ => Cow::Borrowed(chunk),
         };
-        let markers = Markers::of(&whole);
+        let markers = Markers::parse(&jpeg);
         let (width, height) = markers.size;
         let area = u64::from(width) * u64::from(height);
-        (pixels, bytes) = (pixels + area, bytes + whole.len());
-        if area == 0 || width != chunk_width || height > chunk_height || pixels > max_pixels.saturating_mul(2) {
+        total_pixels += area;
+        total_bytes += jpeg.len();
+
+        if area == 0 || width != chunk_width || height > chunk_height || total_pixels > max_pixels.saturating_mul(2) {
             return Err(unsupported("a TIFF whose embedded JPEGs do not have the declared size"));
         }
-        if bytes > 2 * picture.len() + MAX_TABLE_BYTES {
+        if total_bytes > 2 * file.len() + MAX_TABLE_BYTES {
             return Err(unsupported("a TIFF with too many embedded JPEGs"));
         }
         if markers.end != End::Marked {
             return Err(damaged("TIFF", "an embedded JPEG ends before its last pixels"));
         }
-        largest = largest.max(area * 4 + markers.extra_bytes(markers.size) + whole.len() as u64);
+        peak_memory = peak_memory.max(area * 4 + markers.extra_bytes(markers.size) + jpeg.len() as u64);
     }
-    Ok(largest)
+    Ok(peak_memory)
 }
 
-/// Faxes have the bits of each byte in the reverse order, which the decoder ignores. TIFF 6.0, section 8.
-pub(crate) fn in_usual_bit_order(picture: &[u8]) -> Cow<'_, [u8]> {
+fn byte_range(file: &[u8], offset: u64, length: u64) -> Option<&[u8]> {
+    let start = usize::try_from(offset).ok()?;
+    let end = start.checked_add(usize::try_from(length).ok()?)?;
+    file.get(start..end)
+}
+
+/// Reverses the bits of each byte in the strips of a TIFF that stores the least significant bit first, as faxes do.
+///
+/// The decoder ignores the tag `FillOrder` (TIFF 6.0, section 8).
+pub(crate) fn normalize_fill_order(file: &[u8]) -> Cow<'_, [u8]> {
     const FILL_ORDER: u16 = 266;
-    let first = Tiff::of(picture).and_then(|tiff| tiff.directories().first().copied());
-    let is_jpeg = |compression| matches!(compression, Some(6 | 7));
-    let Some(first) = first.filter(|first| first.number(FILL_ORDER) == Some(2) && !is_jpeg(first.number(COMPRESSION)))
-    else {
-        return Cow::Borrowed(picture);
+    const LEAST_SIGNIFICANT_BIT_FIRST: u32 = 2;
+
+    let Some(root) = Tiff::new(file).and_then(|tiff| tiff.directories().first().copied()) else {
+        return Cow::Borrowed(file);
     };
-    let mut usual = picture.to_vec();
-    for (start, length) in first.numbers(STRIPS).zip(first.numbers(STRIP_BYTES)) {
-        let strip = usual.iter_mut().zip(picture).skip(start as usize).take(length as usize);
-        strip.for_each(|(byte, stored)| *byte = stored.reverse_bits());
+    let is_jpeg = matches!(root.number(COMPRESSION), Some(OLD_JPEG_COMPRESSION | JPEG_COMPRESSION));
+    if root.number(FILL_ORDER) != Some(LEAST_SIGNIFICANT_BIT_FIRST) || is_jpeg {
+        return Cow::Borrowed(file);
     }
-    Cow::Owned(usual)
+
+    let mut normalized = file.to_vec();
+    for (start, length) in root.numbers(STRIP_OFFSETS).zip(root.numbers(STRIP_BYTE_COUNTS)) {
+        let strip = normalized
+            .iter_mut()
+            .zip(file)
+            .skip(start as usize)
+            .take(length as usize);
+        for (byte, stored) in strip {
+            *byte = stored.reverse_bits();
+        }
+    }
+    Cow::Owned(normalized)
 }
 
-/// The JPEG in a TIFF with old-style JPEG compression, which may store it in one piece beside the strips. TIFF 6.0,
-/// section 22.
-pub(crate) fn old_jpeg(picture: &[u8]) -> Option<&[u8]> {
-    let directory = *Tiff::of(picture)?.directories().first()?;
-    let old = directory.number(COMPRESSION) == Some(6);
-    directory.jpegs().next().filter(|_| old)
+/// Returns the JPEG in a TIFF with old-style JPEG compression, if it is stored contiguously (TIFF 6.0, section 22).
+pub(crate) fn old_style_jpeg(file: &[u8]) -> Option<&[u8]> {
+    let root = *Tiff::new(file)?.directories().first()?;
+    if root.number(COMPRESSION) != Some(OLD_JPEG_COMPRESSION) {
+        return None;
+    }
+    root.jpegs().next()
 }
 
 #[cfg(test)]
@@ -146,8 +177,8 @@ mod tests {
     const SHORT: u16 = 3;
     const LONG: u16 = 4;
 
-    /// A TIFF of 8 x 8 gray pixels, with `more` tags.
-    fn tiff(more: &[(u16, u16, u32)]) -> Vec<u8> {
+    /// Builds a TIFF of 8 x 8 gray pixels. `overrides` adds or replaces entries, given as tag, type and value.
+    fn tiff(overrides: &[(u16, u16, u32)]) -> Vec<u8> {
         let mut tags = vec![
             (256, LONG, 8),
             (257, LONG, 8),
@@ -155,10 +186,10 @@ mod tests {
             (259, SHORT, 1),
             (262, SHORT, 1),
         ];
-        tags.retain(|(tag, ..)| more.iter().all(|(other, ..)| other != tag));
-        tags.extend(more);
+        tags.retain(|(tag, ..)| overrides.iter().all(|(other, ..)| other != tag));
+        tags.extend(overrides);
         let strips = [(273, LONG, 8), (278, LONG, 8), (279, LONG, 64)];
-        if more.iter().all(|(tag, ..)| *tag != 322) {
+        if overrides.iter().all(|(tag, ..)| *tag != 322) {
             tags.extend(strips);
         }
         tags.sort_unstable();
@@ -173,17 +204,22 @@ mod tests {
         bytes
     }
 
-    fn refusal(more: &[(u16, u16, u32)]) -> Option<String> {
-        check(&tiff(more), 10_000).err().map(|e| e.to_string())
+    fn rejection(overrides: &[(u16, u16, u32)]) -> Option<String> {
+        check_decompressed_size(&tiff(overrides), 10_000)
+            .err()
+            .map(|e| e.to_string())
     }
 
     #[test]
     fn decompressed_pixels_are_bounded() {
-        assert_eq!(check(&tiff(&[]), 32).unwrap(), 0);
-        assert!(check(&tiff(&[]), 31).is_err(), "it was read");
-        assert!(refusal(&[(259, SHORT, 7)]).unwrap().contains("embedded JPEGs"));
-        assert!(refusal(&[(277, SHORT, 9)]).unwrap().contains("samples"));
-        let tiled = |side| refusal(&[(322, LONG, side), (323, LONG, side), (324, LONG, 8), (325, LONG, 64)]);
+        assert_eq!(check_decompressed_size(&tiff(&[]), 32).unwrap(), 0);
+        assert!(
+            check_decompressed_size(&tiff(&[]), 31).is_err(),
+            "the check parsed the directory"
+        );
+        assert!(rejection(&[(259, SHORT, 7)]).unwrap().contains("embedded JPEGs"));
+        assert!(rejection(&[(277, SHORT, 9)]).unwrap().contains("samples"));
+        let tiled = |side| rejection(&[(322, LONG, side), (323, LONG, side), (324, LONG, 8), (325, LONG, 64)]);
         assert_eq!(tiled(256), None);
         assert!(tiled(1 << 16).unwrap().contains("tiles"));
     }
@@ -192,11 +228,11 @@ mod tests {
     fn palette(bits: u32) -> Vec<u8> {
         let count = 1 << bits;
         let row: Vec<u8> = (0..16 * bits as usize / 8)
-            .map(|at| if at == 0 { 0x80 } else { 0 })
+            .map(|index| if index == 0 { 0x80 } else { 0 })
             .collect();
         let numbers = row.repeat(16);
         // The palette: all reds, then greens, then blues. The first pixel has the index `count / 2`.
-        let colour = |n: u32, channel: u32| {
+        let color = |n: u32, channel: u32| {
             if n == count / 2 {
                 0xFFFF >> (4 * channel)
             } else {
@@ -204,7 +240,7 @@ mod tests {
             }
         };
         let map: Vec<u8> = (0..3)
-            .flat_map(|c| (0..count).flat_map(move |n| colour(n, c).to_le_bytes()))
+            .flat_map(|c| (0..count).flat_map(move |n| color(n, c).to_le_bytes()))
             .collect();
         let tags = [
             (256, 16),
@@ -227,12 +263,12 @@ mod tests {
         file
     }
 
-    fn decode(picture: &[u8]) -> Result<image::RgbImage, DecodeError> {
-        crate::decode::tests::decode(picture, 10_000)
+    fn decode(file: &[u8]) -> Result<image::RgbImage, DecodeError> {
+        crate::decode::tests::decode(file, 10_000)
     }
 
     #[test]
-    fn palettes_of_all_sizes() {
+    fn palettes_of_every_bit_depth_are_decoded() {
         for bits in [1, 2, 4, 8] {
             let pixels = decode(&palette(bits)).unwrap();
             assert_eq!(
@@ -244,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn few_bits_of_gray() {
+    fn four_bit_gray_is_expanded_to_eight_bits() {
         let tags = [(256, 4), (257, 2), (258, 4), (262, 1), (273, 8), (278, 2), (279, 4)];
         let pixels = decode(&crate::decoders::tiff_directory::tests::tiff(
             &[0x0F, 0x80, 0xF0, 0x12],
@@ -266,17 +302,17 @@ mod tests {
         let length = jpeg.len() as u32;
         // Offsets and lengths of the strips: two numbers each.
         let lists = [8, 8, length, length].map(u32::to_le_bytes).concat();
-        let at = 8 + length;
+        let lists_offset = 8 + length;
         let tags = [
             (256, 32),
             (257, 32),
             (258, 8),
             (259, 7),
             (262, 6),
-            (273, at),
+            (273, lists_offset),
             (277, 3),
             (278, rows),
-            (279, at + 8),
+            (279, lists_offset + 8),
         ];
         let mut file = crate::decoders::tiff_directory::tests::tiff(&[&jpeg[..], &lists].concat(), &[&tags]);
         let first = file.len() - 4 - 12 * tags.len();
@@ -287,10 +323,11 @@ mod tests {
     }
 
     #[test]
-    fn jpegs_inside_are_read_if_they_have_the_declared_size() {
+    fn embedded_jpegs_are_decoded_only_if_they_have_the_declared_size() {
         let pixels = decode(&with_jpegs(16)).unwrap();
         for y in [3, 20] {
-            let (left, right) = (pixels.get_pixel(4, y), pixels.get_pixel(28, y));
+            let left = pixels.get_pixel(4, y);
+            let right = pixels.get_pixel(28, y);
             assert!(
                 left[0] > 180 && left[2] < 30 && right[0] < 30 && right[2] > 180,
                 "{left:?} {right:?}"
@@ -303,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn a_jpeg_of_the_old_kind_is_found() {
+    fn old_style_jpeg_compression_is_decoded() {
         let mut jpeg = Vec::new();
         image::RgbImage::new(8, 8)
             .write_with_encoder(image::codecs::jpeg::JpegEncoder::new(&mut jpeg))

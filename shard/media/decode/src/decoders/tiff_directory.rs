@@ -1,45 +1,66 @@
-//! Reads the directories of TIFFs, as far as Exif data, camera raw files and unusual TIFFs need them. TIFF 6.0, section 2.
+//! A minimal reader for TIFF image file directories (TIFF 6.0, section 2), for Exif blocks, camera raw files and unusual
+//! TIFFs.
 //!
-//! Offsets outside the file count as missing values.
+//! A value whose offset is outside the file is treated as missing.
 
-/// Most directories that are read from a file, and most subdirectories of one of them.
+use std::collections::VecDeque;
+
+use image::metadata::Orientation;
+
+/// The maximum number of directories that are read from a file, and of subdirectories of one directory.
 const MAX_DIRECTORIES: usize = 32;
-/// Bytes of an entry: tag, type, count, and the values or their offset.
+/// The size of a directory entry: the tag, the type, the count, and the values or their offset.
 const ENTRY_BYTES: usize = 12;
-/// The type of values that are two signed numbers.
-const SIGNED_FRACTION: u16 = 10;
-const DOUBLE: u16 = 12;
 
-pub(crate) const BITS: u16 = 258;
+// Field types.
+const BYTE: u16 = 1;
+const ASCII: u16 = 2;
+const SHORT: u16 = 3;
+const LONG: u16 = 4;
+const RATIONAL: u16 = 5;
+const SBYTE: u16 = 6;
+const UNDEFINED: u16 = 7;
+const SSHORT: u16 = 8;
+const SLONG: u16 = 9;
+const SRATIONAL: u16 = 10;
+const DOUBLE: u16 = 12;
+const IFD: u16 = 13;
+
+// Values of the tag `COMPRESSION`.
+pub(super) const OLD_JPEG_COMPRESSION: u32 = 6;
+pub(super) const JPEG_COMPRESSION: u32 = 7;
+
+// Tags.
+pub(crate) const BITS_PER_SAMPLE: u16 = 258;
 pub(crate) const COMPRESSION: u16 = 259;
 pub(crate) const PHOTOMETRIC: u16 = 262;
-pub(crate) const STRIPS: u16 = 273;
+pub(crate) const STRIP_OFFSETS: u16 = 273;
 pub(crate) const ORIENTATION: u16 = 274;
-pub(crate) const SAMPLES: u16 = 277;
-pub(crate) const STRIP_BYTES: u16 = 279;
+pub(crate) const SAMPLES_PER_PIXEL: u16 = 277;
+pub(crate) const STRIP_BYTE_COUNTS: u16 = 279;
 const SUB_DIRECTORIES: u16 = 330;
-const JPEG: u16 = 513;
-const JPEG_BYTES: u16 = 514;
+const JPEG_OFFSET: u16 = 513;
+const JPEG_LENGTH: u16 = 514;
 /// The tag in which Panasonic stores the photo.
 const PANASONIC_JPEG: u16 = 0x2E;
 
-/// A TIFF and its byte order. The version number is not checked, since raw files have others.
+/// A TIFF and its byte order. The version number is not checked, because raw files use nonstandard ones.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Tiff<'a> {
     bytes: &'a [u8],
     pub(super) big_endian: bool,
 }
 
-/// A directory: its offset and number of entries.
+/// An image file directory (IFD): a list of tags and their values.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Directory<'a> {
     file: Tiff<'a>,
-    at: usize,
-    entries: usize,
+    position: usize,
+    entry_count: usize,
 }
 
 impl<'a> Tiff<'a> {
-    pub(crate) fn of(bytes: &'a [u8]) -> Option<Self> {
+    pub(crate) fn new(bytes: &'a [u8]) -> Option<Self> {
         let big_endian = match bytes.get(..2)? {
             b"II" => false,
             b"MM" => true,
@@ -48,8 +69,8 @@ impl<'a> Tiff<'a> {
         Some(Self { bytes, big_endian })
     }
 
-    fn short(&self, at: usize) -> Option<u16> {
-        let bytes = *self.bytes.get(at..)?.first_chunk()?;
+    fn read_u16(&self, position: usize) -> Option<u16> {
+        let bytes = *self.bytes.get(position..)?.first_chunk()?;
         Some(if self.big_endian {
             u16::from_be_bytes(bytes)
         } else {
@@ -57,8 +78,8 @@ impl<'a> Tiff<'a> {
         })
     }
 
-    fn long(&self, at: usize) -> Option<u32> {
-        let bytes = *self.bytes.get(at..)?.first_chunk()?;
+    fn read_u32(&self, position: usize) -> Option<u32> {
+        let bytes = *self.bytes.get(position..)?.first_chunk()?;
         Some(if self.big_endian {
             u32::from_be_bytes(bytes)
         } else {
@@ -66,33 +87,41 @@ impl<'a> Tiff<'a> {
         })
     }
 
-    fn offset(&self, at: usize) -> Option<usize> {
-        usize::try_from(self.long(at)?).ok().filter(|&offset| offset != 0)
+    /// Reads a file offset. An offset of 0 means that there is no target.
+    fn read_offset(&self, position: usize) -> Option<usize> {
+        usize::try_from(self.read_u32(position)?)
+            .ok()
+            .filter(|&offset| offset != 0)
     }
 
-    /// All directories: the first one, its successors and their subdirectories, each once.
+    /// Returns the first directory, its successors and their subdirectories, in breadth-first order without duplicates.
     pub(crate) fn directories(self) -> Vec<Directory<'a>> {
         let mut found: Vec<Directory<'a>> = Vec::new();
-        let mut offsets = std::collections::VecDeque::from_iter(self.offset(4));
-        while let Some(at) = offsets.pop_front()
+        // The offset of the first directory follows the byte order and the version.
+        let mut queue: VecDeque<usize> = self.read_offset(4).into_iter().collect();
+
+        while let Some(position) = queue.pop_front()
             && found.len() < MAX_DIRECTORIES
         {
-            let Some(entries) = self.short(at) else { continue };
-            if found.iter().any(|known| known.at == at) {
+            let Some(entry_count) = self.read_u16(position) else {
+                continue;
+            };
+            if found.iter().any(|known| known.position == position) {
                 continue;
             }
             let directory = Directory {
                 file: self,
-                at,
-                entries: entries.into(),
+                position,
+                entry_count: entry_count.into(),
             };
-            offsets.extend(self.offset(at + 2 + directory.entries * ENTRY_BYTES));
-            offsets.extend(
-                directory
-                    .numbers(SUB_DIRECTORIES)
-                    .filter_map(|offset| usize::try_from(offset).ok())
-                    .take(MAX_DIRECTORIES),
-            );
+
+            if let Some(successor) = self.read_offset(position + 2 + directory.entry_count * ENTRY_BYTES) {
+                queue.push_back(successor);
+            }
+            let subdirectories = directory
+                .numbers(SUB_DIRECTORIES)
+                .filter_map(|offset| usize::try_from(offset).ok());
+            queue.extend(subdirectories.take(MAX_DIRECTORIES));
             found.push(directory);
         }
         found
@@ -100,109 +129,131 @@ impl<'a> Tiff<'a> {
 }
 
 impl<'a> Directory<'a> {
-    /// Offset of the entry of `tag`.
+    /// Returns the file offset of the entry for `tag`.
     fn entry(&self, tag: u16) -> Option<usize> {
-        (0..self.entries)
-            .map(|n| self.at + 2 + n * ENTRY_BYTES)
-            .find(|&at| self.file.short(at) == Some(tag))
+        (0..self.entry_count)
+            .map(|index| self.position + 2 + index * ENTRY_BYTES)
+            .find(|&position| self.file.read_u16(position) == Some(tag))
     }
 
     pub(crate) fn tags(&self) -> impl Iterator<Item = u16> {
-        (0..self.entries).filter_map(|n| self.file.short(self.at + 2 + n * ENTRY_BYTES))
+        (0..self.entry_count).filter_map(|index| self.file.read_u16(self.position + 2 + index * ENTRY_BYTES))
     }
 
-    /// Offset of the value of `tag`, if it fits into the entry.
+    /// Returns the file offset of the value field of `tag`, which holds the value itself if it has at most four bytes.
     pub(crate) fn value_offset(&self, tag: u16) -> Option<usize> {
-        self.entry(tag).map(|at| at + 8)
+        self.entry(tag).map(|position| position + 8)
     }
 
-    /// The values of `tag`, and the size of each in bytes.
+    /// Returns the raw values of `tag`, and the size of one value in bytes.
     fn values(&self, tag: u16) -> Option<(&'a [u8], usize)> {
-        let at = self.entry(tag)?;
-        let size = match self.file.short(at + 2)? {
-            1 | 2 | 6 | 7 => 1,
-            3 | 8 => 2,
-            4 | 9 | 13 => 4,
-            5 | SIGNED_FRACTION | DOUBLE => 8,
+        let position = self.entry(tag)?;
+        let size = match self.file.read_u16(position + 2)? {
+            BYTE | ASCII | SBYTE | UNDEFINED => 1,
+            SHORT | SSHORT => 2,
+            LONG | SLONG | IFD => 4,
+            RATIONAL | SRATIONAL | DOUBLE => 8,
             _ => return None,
         };
-        let length = usize::try_from(self.file.long(at + 4)?).ok()?.checked_mul(size)?;
-        let start = if length <= 4 { at + 8 } else { self.file.offset(at + 8)? };
+        let length = usize::try_from(self.file.read_u32(position + 4)?)
+            .ok()?
+            .checked_mul(size)?;
+        let start = if length <= 4 {
+            position + 8
+        } else {
+            self.file.read_offset(position + 8)?
+        };
         Some((self.file.bytes.get(start..start.checked_add(length)?)?, size))
     }
 
-    /// The values of `tag`; none if it is missing or has no integers.
+    /// Iterates over the integer values of `tag`. It is empty if the tag is missing or has another type.
     pub(crate) fn numbers(&self, tag: u16) -> impl Iterator<Item = u32> + use<'a> {
         let (values, size) = self.values(tag).unwrap_or((&[], 1));
         let file = Tiff {
             bytes: values,
             ..self.file
         };
-        (0..values.len() / size).filter_map(move |n| match size {
-            1 => values.get(n).copied().map(u32::from),
-            2 => file.short(n * 2).map(u32::from),
-            4 => file.long(n * 4),
+        (0..values.len() / size).filter_map(move |index| match size {
+            1 => values.get(index).copied().map(u32::from),
+            2 => file.read_u16(index * 2).map(u32::from),
+            4 => file.read_u32(index * 4),
             _ => None,
         })
     }
 
-    /// The first value of `tag`.
+    /// Returns the first integer value of `tag`.
     pub(crate) fn number(&self, tag: u16) -> Option<u32> {
         self.numbers(tag).next()
     }
 
-    /// The values of `tag` as they are stored.
+    /// Returns the orientation, if the directory has a valid one.
+    pub(crate) fn orientation(&self) -> Option<Orientation> {
+        Orientation::from_exif(self.number(ORIENTATION)?.try_into().ok()?)
+    }
+
+    /// Returns the raw bytes of the values of `tag`.
     pub(crate) fn bytes(&self, tag: u16) -> Option<&'a [u8]> {
         self.values(tag).map(|(bytes, _)| bytes)
     }
 
-    /// The fractions of `tag`; none if it is missing or has another type.
-    pub(crate) fn fractions(&self, tag: u16) -> impl Iterator<Item = f64> + use<'a> {
-        let kind = self.entry(tag).and_then(|at| self.file.short(at + 2));
-        let values = self
-            .values(tag)
-            .filter(|(_, size)| *size == 8 && kind != Some(DOUBLE))
-            .map_or(&[][..], |(values, _)| values);
-        let (file, is_signed) = (
-            Tiff {
-                bytes: values,
-                ..self.file
-            },
-            kind == Some(SIGNED_FRACTION),
-        );
-        let number = move |at| {
-            file.long(at)
-                .map(|n| if is_signed { f64::from(n as i32) } else { f64::from(n) })
+    /// Iterates over the rational values of `tag`. It is empty if the tag is missing or has another type.
+    pub(crate) fn rationals(&self, tag: u16) -> impl Iterator<Item = f64> + use<'a> {
+        let field_type = self.entry(tag).and_then(|position| self.file.read_u16(position + 2));
+        let values: &'a [u8] = match self.values(tag) {
+            Some((values, 8)) if field_type != Some(DOUBLE) => values,
+            _ => &[],
         };
-        (0..values.len() / 8).filter_map(move |n| Some(number(8 * n)? / number(8 * n + 4)?))
+        let file = Tiff {
+            bytes: values,
+            ..self.file
+        };
+
+        let is_signed = field_type == Some(SRATIONAL);
+        let read_term = move |position: usize| {
+            let term = file.read_u32(position)?;
+            Some(if is_signed {
+                f64::from(term as i32)
+            } else {
+                f64::from(term)
+            })
+        };
+        (0..values.len() / 8).filter_map(move |index| Some(read_term(8 * index)? / read_term(8 * index + 4)?))
     }
 
-    /// The directory whose offset is the value of `tag`.
-    pub(crate) fn below(&self, tag: u16) -> Option<Self> {
-        let at = usize::try_from(self.number(tag)?).ok()?;
+    /// Returns the directory whose offset is the value of `tag`.
+    pub(crate) fn subdirectory(&self, tag: u16) -> Option<Self> {
+        let position = usize::try_from(self.number(tag)?).ok()?;
         Some(Self {
             file: self.file,
-            at,
-            entries: self.file.short(at)?.into(),
+            position,
+            entry_count: self.file.read_u16(position)?.into(),
         })
     }
 
-    /// The JPEGs that the directory lists and that are stored in one piece.
+    /// Iterates over the embedded JPEGs that this directory references and that are stored contiguously.
     pub(crate) fn jpegs(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
-        let piece = |start: u16, length: u16| {
-            let (start, length) = (self.number(start)?, self.number(length)?);
-            let start = usize::try_from(start).ok()?;
-            self.file
-                .bytes
-                .get(start..start.checked_add(usize::try_from(length).ok()?)?)
+        let byte_range = |offset_tag: u16, length_tag: u16| {
+            let start = usize::try_from(self.number(offset_tag)?).ok()?;
+            let length = usize::try_from(self.number(length_tag)?).ok()?;
+            self.file.bytes.get(start..start.checked_add(length)?)
         };
-        let strip = || match self.number(COMPRESSION) {
-            Some(6 | 7) if self.numbers(STRIPS).nth(1).is_none() => piece(STRIPS, STRIP_BYTES),
-            _ => None,
+
+        let is_jpeg_compressed = matches!(self.number(COMPRESSION), Some(OLD_JPEG_COMPRESSION | JPEG_COMPRESSION));
+        let single_strip = if is_jpeg_compressed && self.numbers(STRIP_OFFSETS).nth(1).is_none() {
+            byte_range(STRIP_OFFSETS, STRIP_BYTE_COUNTS)
+        } else {
+            None
         };
-        let panasonic = self.bytes(PANASONIC_JPEG);
-        let all = [piece(JPEG, JPEG_BYTES), strip(), panasonic].into_iter().flatten();
-        all.filter(|bytes| bytes.starts_with(b"\xFF\xD8\xFF"))
+
+        let candidates = [
+            byte_range(JPEG_OFFSET, JPEG_LENGTH),
+            single_strip,
+            self.bytes(PANASONIC_JPEG),
+        ];
+        candidates
+            .into_iter()
+            .flatten()
+            .filter(|bytes| bytes.starts_with(b"\xFF\xD8\xFF"))
     }
 }
 
@@ -212,18 +263,19 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// A TIFF with `data` at byte 8 and these directories, whose tags have one number each. A directory with the tag
-    /// `SUB_DIRECTORIES` has the next one below it, else behind it.
+    /// Builds a TIFF with `data` at offset 8, followed by `directories`, in which each tag has one value of type LONG.
+    ///
+    /// Each directory is the successor of the previous one, or its subdirectory if that has the tag `SUB_DIRECTORIES`.
     pub(crate) fn tiff(data: &[u8], directories: &[&[(u16, u32)]]) -> Vec<u8> {
         let mut bytes = [b"II*\0", &(8 + data.len() as u32).to_le_bytes()[..], data].concat();
-        for (n, tags) in directories.iter().enumerate() {
+        for (index, tags) in directories.iter().enumerate() {
             let end = (bytes.len() + 2 + tags.len() * ENTRY_BYTES + 4) as u32;
             bytes.extend((tags.len() as u16).to_le_bytes());
             for &(tag, value) in *tags {
                 bytes.extend([&tag.to_le_bytes()[..], &[4, 0, 1, 0, 0, 0]].concat());
                 bytes.extend(if tag == SUB_DIRECTORIES { end } else { value }.to_le_bytes());
             }
-            let chained = n + 1 < directories.len() && tags.iter().all(|(tag, _)| *tag != SUB_DIRECTORIES);
+            let chained = index + 1 < directories.len() && tags.iter().all(|(tag, _)| *tag != SUB_DIRECTORIES);
             bytes.extend(if chained { end } else { 0 }.to_le_bytes());
         }
         bytes
@@ -235,11 +287,11 @@ pub(crate) mod tests {
             b"\xFF\xD8\xFF\xC0",
             &[
                 &[(SUB_DIRECTORIES, 0), (ORIENTATION, 6)],
-                &[(JPEG, 8), (JPEG_BYTES, 4)],
+                &[(JPEG_OFFSET, 8), (JPEG_LENGTH, 4)],
                 &[(PHOTOMETRIC, 3)],
             ],
         );
-        let found = Tiff::of(&file).unwrap().directories();
+        let found = Tiff::new(&file).unwrap().directories();
         assert_eq!(
             (found.len(), found[0].number(ORIENTATION), found[2].number(PHOTOMETRIC)),
             (3, Some(6), Some(3))
@@ -249,18 +301,18 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_cycle_ends() {
+    fn a_cycle_of_directories_is_read_once() {
         let mut file = tiff(&[], &[&[(PHOTOMETRIC, 3)]]);
         let end = file.len() - 4;
         file[end] = 8;
-        assert_eq!(Tiff::of(&file).unwrap().directories().len(), 1);
+        assert_eq!(Tiff::new(&file).unwrap().directories().len(), 1);
     }
 
     proptest! {
         #[test]
         fn random_bytes_cause_no_panic(bytes in prop::collection::vec(any::<u8>(), 0..300), first in 0u8..64) {
             let file = [b"II*\0", &[first, 0, 0, 0][..], &bytes].concat();
-            for directory in Tiff::of(&file).unwrap().directories() {
+            for directory in Tiff::new(&file).unwrap().directories() {
                 prop_assert!(directory.jpegs().count() <= 3);
                 prop_assert!(directory.numbers(SUB_DIRECTORIES).count() <= file.len());
             }

@@ -1,4 +1,6 @@
-//! The system's libheif, 1.12 or later, which is opened when the program runs. Types and numbers are those of its `heif.h`.
+//! Bindings to the system's libheif, version 1.12 or later, which is loaded at run time.
+//!
+//! The types and constants mirror `heif.h`.
 
 #![allow(unsafe_code, non_snake_case)]
 
@@ -9,27 +11,31 @@ use std::sync::LazyLock;
 
 use libloading::Library;
 
-const NAMES: [&str; 4] = [
+const LIBRARY_NAMES: [&str; 4] = [
     "libheif.so.1",
     "libheif.1.dylib",
     "/opt/homebrew/lib/libheif.1.dylib",
     "/usr/local/lib/libheif.1.dylib",
 ];
-const COLOURSPACE_RGB: c_int = 1;
-const COLOURSPACE_GRAY: c_int = 2;
+const COLORSPACE_RGB: c_int = 1;
+const COLORSPACE_GRAY: c_int = 2;
 const AS_CODED: c_int = 99;
 const INTERLEAVED_RGB: c_int = 10;
 const INTERLEAVED_RGBA: c_int = 11;
 const CHANNEL_INTERLEAVED: c_int = 10;
-/// Error codes and subcodes.
+
+// Error codes and subcodes.
 const PLUGIN_LOADING: c_int = 11;
 const END_OF_DATA: c_int = 100;
 const UNSUPPORTED_CODEC: c_int = 3000;
-/// Largest colour profile or Exif data that is read, in bytes.
+
+/// The maximum size of an ICC profile or an Exif block.
 const MAX_METADATA_BYTES: usize = 4 << 20;
 
+/// An opaque pointer to a context, an image handle, or an image.
 type Object = *mut c_void;
 
+/// Mirrors `heif_error`. A `code` of 0 means success.
 #[repr(C)]
 struct Status {
     code: c_int,
@@ -39,7 +45,7 @@ struct Status {
 
 /// The first fields of `heif_color_profile_nclx`.
 #[repr(C)]
-struct ColourCodes {
+struct NclxProfile {
     version: u8,
     primaries: c_int,
     transfer: c_int,
@@ -47,19 +53,20 @@ struct ColourCodes {
     is_full_range: u8,
 }
 
+/// Defines `Functions`, a table of pointers to the listed functions. Their symbols have the prefix `heif_`.
 macro_rules! functions {
     ($($name:ident($($argument:ty),*) $(-> $result:ty)?;)*) => {
         struct Functions {
             $($name: unsafe extern "C" fn($($argument),*) $(-> $result)?,)*
-            /// Since 1.13.
+            /// Only available in libheif 1.13 and later.
             set_threads: Option<unsafe extern "C" fn(Object, c_int)>,
         }
 
         impl Functions {
             /// # Safety
             /// `library` must be libheif.
-            unsafe fn of(library: &'static Library) -> Option<Self> {
-                // SAFETY: the signatures are the library's, which is never closed.
+            unsafe fn from_library(library: &'static Library) -> Option<Self> {
+                // SAFETY: the declared signatures match libheif's, and the library is never unloaded.
                 unsafe {
                     let set_threads = library.get("heif_context_set_max_decoding_threads").ok().map(|found| *found);
                     Some(Self { $($name: *library.get(concat!("heif_", stringify!($name))).ok()?,)* set_threads })
@@ -82,8 +89,8 @@ functions! {
     image_handle_is_premultiplied_alpha(Object) -> c_int;
     image_handle_get_raw_color_profile_size(Object) -> usize;
     image_handle_get_raw_color_profile(Object, *mut u8) -> Status;
-    image_handle_get_nclx_color_profile(Object, *mut *mut ColourCodes) -> Status;
-    nclx_color_profile_free(*mut ColourCodes);
+    image_handle_get_nclx_color_profile(Object, *mut *mut NclxProfile) -> Status;
+    nclx_color_profile_free(*mut NclxProfile);
     image_handle_get_list_of_metadata_block_IDs(Object, *const c_char, *mut u32, c_int) -> c_int;
     image_handle_get_metadata_size(Object, u32) -> usize;
     image_handle_get_metadata(Object, u32, *mut u8) -> Status;
@@ -92,22 +99,26 @@ functions! {
     image_get_height(Object, c_int) -> c_int;
     image_get_plane_readonly(Object, c_int, *mut c_int) -> *const u8;
     image_get_colorspace(Object) -> c_int;
-    image_get_nclx_color_profile(Object, *mut *mut ColourCodes) -> Status;
+    image_get_nclx_color_profile(Object, *mut *mut NclxProfile) -> Status;
     image_release(Object);
 }
 
 static LIBHEIF: LazyLock<Option<Functions>> = LazyLock::new(|| {
-    // SAFETY: a library of this name is libheif. `heif_init` has this signature, and loads the decoders that are plugins.
+    // SAFETY: a library with one of these names is libheif. `heif_init`, which loads the codec plugins, has this signature.
     unsafe {
-        let library = Box::leak(Box::new(NAMES.iter().find_map(|name| Library::new(*name).ok())?));
+        let library = Box::leak(Box::new(
+            LIBRARY_NAMES.iter().find_map(|name| Library::new(*name).ok())?,
+        ));
         if let Ok(init) = library.get::<unsafe extern "C" fn(*const c_void) -> Status>("heif_init") {
             init(null());
         }
-        Functions::of(library)
+        Functions::from_library(library)
     }
 });
 
-/// Opens libheif and its plugins now, since a sandbox could not do that later. Returns whether it is installed.
+/// Loads libheif and its plugins, and returns whether it is installed.
+///
+/// Call this before entering a sandbox, which cannot open libraries.
 pub fn load() -> bool {
     LIBHEIF.is_some()
 }
@@ -119,8 +130,8 @@ pub(super) enum Error {
     Other { version: String, message: String },
 }
 
-/// The main picture of a file.
-pub(super) struct Primary<'file> {
+/// The primary image of a HEIF file. It owns the libheif context, and borrows the file's bytes.
+pub(super) struct PrimaryImage<'file> {
     heif: &'static Functions,
     context: Object,
     /// Only null while `open` runs.
@@ -128,9 +139,9 @@ pub(super) struct Primary<'file> {
     file: PhantomData<&'file [u8]>,
 }
 
-// SAFETY of all calls below: context and handle live as long as `self`, and the file outlives them. Each buffer has the size that
-// the library has named for it, and what the library returns is only read before it is released.
-impl<'file> Primary<'file> {
+// SAFETY, for all calls in this impl: `context` and `handle` live as long as `self`, and the file outlives them. Each
+// buffer has the size that libheif reported for it. Objects that libheif returns are only read before they are released.
+impl<'file> PrimaryImage<'file> {
     pub(super) fn open(file: &'file [u8]) -> Result<Self, Error> {
         let heif = LIBHEIF.as_ref().ok_or(Error::NotInstalled)?;
         unsafe {
@@ -141,16 +152,16 @@ impl<'file> Primary<'file> {
                 handle: null_mut(),
                 file: PhantomData,
             };
-            // Each picture has one core.
-            heif.set_threads.inspect(|set| set(context, 0));
-            primary.check((heif.context_read_from_memory_without_copy)(
-                context,
-                file.as_ptr(),
-                file.len(),
-                null(),
-            ))?;
+            // Decode on the calling thread, so that each image uses only one core.
+            if let Some(set_threads) = heif.set_threads {
+                set_threads(context, 0);
+            }
+
+            let status = (heif.context_read_from_memory_without_copy)(context, file.as_ptr(), file.len(), null());
+            primary.check(status)?;
             let status = (heif.context_get_primary_image_handle)(context, &mut primary.handle);
-            primary.check(status).map(|()| primary)
+            primary.check(status)?;
+            Ok(primary)
         }
     }
 
@@ -167,14 +178,11 @@ impl<'file> Primary<'file> {
         }
     }
 
-    /// Width and height, upright.
+    /// Returns the width and height of the upright image.
     pub(super) fn size(&self) -> (u32, u32) {
-        let Functions {
-            image_handle_get_width: width,
-            image_handle_get_height: height,
-            ..
-        } = self.heif;
-        unsafe { (width(self.handle).max(0) as u32, height(self.handle).max(0) as u32) }
+        let width = unsafe { (self.heif.image_handle_get_width)(self.handle) };
+        let height = unsafe { (self.heif.image_handle_get_height)(self.handle) };
+        (width.max(0) as u32, height.max(0) as u32)
     }
 
     pub(super) fn has_alpha(&self) -> bool {
@@ -185,81 +193,88 @@ impl<'file> Primary<'file> {
         self.has_alpha() && unsafe { (self.heif.image_handle_is_premultiplied_alpha)(self.handle) != 0 }
     }
 
-    pub(super) fn profile(&self) -> Option<Vec<u8>> {
-        let mut profile = buffer(unsafe { (self.heif.image_handle_get_raw_color_profile_size)(self.handle) })?;
+    pub(super) fn icc_profile(&self) -> Option<Vec<u8>> {
+        let mut profile = metadata_buffer(unsafe { (self.heif.image_handle_get_raw_color_profile_size)(self.handle) })?;
         let status = unsafe { (self.heif.image_handle_get_raw_color_profile)(self.handle, profile.as_mut_ptr()) };
         (status.code == 0).then_some(profile)
     }
 
-    /// The numbers of the primaries and of the transfer function, by ITU-T H.273.
-    pub(super) fn colour_codes(&self) -> Option<(u8, u8)> {
-        let mut codes = null_mut();
+    /// Returns the code points of the color primaries and of the transfer function (ITU-T H.273).
+    pub(super) fn cicp(&self) -> Option<(u8, u8)> {
+        let mut nclx = null_mut();
         unsafe {
-            (self.heif.image_handle_get_nclx_color_profile)(self.handle, &mut codes);
-            let found = codes
-                .as_ref()
-                .map(|codes| (codes.primaries as u8, codes.transfer as u8))?;
-            (self.heif.nclx_color_profile_free)(codes);
+            (self.heif.image_handle_get_nclx_color_profile)(self.handle, &mut nclx);
+            let found = nclx.as_ref().map(|nclx| (nclx.primaries as u8, nclx.transfer as u8))?;
+            (self.heif.nclx_color_profile_free)(nclx);
             Some(found)
         }
     }
 
-    /// From its TIFF header on.
+    /// Returns the Exif block, starting at its TIFF header.
     pub(super) fn exif(&self) -> Option<Vec<u8>> {
-        let (heif, handle, mut id) = (self.heif, self.handle, 0);
-        let count = unsafe { (heif.image_handle_get_list_of_metadata_block_IDs)(handle, c"Exif".as_ptr(), &mut id, 1) };
-        let mut block = buffer(if count > 0 {
-            unsafe { (heif.image_handle_get_metadata_size)(handle, id) }
-        } else {
-            0
-        })?;
-        unsafe { (heif.image_handle_get_metadata)(handle, id, block.as_mut_ptr()) };
+        let heif = self.heif;
+        let mut id = 0;
+        let count =
+            unsafe { (heif.image_handle_get_list_of_metadata_block_IDs)(self.handle, c"Exif".as_ptr(), &mut id, 1) };
+        if count <= 0 {
+            return None;
+        }
+
+        let mut block = metadata_buffer(unsafe { (heif.image_handle_get_metadata_size)(self.handle, id) })?;
+        unsafe { (heif.image_handle_get_metadata)(self.handle, id, block.as_mut_ptr()) };
+
+        // The block begins with the offset of the TIFF header.
         let (offset, rest) = block.split_first_chunk()?;
         rest.get(u32::from_be_bytes(*offset) as usize..).map(<[u8]>::to_vec)
     }
 
-    /// Whether it is coded in gray alone, with black at 16 and white at 235. This decodes it.
-    pub(super) fn is_limited_gray(&self) -> bool {
-        let (heif, mut image, mut codes) = (self.heif, null_mut(), null_mut());
+    /// Whether the image is monochrome, with black at 16 and white at 235. Finding out requires decoding it.
+    pub(super) fn is_limited_range_gray(&self) -> bool {
+        let heif = self.heif;
+        let mut image = null_mut();
+        let mut nclx = null_mut();
         unsafe {
             if (heif.decode_image)(self.handle, &mut image, AS_CODED, AS_CODED, null()).code != 0 {
                 return false;
             }
-            (heif.image_get_nclx_color_profile)(image, &mut codes);
-            let is_limited = codes.as_ref().is_some_and(|codes| codes.is_full_range == 0);
-            let is_gray = (heif.image_get_colorspace)(image) == COLOURSPACE_GRAY;
-            if !codes.is_null() {
-                (heif.nclx_color_profile_free)(codes);
+            (heif.image_get_nclx_color_profile)(image, &mut nclx);
+            let is_limited = nclx.as_ref().is_some_and(|nclx| nclx.is_full_range == 0);
+            let is_gray = (heif.image_get_colorspace)(image) == COLORSPACE_GRAY;
+            if !nclx.is_null() {
+                (heif.nclx_color_profile_free)(nclx);
             }
             (heif.image_release)(image);
             is_limited && is_gray
         }
     }
 
-    /// Width, height and the upright pixels: three bytes each, or four if it has alpha.
+    /// Returns the size and the upright pixels: RGBA if the image has an alpha channel, and RGB otherwise.
     pub(super) fn decode(&self) -> Result<((u32, u32), Vec<u8>), Error> {
         let (layout, channels) = if self.has_alpha() {
             (INTERLEAVED_RGBA, 4)
         } else {
             (INTERLEAVED_RGB, 3)
         };
-        let (heif, mut image, mut stride, mut pixels) = (self.heif, null_mut(), 0, Vec::new());
+        let heif = self.heif;
+        let mut image = null_mut();
+        let mut pixels = Vec::new();
+
         unsafe {
-            self.check((heif.decode_image)(
-                self.handle,
-                &mut image,
-                COLOURSPACE_RGB,
-                layout,
-                null(),
-            ))?;
-            let sides = [heif.image_get_width, heif.image_get_height];
-            let [width, height] = sides.map(|side| side(image, CHANNEL_INTERLEAVED).max(0) as usize);
+            let status = (heif.decode_image)(self.handle, &mut image, COLORSPACE_RGB, layout, null());
+            self.check(status)?;
+
+            let width = (heif.image_get_width)(image, CHANNEL_INTERLEAVED).max(0) as usize;
+            let height = (heif.image_get_height)(image, CHANNEL_INTERLEAVED).max(0) as usize;
+            let mut stride = 0;
             let plane = (heif.image_get_plane_readonly)(image, CHANNEL_INTERLEAVED, &mut stride);
-            let (row, stride) = (width * channels, stride.max(0) as usize);
-            if !plane.is_null() && stride >= row {
-                pixels.reserve_exact(row * height);
-                (0..height)
-                    .for_each(|y| pixels.extend_from_slice(std::slice::from_raw_parts(plane.add(y * stride), row)));
+            let stride = stride.max(0) as usize;
+            let row_bytes = width * channels;
+
+            if !plane.is_null() && stride >= row_bytes {
+                pixels.reserve_exact(row_bytes * height);
+                for y in 0..height {
+                    pixels.extend_from_slice(std::slice::from_raw_parts(plane.add(y * stride), row_bytes));
+                }
             }
             (heif.image_release)(image);
             Ok(((width as u32, height as u32), pixels))
@@ -267,9 +282,9 @@ impl<'file> Primary<'file> {
     }
 }
 
-impl Drop for Primary<'_> {
+impl Drop for PrimaryImage<'_> {
     fn drop(&mut self) {
-        // SAFETY: nothing uses them afterwards.
+        // SAFETY: the handle and the context are not used after this.
         unsafe {
             if !self.handle.is_null() {
                 (self.heif.image_handle_release)(self.handle);
@@ -279,6 +294,7 @@ impl Drop for Primary<'_> {
     }
 }
 
-fn buffer(bytes: usize) -> Option<Vec<u8>> {
+/// Allocates a zeroed buffer, unless `bytes` is 0 or exceeds [`MAX_METADATA_BYTES`].
+fn metadata_buffer(bytes: usize) -> Option<Vec<u8>> {
     (1..=MAX_METADATA_BYTES).contains(&bytes).then(|| vec![0; bytes])
 }

@@ -1,4 +1,4 @@
-//! The JPEG decoder, behind the same trait as those of the other formats.
+//! Adapts the JPEG decoder of `omma_resize` to the trait `ImageDecoder`, and adds color-managed CMYK.
 
 use std::sync::Arc;
 
@@ -7,30 +7,28 @@ use image::{ColorType, ImageDecoder, ImageFormat, ImageResult};
 use moxcms::Transform8BitExecutor;
 use omma_resize::{JpegError, JpegReader};
 
-use crate::colours;
+use crate::color;
 use crate::error::unsupported_feature;
 
 /// A JPEG whose header has been read.
 pub(crate) struct JpegDecoder<'a> {
     reader: JpegReader<'a>,
     /// Conversion from CMYK to sRGB, by the embedded profile.
-    cmyk: Option<Arc<Transform8BitExecutor>>,
+    cmyk_transform: Option<Arc<Transform8BitExecutor>>,
 }
 
 impl<'a> JpegDecoder<'a> {
     /// Reads the header of `jpeg`.
     pub(crate) fn new(jpeg: &'a [u8]) -> ImageResult<Self> {
-        let reader = JpegReader::new(jpeg).map_err(refusal)?;
-        let cmyk = reader
-            .cmyk_profile()
-            .and_then(|profile| colours::cmyk_to_srgb(&profile));
-        Ok(Self { reader, cmyk })
+        let reader = JpegReader::new(jpeg).map_err(map_jpeg_error)?;
+        let cmyk_transform = reader.cmyk_profile().and_then(|profile| color::cmyk_to_srgb(&profile));
+        Ok(Self { reader, cmyk_transform })
     }
 
-    /// Memory that the decoder holds beside its output, in bytes.
+    /// Returns the bytes that the decoder holds in addition to its output.
     pub(crate) fn extra_bytes(&self) -> u64 {
         let (width, height) = self.reader.size;
-        if self.cmyk.is_some() {
+        if self.cmyk_transform.is_some() {
             u64::from(width) * u64::from(height) * 4
         } else {
             0
@@ -59,31 +57,34 @@ impl ImageDecoder for JpegDecoder<'_> {
         Ok(self.reader.exif().map(<[u8]>::to_vec))
     }
 
-    fn read_image(self, into: &mut [u8]) -> ImageResult<()> {
-        let Some(transform) = self.cmyk else {
-            return self.reader.read(into).map_err(refusal);
+    fn read_image(self, output: &mut [u8]) -> ImageResult<()> {
+        let Some(transform) = self.cmyk_transform else {
+            return self.reader.read(output).map_err(map_jpeg_error);
         };
-        let mut inks = vec![0; into.len() / 3 * 4];
-        let is_ycbcr = self.reader.read_cmyk(&mut inks).map_err(refusal)?;
-        for pixel in inks.as_chunks_mut().0 {
+
+        let mut cmyk_pixels = vec![0; output.len() / 3 * 4];
+        let is_ycbcr = self.reader.read_cmyk(&mut cmyk_pixels).map_err(map_jpeg_error)?;
+        for pixel in cmyk_pixels.as_chunks_mut().0 {
             let [first, second, third, black] = *pixel;
-            let [cyan, magenta, yellow] = match is_ycbcr {
-                true => colours::ycbcr_to_rgb([first, second, third]),
-                false => [first, second, third].map(|value| 255 - value),
+            // CMYK is stored either as YCCK or with inverted values.
+            let [cyan, magenta, yellow] = if is_ycbcr {
+                color::ycbcr_to_rgb([first, second, third])
+            } else {
+                [first, second, third].map(|value| 255 - value)
             };
             *pixel = [cyan, magenta, yellow, 255 - black];
         }
         transform
-            .transform(&inks, into)
-            .map_err(|error| refusal(JpegError::Damaged(error.to_string())))
+            .transform(&cmyk_pixels, output)
+            .map_err(|error| map_jpeg_error(JpegError::Damaged(error.to_string())))
     }
 
-    fn read_image_boxed(self: Box<Self>, into: &mut [u8]) -> ImageResult<()> {
-        (*self).read_image(into)
+    fn read_image_boxed(self: Box<Self>, output: &mut [u8]) -> ImageResult<()> {
+        (*self).read_image(output)
     }
 }
 
-fn refusal(error: JpegError) -> ImageError {
+fn map_jpeg_error(error: JpegError) -> ImageError {
     let format = ImageFormat::Jpeg.into();
     match error {
         JpegError::Unsupported(kind) => unsupported_feature(format, kind),

@@ -1,132 +1,176 @@
-//! Chooses how a JPEG is decoded: at a reduced size, whole, or around its damage.
+//! Chooses one of three JPEG decoders: the scaled one for large images, the regular one, or the lenient one, which
+//! recovers from damage.
 
 use image::{ImageDecoder, RgbImage};
 use omma_resize::{DecodedPixels, decode_jpeg_lenient, decode_jpeg_scaled};
 
 use super::{JpegDecoder, Markers, restarts};
-use crate::decode::{Decode, Decoded, MAX_DECODE_BYTES_PER_PIXEL, TRUNCATED, area, catch_panic, from_image};
+use crate::decode::{
+    DecodeRequest, DecoderOutput, MAX_DECODE_BYTES_PER_PIXEL, Reduction, TRUNCATED, area, catch_panic, map_image_error,
+};
 use crate::error::{DecodeError, damaged};
 use crate::format::Format;
 
-/// Memory that a JPEG decoded at a reduced size needs per pixel of that size, in bytes: three planes, the same again
-/// where chroma is subsampled, the pixels, and a rotated copy.
+/// The memory per output pixel of a scaled decoding: three planes, three more for upsampled chroma, the RGB pixels, and a
+/// rotated copy.
 const REDUCED_BYTES_PER_PIXEL: u64 = 12;
-/// What decoders fill in for lost pixels.
-const FILLING: [u8; 3] = [128; 3];
-/// A picture that has lost more is refused: it would have the wrong neighbours in a search.
+/// The color that decoders substitute for lost pixels.
+const LOST_PIXEL: [u8; 3] = [128; 3];
+/// An image that has lost more of its pixels is rejected, because its embedding would match the wrong images.
 const MAX_LOST_PERCENT: u64 = 20;
 
-impl Decode<'_> {
-    pub(crate) fn jpeg(&mut self, picture: &[u8]) -> Result<Decoded, DecodeError> {
-        match self.intact_jpeg(picture) {
+/// The result of the lenient decoder.
+struct LenientOutput {
+    output: DecoderOutput,
+    is_damaged: bool,
+}
+
+impl DecodeRequest<'_> {
+    pub(crate) fn decode_jpeg(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
+        match self.decode_intact_jpeg(file) {
             Err(error @ (DecodeError::Invalid(_) | DecodeError::Unsupported(_))) => {
-                self.damaged_jpeg(picture)?.map(|(decoded, _)| decoded).ok_or(error)
+                let lenient = self.decode_jpeg_leniently(file)?;
+                lenient.map(|lenient| lenient.output).ok_or(error)
             }
-            Ok(decoded) if decoded.reduced.is_none() && may_be_damaged(picture, &decoded.pixels) => {
-                let mended = self.damaged_jpeg(picture)?.filter(|(_, is_damaged)| *is_damaged);
-                Ok(mended.map_or(decoded, |(mended, _)| mended))
+            Ok(output) if output.reduction.is_none() && may_be_damaged(file, &output.pixels) => {
+                match self.decode_jpeg_leniently(file)? {
+                    Some(lenient) if lenient.is_damaged => Ok(lenient.output),
+                    _ => Ok(output),
+                }
             }
-            decoded => decoded,
+            result => result,
         }
     }
 
-    fn intact_jpeg(&mut self, picture: &[u8]) -> Result<Decoded, DecodeError> {
-        let (format, markers) = (Format::Jpeg, Markers::of(picture));
-        let (whole, lacks_end) = markers
+    fn decode_intact_jpeg(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
+        let format = Format::Jpeg;
+        let markers = Markers::parse(file);
+        let (terminated, lacked_end_marker) = markers
             .end
-            .terminated(picture)
+            .terminated(file)
             .ok_or_else(|| damaged(format.name(), TRUNCATED))?;
-        let mut decoder = JpegDecoder::new(&whole).map_err(|e| from_image(format, e))?;
-        let extra_bytes = markers.extra_bytes(decoder.dimensions());
-        if !lacks_end && let Some(decoded) = self.reduced_jpeg(&whole, &mut decoder, extra_bytes)? {
-            return Ok(decoded);
+        let mut decoder = JpegDecoder::new(&terminated).map_err(|e| map_image_error(format, e))?;
+        let coefficient_bytes = markers.extra_bytes(decoder.dimensions());
+
+        if !lacked_end_marker
+            && let Some(output) = self.decode_reduced_jpeg(&terminated, &mut decoder, coefficient_bytes)?
+        {
+            return Ok(output);
         }
-        let extra_bytes = extra_bytes + decoder.extra_bytes();
-        let decoded = self.pixels(format, decoder, extra_bytes).map_err(|error| match error {
-            DecodeError::Invalid(_) if lacks_end => damaged(format.name(), TRUNCATED),
-            _ => error,
-        })?;
-        // Programs that recover files fill in zeros for what is lost, and those decode.
-        Ok(decoded.with("damage", lacks_end && picture.ends_with(&[0; 64])))
+
+        let extra_bytes = coefficient_bytes + decoder.extra_bytes();
+        let output = self
+            .read_pixels(format, decoder, extra_bytes)
+            .map_err(|error| match error {
+                DecodeError::Invalid(_) if lacked_end_marker => damaged(format.name(), TRUNCATED),
+                _ => error,
+            })?;
+
+        // File recovery tools replace lost data with zeros, which decode without an error.
+        let is_zero_filled = lacked_end_marker && file.ends_with(&[0; 64]);
+        Ok(output.with_trait_if("damage", is_zero_filled))
     }
 
-    /// Decodes as viewers do, which go on at the next restart marker; this also reads rare kinds, such as arithmetic coding.
-    /// Also returns whether it has met damage. `None` if it fails, too, or if the file is cut off.
-    fn damaged_jpeg(&mut self, picture: &[u8]) -> Result<Option<(Decoded, bool)>, DecodeError> {
-        let mended = restarts::mend(picture);
-        let picture = mended.as_deref().unwrap_or(picture);
-        let has_end = memchr::memmem::rfind(&picture[Markers::header_bytes(picture)..], b"\xFF\xD9").is_some();
-        let mut refusal = None;
-        let allow = |size| {
-            let checked = self.check_size(Format::Jpeg, size);
-            refusal = checked
+    /// Decodes like an image viewer, which resumes at the next restart marker after an error. This decoder also supports
+    /// rare variants such as arithmetic coding.
+    ///
+    /// Returns `None` if it fails as well, or if the file is truncated.
+    fn decode_jpeg_leniently(&mut self, file: &[u8]) -> Result<Option<LenientOutput>, DecodeError> {
+        let repaired = restarts::repair(file);
+        let file = repaired.as_deref().unwrap_or(file);
+        let scan_data = &file[Markers::header_bytes(file)..];
+        if memchr::memmem::rfind(scan_data, b"\xFF\xD9").is_none() {
+            return Ok(None);
+        }
+
+        let mut limit_error = None;
+        let allow_size = |size| {
+            limit_error = self
+                .check_size(Format::Jpeg, size)
                 .and_then(|()| (self.reserve)(area(size) * MAX_DECODE_BYTES_PER_PIXEL))
                 .err();
-            refusal.is_none()
+            limit_error.is_none()
         };
-        let read = catch_panic(|| has_end.then(|| decode_jpeg_lenient(picture, allow)))
-            .flatten()
-            .flatten();
-        let Some(read) = read else {
-            return refusal.map_or(Ok(None), Err);
+        let decoded = catch_panic(|| decode_jpeg_lenient(file, allow_size)).flatten();
+        let Some(decoded) = decoded else {
+            return limit_error.map_or(Ok(None), Err);
         };
-        let Some(pixels) = RgbImage::from_raw(read.size.0, read.size.1, read.pixels) else {
+        let Some(pixels) = RgbImage::from_raw(decoded.size.0, decoded.size.1, decoded.pixels) else {
             return Ok(None);
         };
-        let percent = 100 * pixels.pixels().filter(|pixel| pixel.0 == FILLING).count() as u64 / area(read.size);
-        let is_damaged = read.is_damaged || mended.is_some();
-        if is_damaged && percent > MAX_LOST_PERCENT {
-            return Err(damaged("JPEG", format!("{percent} % of its pixels are lost")));
+
+        let lost_count = pixels.pixels().filter(|pixel| pixel.0 == LOST_PIXEL).count() as u64;
+        let lost_percent = 100 * lost_count / area(decoded.size);
+        let is_damaged = decoded.is_damaged || repaired.is_some();
+        if is_damaged && lost_percent > MAX_LOST_PERCENT {
+            return Err(damaged("JPEG", format!("{lost_percent} % of its pixels are lost")));
         }
-        let decoded = Decoded {
+
+        let output = DecoderOutput {
             pixels,
-            ..Decoded::described(read.exif, read.profile.as_deref(), false)
+            ..DecoderOutput::from_exif_and_profile(decoded.exif, decoded.profile.as_deref(), false)
         };
-        Ok(Some((decoded.with("damage", is_damaged), is_damaged)))
+        Ok(Some(LenientOutput {
+            output: output.with_trait_if("damage", is_damaged),
+            is_damaged,
+        }))
     }
 
-    /// Decodes `jpeg` at a quarter or an eighth of its size, if that has enough pixels. Half the size would take as
-    /// long as the full size. `None` if it has not, or if the reduced decoder fails: the full decoder may succeed, or
-    /// else reports the error.
-    fn reduced_jpeg(
+    /// Decodes `jpeg` at a quarter or an eighth of its size. Half the size is not used, because it is no faster than the
+    /// full size.
+    ///
+    /// Returns `None` if the result would have too few pixels, or if the scaled decoder fails. The regular decoder then
+    /// either succeeds or reports the error.
+    fn decode_reduced_jpeg(
         &mut self,
         jpeg: &[u8],
         decoder: &mut JpegDecoder<'_>,
         extra_bytes: u64,
-    ) -> Result<Option<Decoded>, DecodeError> {
+    ) -> Result<Option<DecoderOutput>, DecodeError> {
         let (width, height) = decoder.dimensions();
-        // A sixth more than needed keeps embeddings close enough to those of the full picture.
-        let min_side = self.needed.saturating_add(self.needed / 6);
-        let Some(divisor) = [8, 4]
+        // A margin of one sixth keeps embeddings close enough to those of the full-size image.
+        let min_side = self.min_short_side.saturating_add(self.min_short_side / 6);
+        let divisor = [8, 4]
             .into_iter()
-            .find(|divisor| width.min(height) / divisor >= min_side)
-        else {
+            .find(|divisor| width.min(height) / divisor >= min_side);
+        let Some(divisor) = divisor else {
             return Ok(None);
         };
+
         self.check_size(Format::Jpeg, (width, height))?;
-        let pixels = area((width.div_ceil(divisor), height.div_ceil(divisor)));
-        (self.reserve)(extra_bytes + pixels * REDUCED_BYTES_PER_PIXEL)?;
-        let reduced = catch_panic(|| decode_jpeg_scaled(jpeg, divisor)).flatten();
-        Ok(reduced.and_then(|DecodedPixels { size, rgb }| {
-            let pixels = RgbImage::from_raw(size.0, size.1, rgb)?;
-            Some(Decoded {
-                pixels,
-                reduced: Some(((width, height), divisor)),
-                ..Decoded::header(decoder)
-            })
+        let pixel_count = area((width.div_ceil(divisor), height.div_ceil(divisor)));
+        (self.reserve)(extra_bytes + pixel_count * REDUCED_BYTES_PER_PIXEL)?;
+
+        let pixels = catch_panic(|| decode_jpeg_scaled(jpeg, divisor))
+            .flatten()
+            .and_then(|DecodedPixels { size, rgb }| RgbImage::from_raw(size.0, size.1, rgb));
+        Ok(pixels.map(|pixels| DecoderOutput {
+            pixels,
+            reduction: Some(Reduction {
+                full_size: (width, height),
+                divisor,
+            }),
+            ..DecoderOutput::from_header(decoder)
         }))
     }
 }
 
-/// The decoder of whole pictures does not say when it has missed a restart, or when the data have ended early: it then makes
-/// up the same block again and again. The reduced one does, and is asked in such cases.
+/// Detects damage that the regular decoder does not report.
+///
+/// That decoder is silent about a missed restart marker, and if the data ends early, it repeats the same block until the
+/// image is full. The scaled decoder fails in both cases, so it is run on every file that could be affected.
 fn may_be_damaged(jpeg: &[u8], pixels: &RgbImage) -> bool {
-    const BLOCK: usize = 3 * 16;
-    let last = &pixels.as_raw()[pixels.len().saturating_sub(3 * BLOCK)..];
-    let value = |at: usize| i32::from(last[at]);
-    // Its brightness may drift.
-    let repeats =
-        (2 * BLOCK..last.len()).all(|at| (value(at) - 2 * value(at - BLOCK) + value(at - 2 * BLOCK)).abs() <= 3);
-    (repeats || pixels.width() < 48 || restarts::are_used(jpeg))
-        && catch_panic(|| decode_jpeg_scaled(jpeg, 8)).flatten().is_none()
+    const BLOCK_WIDTH: usize = 16;
+    const BLOCK_BYTES: usize = 3 * BLOCK_WIDTH;
+
+    // The brightness of a repeated block may drift, so this tests the second difference over the last three blocks.
+    let tail = &pixels.as_raw()[pixels.len().saturating_sub(3 * BLOCK_BYTES)..];
+    let value = |offset: usize| i32::from(tail[offset]);
+    let second_difference =
+        |offset: usize| value(offset) - 2 * value(offset - BLOCK_BYTES) + value(offset - 2 * BLOCK_BYTES);
+    let ends_in_repeated_blocks = (2 * BLOCK_BYTES..tail.len()).all(|offset| second_difference(offset).abs() <= 3);
+    let is_too_narrow_to_tell = (pixels.width() as usize) < 3 * BLOCK_WIDTH;
+
+    let needs_check = ends_in_repeated_blocks || is_too_narrow_to_tell || restarts::has_restart_interval(jpeg);
+    needs_check && catch_panic(|| decode_jpeg_scaled(jpeg, 8)).flatten().is_none()
 }

@@ -1,54 +1,71 @@
-//! Mends the markers in the data of a damaged JPEG, so that its decoder finds the next restart. ITU-T T.81, B.2.1 and F.1.2.3.
+//! Repairs the markers in the scan data of a damaged JPEG, so that the decoder can resume at the next restart marker
+//! (ITU-T T.81, sections B.2.1 and F.1.2.3).
 
+use super::marker::{EOI, RST0};
 use super::{Header, Markers};
 
-const FIRST_RESTART: u8 = 0xD0;
-const END: u8 = 0xD9;
-/// Restarts are numbered from 0 to 7. One that is further ahead than this is taken for damage itself.
-const MAX_LOST: u8 = 5;
+/// Restart markers are numbered cyclically from 0 to 7. One that skips more numbers than this is itself treated as damage.
+const MAX_SKIPPED: u8 = 5;
 
-/// Whether the header announces restarts.
-pub(super) fn are_used(jpeg: &[u8]) -> bool {
+/// Whether the header has a DRI segment, which announces restart markers.
+pub(super) fn has_restart_interval(jpeg: &[u8]) -> bool {
     memchr::memmem::find(&jpeg[..Markers::header_bytes(jpeg)], b"\xFF\xDD\0\x04").is_some()
 }
 
-/// Removes the markers that damage has made, and adds the restarts that it has destroyed. `None` if there are none, or if the
-/// JPEG has no restarts, no end, or several scans.
-pub(super) fn mend(jpeg: &[u8]) -> Option<Vec<u8>> {
-    let (header, _, data) = Header::of(jpeg)?;
-    if header.progressive || header.scan_components != header.components || !are_used(jpeg) {
+/// Removes the spurious markers that damage has created, and inserts the restart markers that it has destroyed.
+///
+/// Returns `None` if there is nothing to repair, or if the JPEG has no restart interval, no end marker, or several scans.
+pub(super) fn repair(jpeg: &[u8]) -> Option<Vec<u8>> {
+    let header = Header::parse(jpeg)?;
+    if header.has_several_scans() || !has_restart_interval(jpeg) {
         return None;
     }
-    let is_marker = |at: &usize| data.get(at + 1).is_some_and(|next| !matches!(next, 0x00 | 0xFF));
+
+    let data = header.scan_data;
+    let is_marker = |offset: &usize| data.get(offset + 1).is_some_and(|next| !matches!(next, 0x00 | 0xFF));
     let mut markers = memchr::memchr_iter(0xFF, data)
         .filter(is_marker)
-        .map(|at| (at, data[at + 1]))
+        .map(|offset| (offset, data[offset + 1]))
         .peekable();
-    let (mut mended, mut start, mut expected) = (jpeg[..jpeg.len() - data.len()].to_vec(), 0, 0u8);
-    while let Some((at, marker)) = markers.next() {
-        let between = &data[start..at];
-        mended.extend(
-            &between[..between
-                .iter()
-                .rposition(|byte| *byte != 0xFF)
-                .map_or(0, |last| last + 1)],
-        );
-        start = at + 2;
-        let lost = |marker: u8| (marker & 0xF8 == FIRST_RESTART).then(|| marker.wrapping_sub(expected) % 8);
-        let next = markers.peek().and_then(|(_, next)| lost(*next));
-        match lost(marker) {
-            Some(lost) if lost == 0 || (lost <= MAX_LOST && next != Some(0)) => {
-                mended.extend((0..=lost).flat_map(|n| [0xFF, FIRST_RESTART + (expected + n) % 8]));
-                expected = (expected + lost + 1) % 8;
+
+    let mut repaired = jpeg[..jpeg.len() - data.len()].to_vec();
+    let mut data_start = 0;
+    let mut expected_number = 0u8;
+    while let Some((offset, marker)) = markers.next() {
+        repaired.extend_from_slice(trim_fill_bytes(&data[data_start..offset]));
+        data_start = offset + 2;
+
+        let next_skipped = markers
+            .peek()
+            .and_then(|(_, next)| skipped_restarts(*next, expected_number));
+        match skipped_restarts(marker, expected_number) {
+            // An unexpected restart marker is spurious if the expected one comes right after it.
+            Some(skipped) if skipped == 0 || (skipped <= MAX_SKIPPED && next_skipped != Some(0)) => {
+                for step in 0..=skipped {
+                    repaired.extend([0xFF, RST0 + (expected_number + step) % 8]);
+                }
+                expected_number = (expected_number + skipped + 1) % 8;
             }
-            None if marker == END && next.is_none() => {
-                mended.extend([0xFF, END]);
-                return (!jpeg.starts_with(&mended)).then_some(mended);
+            // An end marker is spurious if a restart marker comes right after it.
+            None if marker == EOI && next_skipped.is_none() => {
+                repaired.extend([0xFF, EOI]);
+                return (!jpeg.starts_with(&repaired)).then_some(repaired);
             }
             _ => {}
         }
     }
     None
+}
+
+/// Returns how many restart markers are missing before `marker`, or `None` if it is not a restart marker.
+fn skipped_restarts(marker: u8, expected_number: u8) -> Option<u8> {
+    (marker & 0xF8 == RST0).then(|| marker.wrapping_sub(expected_number) % 8)
+}
+
+/// Removes the trailing 0xFF bytes, which are padding before a marker.
+fn trim_fill_bytes(data: &[u8]) -> &[u8] {
+    let length = data.iter().rposition(|byte| *byte != 0xFF).map_or(0, |last| last + 1);
+    &data[..length]
 }
 
 #[cfg(test)]
@@ -58,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn false_markers_go_and_lost_ones_return() {
+    fn spurious_markers_are_removed_and_lost_ones_are_restored() {
         let plain = encode_jpeg(
             Pixels {
                 width: 8,
@@ -74,13 +91,13 @@ mod tests {
             &plain[2..Markers::header_bytes(&plain)],
         ]
         .concat();
-        let mend = |data: &[u8]| mend(&[&header, data].concat()).map(|mended| mended[header.len()..].to_vec());
-        let whole = b"a\xFF\0\xFF\xD0b\xFF\xD1c\xFF\xD9";
-        assert_eq!([mend(whole), mend(&whole[..9])], [None, None]);
-        for false_marker in [0x01, 0xC4, 0xD4, 0xD7, END] {
-            let damaged = [&whole[..6], &[0xFF, 0xFF, false_marker], &whole[6..], b"a film"].concat();
-            assert_eq!(mend(&damaged).unwrap(), whole, "{false_marker:#x}");
+        let repair = |data: &[u8]| repair(&[&header, data].concat()).map(|repaired| repaired[header.len()..].to_vec());
+        let intact = b"a\xFF\0\xFF\xD0b\xFF\xD1c\xFF\xD9";
+        assert_eq!([repair(intact), repair(&intact[..9])], [None, None]);
+        for false_marker in [0x01, 0xC4, 0xD4, 0xD7, EOI] {
+            let damaged = [&intact[..6], &[0xFF, 0xFF, false_marker], &intact[6..], b"a video"].concat();
+            assert_eq!(repair(&damaged).unwrap(), intact, "{false_marker:#x}");
         }
-        assert_eq!(mend(b"a\xFF\xD1c\xFF\xD9").unwrap(), b"a\xFF\xD0\xFF\xD1c\xFF\xD9");
+        assert_eq!(repair(b"a\xFF\xD1c\xFF\xD9").unwrap(), b"a\xFF\xD0\xFF\xD1c\xFF\xD9");
     }
 }

@@ -1,92 +1,112 @@
-//! Finds the pages of a TIFF or BigTIFF: its chain of directories, without previews and masks. TIFF 6.0, section 2.
+//! Finds the pages of a TIFF or BigTIFF: its chain of directories, excluding previews and masks (TIFF 6.0, section 2).
 
 use std::borrow::Cow;
 use std::collections::HashSet;
 
 use crate::rendition::MAX_PAGES;
 
-const SUBFILE_TYPE: u64 = 254;
-/// Its bits for a smaller version of another picture, and for a mask.
-const NO_PAGE: u64 = 0b101;
+const BIGTIFF_VERSION: u8 = 43;
+const NEW_SUBFILE_TYPE: u64 = 254;
+/// The bits of [`NEW_SUBFILE_TYPE`] that mark a reduced-resolution preview or a transparency mask.
+const PREVIEW_OR_MASK: u64 = 0b101;
 
-/// A TIFF that begins with page `number`, from 0, and the number of pages. `None` if there is no such page.
-pub(crate) fn page(tiff: &[u8], number: u32) -> Option<(Cow<'_, [u8]>, u32)> {
-    let layout = Layout {
+/// Returns a TIFF whose first directory is the page with the zero-based `index`, and the number of pages.
+///
+/// Returns `None` if there is no such page.
+pub(crate) fn select_page(tiff: &[u8], index: u32) -> Option<(Cow<'_, [u8]>, u32)> {
+    let is_bigtiff = tiff.get(2..4)?.contains(&BIGTIFF_VERSION);
+    let offset_bytes = if is_bigtiff { 8 } else { 4 };
+    let reader = Reader {
         tiff,
         is_big_endian: tiff.starts_with(b"MM"),
-        width: if tiff.get(2..4)?.contains(&43) { 8 } else { 4 },
+        offset_bytes,
     };
-    let (pages, width) = (layout.pages(), layout.width);
-    let count = pages.len().max(1) as u32;
-    if number == 0
-        && pages
-            .first()
-            .is_none_or(|first| layout.number(width, width) == Some(*first))
-    {
-        // The decoder reports what is wrong with it.
-        return Some((Cow::Borrowed(tiff), count));
+    let pages = reader.page_offsets();
+    let page_count = pages.len().max(1) as u32;
+
+    // A file without pages is also returned unchanged, so that the decoder reports what is wrong with it.
+    let starts_with_first_page = pages
+        .first()
+        .is_none_or(|first| reader.first_directory() == Some(*first));
+    if index == 0 && starts_with_first_page {
+        return Some((Cow::Borrowed(tiff), page_count));
     }
-    let mut offset = pages.get(number as usize)?.to_le_bytes()[..width].to_vec();
-    if layout.is_big_endian {
+
+    // Point the header at the directory of the page.
+    let mut offset = pages.get(index as usize)?.to_le_bytes()[..offset_bytes].to_vec();
+    if reader.is_big_endian {
         offset.reverse();
     }
-    Some((
-        Cow::Owned([&tiff[..width], &offset, &tiff[2 * width..]].concat()),
-        count,
-    ))
+    let patched = [&tiff[..offset_bytes], &offset, &tiff[2 * offset_bytes..]].concat();
+    Some((Cow::Owned(patched), page_count))
 }
 
-struct Layout<'a> {
+struct Reader<'a> {
     tiff: &'a [u8],
     is_big_endian: bool,
-    /// Bytes of an offset. That of the first directory is at this offset, too.
-    width: usize,
+    /// The size of a file offset: 4 in a TIFF, and 8 in a BigTIFF.
+    offset_bytes: usize,
 }
 
-impl Layout<'_> {
-    fn number(&self, at: usize, bytes: usize) -> Option<u64> {
-        let (bytes, add) = (self.tiff.get(at..)?.get(..bytes)?.iter(), |sum: u64, byte: &u8| {
-            sum << 8 | u64::from(*byte)
-        });
+impl Reader<'_> {
+    /// Reads an unsigned integer of `length` bytes.
+    fn read_integer(&self, position: usize, length: usize) -> Option<u64> {
+        let bytes = self.tiff.get(position..)?.get(..length)?.iter();
+        let append = |value: u64, byte: &u8| value << 8 | u64::from(*byte);
         Some(if self.is_big_endian {
-            bytes.fold(0, add)
+            bytes.fold(0, append)
         } else {
-            bytes.rev().fold(0, add)
+            bytes.rev().fold(0, append)
         })
     }
 
-    /// The offsets of their directories; at most one more than [`MAX_PAGES`].
-    fn pages(&self) -> Vec<u64> {
-        let (mut pages, mut seen, mut next) = (Vec::new(), HashSet::new(), self.number(self.width, self.width));
-        while let Some(at) = next.filter(|at| *at != 0 && pages.len() <= MAX_PAGES as usize && seen.insert(*at)) {
-            // That of a file that is cut off counts, so that its decoder reports it.
-            let (is_page, successor) = self.directory(at).unwrap_or((true, None));
-            pages.extend(is_page.then_some(at));
+    /// Reads the offset of the first directory from the header. In both formats, its position equals its size.
+    fn first_directory(&self) -> Option<u64> {
+        self.read_integer(self.offset_bytes, self.offset_bytes)
+    }
+
+    /// Returns the offset of each page's directory. It stops after one more than [`MAX_PAGES`].
+    fn page_offsets(&self) -> Vec<u64> {
+        let mut pages = Vec::new();
+        let mut visited = HashSet::new();
+        let mut next = self.first_directory();
+
+        while let Some(offset) = next
+            && offset != 0
+            && pages.len() <= MAX_PAGES as usize
+            && visited.insert(offset)
+        {
+            // A truncated directory counts as a page, so that the decoder reports the damage.
+            let (is_page, successor) = self.read_directory(offset).unwrap_or((true, None));
+            if is_page {
+                pages.push(offset);
+            }
             next = successor;
         }
         pages
     }
 
-    /// Whether it is a page, and the offset of the next one.
-    fn directory(&self, at: u64) -> Option<(bool, Option<u64>)> {
-        let (at, count_bytes, entry_bytes) = (
-            usize::try_from(at).ok()?,
-            if self.width == 8 { 8 } else { 2 },
-            4 + 2 * self.width,
-        );
-        let count = usize::try_from(self.number(at, count_bytes)?).ok()?;
-        let first = at + count_bytes;
-        let end = count
+    /// Returns whether the directory at `offset` is a page, and the offset of its successor.
+    fn read_directory(&self, offset: u64) -> Option<(bool, Option<u64>)> {
+        let offset = usize::try_from(offset).ok()?;
+        let count_bytes = if self.offset_bytes == 8 { 8 } else { 2 };
+        let entry_bytes = 4 + 2 * self.offset_bytes;
+
+        let entry_count = usize::try_from(self.read_integer(offset, count_bytes)?).ok()?;
+        let first_entry = offset + count_bytes;
+        let end = entry_count
             .checked_mul(entry_bytes)?
-            .checked_add(first)
+            .checked_add(first_entry)
             .filter(|end| *end <= self.tiff.len())?;
-        // Tags ascend, and this is the least one.
-        let kind = if self.number(first, 2) == Some(SUBFILE_TYPE) {
-            self.number(first + 4 + self.width, 4)?
+
+        // Entries are sorted by tag, and no tag is lower than this one, so only the first entry needs to be checked.
+        let subfile_type = if self.read_integer(first_entry, 2) == Some(NEW_SUBFILE_TYPE) {
+            self.read_integer(first_entry + 4 + self.offset_bytes, 4)?
         } else {
             0
         };
-        Some((count > 0 && kind & NO_PAGE == 0, self.number(end, self.width)))
+        let is_page = entry_count > 0 && subfile_type & PREVIEW_OR_MASK == 0;
+        Some((is_page, self.read_integer(end, self.offset_bytes)))
     }
 }
 
@@ -99,28 +119,29 @@ mod tests {
     use crate::decoders::tiff_directory::tests::tiff;
 
     #[test]
-    fn previews_and_masks_are_no_pages() {
+    fn previews_and_masks_are_not_pages() {
         let kinds = [1, 0, 4, 2].map(|kind| [(254, kind), (256, 10 + kind)]);
         let mut file = tiff(&[], &kinds.each_ref().map(|tags| &tags[..]));
         // The last directory leads back to the first.
         let end = file.len() - 4;
         file[end] = 8;
-        let width =
-            |n| page(&file, n).map(|(page, count)| (Tiff::of(&page).unwrap().directories()[0].number(256), count));
+        let width = |n| {
+            select_page(&file, n).map(|(page, count)| (Tiff::new(&page).unwrap().directories()[0].number(256), count))
+        };
         assert_eq!([0, 1, 2].map(width), [Some((Some(10), 2)), Some((Some(12), 2)), None]);
     }
 
     #[test]
-    fn a_lost_directory_is_a_page() {
+    fn a_truncated_directory_counts_as_a_page() {
         let file = tiff(&[], &[&[(256, 1)], &[(256, 2)], &[(256, 3)]]);
-        assert_eq!(page(&file[..30], 0).unwrap().1, 2);
+        assert_eq!(select_page(&file[..30], 0).unwrap().1, 2);
     }
 
     proptest! {
         #[test]
         fn random_bytes_cause_no_panic(bytes in prop::collection::vec(prop_oneof![0u8..40, any::<u8>()], 0..200), n in 0..3u32) {
             for start in [&b"II*\0"[..], b"MM\0+"] {
-                page(&[start, &bytes].concat(), n);
+                select_page(&[start, &bytes].concat(), n);
             }
         }
     }

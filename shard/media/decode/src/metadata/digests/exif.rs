@@ -1,34 +1,34 @@
 //! Digests the tags of an Exif block or a TIFF (CIPA DC-008, TIFF 6.0).
 
-use super::{Digests, xmp};
+use super::{FileDigests, xmp};
 use crate::decoders::tiff_directory::{Directory, Tiff};
-use crate::facts::XMP;
-use crate::facts::exif::{EXIF_DIRECTORY, GPS_DIRECTORY};
-use crate::facts::notes::PLACE;
+use crate::metadata::XMP;
+use crate::metadata::exif::{EXIF_DIRECTORY, GPS_DIRECTORY};
+use crate::metadata::named_digests::PLACE;
 
 /// Looking up a tag takes linear time, so a block with a larger directory is digested as a whole.
 const MAX_TAGS: usize = 256;
 
 /// Adds each tag of `block` to the digests. Returns `None` if a part of the block cannot be read.
-pub(super) fn add_tags(digests: &mut Digests, block: &[u8]) -> Option<()> {
+pub(super) fn add_tags(digests: &mut FileDigests, block: &[u8]) -> Option<()> {
     if !block.starts_with(b"II*\0") && !block.starts_with(b"MM\0*") {
         return None;
     }
     // The directories after the first one describe the thumbnail or further pages.
-    let root = *Tiff::of(block)?.directories().first()?;
+    let root = *Tiff::new(block)?.directories().first()?;
 
     add_directory(digests, root, digest_name)?;
     for tag in root.tags() {
         match tag {
-            EXIF_DIRECTORY => add_directory(digests, root.below(tag)?, digest_name)?,
-            GPS_DIRECTORY => add_directory(digests, root.below(tag)?, |_| PLACE)?,
+            EXIF_DIRECTORY => add_directory(digests, root.subdirectory(tag)?, digest_name)?,
+            GPS_DIRECTORY => add_directory(digests, root.subdirectory(tag)?, |_| PLACE)?,
             _ => {}
         }
     }
     Some(())
 }
 
-fn add_directory(digests: &mut Digests, directory: Directory<'_>, name: fn(u16) -> &'static str) -> Option<()> {
+fn add_directory(digests: &mut FileDigests, directory: Directory<'_>, name: fn(u16) -> &'static str) -> Option<()> {
     let mut seen = Vec::new();
     for tag in directory.tags() {
         if seen.len() == MAX_TAGS || seen.contains(&tag) {

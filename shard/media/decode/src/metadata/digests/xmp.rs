@@ -6,7 +6,7 @@
 use quick_xml::Reader;
 use quick_xml::events::{BytesStart, Event};
 
-use crate::facts::notes::{Notes, OTHER, PLACE};
+use crate::metadata::named_digests::{MetadataDigests, OTHER, PLACE};
 
 /// The elements that enclose the properties.
 const CONTAINERS: [&[u8]; 4] = [b"x:xmpmeta", b"x:xapmeta", b"rdf:RDF", b"rdf:Description"];
@@ -36,15 +36,15 @@ const ENCODING_PROPERTIES: [&str; 18] = [
 /// The namespaces with many properties that belong together, such as camera data or develop settings. Each has one digest.
 const GROUPED_NAMESPACES: [&str; 6] = ["aux", "crs", "darktable", "exif", "exifEX", "tiff"];
 
-/// Adds each property of `packet` to `notes`. A packet that is not well-formed is also added as a whole.
-pub(in crate::facts) fn add_packet(notes: &mut Notes, packet: &[u8]) {
-    if add_properties(notes, packet).is_none() {
-        notes.add(OTHER, packet);
+/// Adds each property of `packet` to `digests`. A packet that is not well-formed is also added as a whole.
+pub(in crate::metadata) fn add_packet(digests: &mut MetadataDigests, packet: &[u8]) {
+    if add_properties(digests, packet).is_none() {
+        digests.add(OTHER, packet);
     }
 }
 
 /// Returns `None` if the packet contains anything other than properties.
-fn add_properties(notes: &mut Notes, packet: &[u8]) -> Option<()> {
+fn add_properties(digests: &mut MetadataDigests, packet: &[u8]) -> Option<()> {
     // The reader would skip a byte order mark without counting it in its positions.
     let packet = packet.strip_prefix("\u{feff}".as_bytes()).unwrap_or(packet);
     let mut reader = Reader::from_reader(packet);
@@ -53,7 +53,7 @@ fn add_properties(notes: &mut Notes, packet: &[u8]) -> Option<()> {
         let start = reader.buffer_position() as usize;
         let element = match reader.read_event().ok()? {
             Event::Start(element) | Event::Empty(element) if CONTAINERS.contains(&element.name().as_ref()) => {
-                add_attributes(notes, &element)?;
+                add_attributes(digests, &element)?;
                 continue;
             }
             Event::Start(element) => {
@@ -68,24 +68,24 @@ fn add_properties(notes: &mut Notes, packet: &[u8]) -> Option<()> {
         };
 
         let markup = packet.get(start..reader.buffer_position() as usize)?;
-        add_property(notes, element.name().as_ref(), markup);
+        add_property(digests, element.name().as_ref(), markup);
     }
 }
 
 /// Adds the properties that are written as attributes of a container.
-fn add_attributes(notes: &mut Notes, container: &BytesStart<'_>) -> Option<()> {
+fn add_attributes(digests: &mut MetadataDigests, container: &BytesStart<'_>) -> Option<()> {
     for attribute in container.attributes().with_checks(false) {
         let attribute = attribute.ok()?;
-        add_property(notes, attribute.key.as_ref(), &attribute.value);
+        add_property(digests, attribute.key.as_ref(), &attribute.value);
     }
     Some(())
 }
 
-fn add_property(notes: &mut Notes, key: &[u8], value: &[u8]) {
+fn add_property(digests: &mut MetadataDigests, key: &[u8], value: &[u8]) {
     let property = String::from_utf8_lossy(key);
     let is_bookkeeping = BOOKKEEPING_PREFIXES.iter().any(|prefix| property.starts_with(prefix));
     if !is_bookkeeping && !ENCODING_PROPERTIES.contains(&&*property) {
-        notes.add_field(digest_name(&property), key, value);
+        digests.add_field(digest_name(&property), key, value);
     }
 }
 

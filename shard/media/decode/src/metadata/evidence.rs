@@ -7,8 +7,8 @@ use omma_forensics::{is_page_of_text, mean_color, spectrum};
 use omma_resize::{DecodedPixels, Pixels, decode_jpeg_region};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use super::{Facts, digests, named};
-use crate::decode::{Decoded, WORKING_MEMORY, area};
+use super::{FileMetadata, digests, from_entries};
+use crate::decode::{DecoderOutput, WORKING_MEMORY, area};
 use crate::decoders::jpeg::{self, Markers};
 use crate::format::Format;
 
@@ -18,7 +18,7 @@ pub(super) const NATIVE: &str = "evidence.native";
 const VIDEO_SIGNATURES: [&[u8]; 3] = [b"ftypmp4", b"ftypisom", b"ftypqt  "];
 
 /// Measures a file. `decoded` is not rotated upright yet, and `metadata` is the result of [`super::read`].
-pub(crate) fn collect(file: &[u8], format: Format, decoded: &Decoded, metadata: &Facts) -> Facts {
+pub(crate) fn collect(file: &[u8], format: Format, decoded: &DecoderOutput, metadata: &FileMetadata) -> FileMetadata {
     let quality = match format {
         Format::Jpeg => jpeg::estimate_quality(file),
         Format::Png | Format::Bmp | Format::Tiff => Some(100),
@@ -27,15 +27,15 @@ pub(crate) fn collect(file: &[u8], format: Format, decoded: &Decoded, metadata: 
     let traits = traits(file, format, decoded);
     let is_rotated = decoded.orientation != Orientation::NoTransforms;
 
-    let spectrum = match decoded.reduced {
+    let spectrum = match decoded.reduction {
         None => spectrum(view(&decoded.pixels), center(decoded.pixels.dimensions())),
         // Measuring would take a second decoding, and the recorded size already shows that the image was not upscaled.
         Some(_) if metadata.get(NATIVE) == Some(&1.into()) => None,
-        Some((full_size, _)) => large_jpeg_spectrum(file, full_size),
+        Some(reduction) => large_jpeg_spectrum(file, reduction.full_size),
     };
     let spectrum_hex = spectrum.map(|levels| format!("{:032x}", u128::from_be_bytes(levels)));
 
-    let mut facts = named([
+    let mut evidence = from_entries([
         ("quality", quality.map(Into::into)),
         ("traits", (!traits.is_empty()).then(|| traits.into())),
         ("evidence.pixels", Some(pixel_hash(file, format, decoded).into())),
@@ -43,8 +43,8 @@ pub(crate) fn collect(file: &[u8], format: Format, decoded: &Decoded, metadata: 
         ("evidence.tint", Some(packed_mean_color(decoded).into())),
         ("evidence.upright", is_rotated.then(|| 1.into())),
     ]);
-    facts.extend(digests::digest_file(file, format));
-    facts
+    evidence.extend(digests::digest_file(file, format));
+    evidence
 }
 
 /// Borrows the pixels of an image.
@@ -57,7 +57,7 @@ pub(crate) fn view(image: &RgbImage) -> Pixels<'_> {
 }
 
 /// Hashes the format and the pixels. A JPEG may have been decoded at a reduced size, so its compressed data is hashed instead.
-fn pixel_hash(file: &[u8], format: Format, decoded: &Decoded) -> i64 {
+fn pixel_hash(file: &[u8], format: Format, decoded: &DecoderOutput) -> i64 {
     let content: &[u8] = match format {
         Format::Jpeg => &file[Markers::header_bytes(file)..],
         _ => decoded.pixels.as_raw(),
@@ -66,7 +66,7 @@ fn pixel_hash(file: &[u8], format: Format, decoded: &Decoded) -> i64 {
 }
 
 /// Returns the values of the attribute `traits`: what a file contains that a comparison of thumbnails does not cover.
-fn traits(file: &[u8], format: Format, decoded: &Decoded) -> Vec<&'static str> {
+fn traits(file: &[u8], format: Format, decoded: &DecoderOutput) -> Vec<&'static str> {
     let header_length = if format == Format::Jpeg {
         Markers::header_bytes(file)
     } else {
@@ -103,7 +103,7 @@ fn contains_video(bytes: &[u8]) -> bool {
 }
 
 /// Returns the four means of [`mean_color`] for a grid of sample pixels in sRGB, packed into one integer.
-fn packed_mean_color(decoded: &Decoded) -> i64 {
+fn packed_mean_color(decoded: &DecoderOutput) -> i64 {
     const GRID_SIDE: u32 = 96;
     let image = &decoded.pixels;
     let position = |cell: u32, side: u32| (u64::from(2 * cell + 1) * u64::from(side) / u64::from(2 * GRID_SIDE)) as u32;
@@ -111,7 +111,7 @@ fn packed_mean_color(decoded: &Decoded) -> i64 {
     let mut grid = RgbImage::from_fn(GRID_SIDE, GRID_SIDE, |x, y| {
         image[(position(x, image.width()), position(y, image.height()))]
     });
-    if let Some(conversion) = &decoded.colours {
+    if let Some(conversion) = &decoded.color_conversion {
         conversion.apply(&mut grid);
     }
 
@@ -129,7 +129,7 @@ fn center((width, height): (u32, u32)) -> [u32; 4] {
 fn large_jpeg_spectrum(file: &[u8], size: (u32, u32)) -> Option<[u8; 16]> {
     let [left, top, width, height] = center(size);
     let decoded_size = (size.0, top + height);
-    if 4 * area(decoded_size) + Markers::of(file).extra_bytes(decoded_size) > WORKING_MEMORY {
+    if 4 * area(decoded_size) + Markers::parse(file).extra_bytes(decoded_size) > WORKING_MEMORY {
         return None;
     }
 
@@ -145,7 +145,7 @@ fn large_jpeg_spectrum(file: &[u8], size: (u32, u32)) -> Option<[u8; 16]> {
     let DecodedPixels {
         size: region_size,
         rgb: bytes,
-    } = decode_jpeg_region(&jpeg::top(file, top + height)?, region)?;
+    } = decode_jpeg_region(&jpeg::with_height(file, top + height)?, region)?;
     if region_size != (region[2], region[3]) {
         return None;
     }

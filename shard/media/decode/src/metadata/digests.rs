@@ -9,8 +9,8 @@ mod exif;
 mod tests;
 pub(super) mod xmp;
 
-use super::Facts;
-use super::notes::{self, Notes, OTHER};
+use super::FileMetadata;
+use super::named_digests::{self, MetadataDigests, OTHER};
 use crate::decoders::png;
 use crate::format::Format;
 
@@ -39,15 +39,15 @@ const WEBP_ENCODING_CHUNKS: [&[u8]; 5] = [b"VP8 ", b"VP8L", b"VP8X", b"ALPH", b"
 
 /// The digests of one file. Each standard has its own, so that adding XMP to a file does not change the digests of its Exif data.
 #[derive(Default)]
-struct Digests {
-    exif: Notes,
-    xmp: Notes,
-    other: Notes,
+struct FileDigests {
+    exif: MetadataDigests,
+    xmp: MetadataDigests,
+    other: MetadataDigests,
 }
 
-/// Returns the attribute [`super::NOTES`] of a file, or nothing if the file has no metadata.
-pub(super) fn digest_file(file: &[u8], format: Format) -> Facts {
-    let mut digests = Digests::default();
+/// Returns the attribute [`super::DIGESTS_ATTRIBUTE`] of a file, or nothing if the file has no metadata.
+pub(super) fn digest_file(file: &[u8], format: Format) -> FileMetadata {
+    let mut digests = FileDigests::default();
     match format {
         Format::Jpeg => digests.add_jpeg(file),
         Format::Png => digests.add_png(file),
@@ -57,10 +57,10 @@ pub(super) fn digest_file(file: &[u8], format: Format) -> Facts {
         // These containers are not split, so only a file with the same bytes is known to have all of their metadata.
         _ => digests.other.add(OTHER, file),
     }
-    notes::to_facts([digests.exif, digests.xmp, digests.other])
+    named_digests::to_metadata([digests.exif, digests.xmp, digests.other])
 }
 
-impl Digests {
+impl FileDigests {
     fn add_jpeg(&mut self, file: &[u8]) {
         let mut rest = file.get(2..).unwrap_or_default();
         while let Some((marker, content)) = next_jpeg_segment(&mut rest) {

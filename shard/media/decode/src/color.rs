@@ -1,5 +1,6 @@
-//! Converts pictures to sRGB by their colour profiles: the same numbers are other colours in Display P3, in Adobe RGB
-//! or in print, and the model only knows sRGB.
+//! Converts images to sRGB according to their color profiles.
+//!
+//! The same pixel values mean different colors in Display P3, Adobe RGB or CMYK, and the model was trained on sRGB.
 
 use std::sync::Arc;
 
@@ -7,69 +8,81 @@ use moxcms::{ColorProfile, DataColorSpace, Layout, Transform8BitExecutor, Transf
 
 use crate::hdr::{ToneMap, Transfer};
 
-/// Largest profile in bytes; those of printers are smaller.
+/// The maximum size of an ICC profile. Even printer profiles are smaller.
 pub(super) const MAX_PROFILE_BYTES: usize = 4 << 20;
 /// A profile that changes no value by more than this is treated as sRGB, since the difference is invisible.
 const MAX_INVISIBLE_CHANGE: u8 = 4;
 
-/// Conversion of a picture's colours to sRGB.
+/// Conversion of an image's colors to sRGB.
 #[derive(Clone)]
 pub enum SrgbConversion {
-    /// From the RGB of a profile.
+    /// A transform from the RGB space of an ICC profile.
     Rgb(Arc<Transform8BitExecutor>),
-    /// The new value of each gray value.
+    /// A lookup table for gray levels.
     Gray(Box<[u8; 256]>),
-    /// From a high dynamic range.
+    /// Tone mapping from a high dynamic range.
     Hdr(Box<ToneMap>),
 }
 
 impl SrgbConversion {
-    /// The conversion by `profile`, for a picture that is `gray` or has colours. `None` if nothing would change, or if
-    /// the profile is invalid or for another kind of picture: the values are then taken as sRGB, as most programs do.
-    pub(super) fn of(profile: &[u8], gray: bool) -> Option<Self> {
-        Self::of_parsed(parse(profile)?, gray)
+    /// Builds the conversion for an ICC profile.
+    ///
+    /// Returns `None` if the conversion would have no visible effect, or if the profile is invalid or does not match the
+    /// image's color type. The pixels are then treated as sRGB, as in most programs.
+    pub(super) fn from_icc_profile(profile: &[u8], is_gray: bool) -> Option<Self> {
+        Self::from_parsed_profile(parse_profile(profile)?, is_gray)
     }
 
-    /// As [`SrgbConversion::of`], by the numbers that ITU-T H.273 gives to primaries and transfer functions. Viewers take all
-    /// functions of an ordinary range for that of sRGB.
-    pub(super) fn of_codes(primaries: u8, transfer: u8) -> Option<Self> {
+    /// Builds the conversion for the color primaries and transfer function with these code points (ITU-T H.273).
+    ///
+    /// Like image viewers, this treats every non-HDR transfer function as the sRGB one.
+    pub(super) fn from_cicp(primaries: u8, transfer: u8) -> Option<Self> {
         const BT_2020: u8 = 9;
         const DISPLAY_P3: u8 = 12;
+        const PQ: u8 = 16;
+        const HLG: u8 = 18;
+
         let hdr = |transfer| Some(Self::Hdr(Box::new(ToneMap::new(transfer, primaries == BT_2020))));
         match (primaries, transfer) {
-            (_, 16) => hdr(Transfer::Pq),
-            (_, 18) => hdr(Transfer::Hlg),
-            (BT_2020, _) => Self::of_parsed(ColorProfile::new_bt2020(), false),
-            (DISPLAY_P3, _) => Self::of_parsed(ColorProfile::new_display_p3(), false),
+            (_, PQ) => hdr(Transfer::Pq),
+            (_, HLG) => hdr(Transfer::Hlg),
+            (BT_2020, _) => Self::from_parsed_profile(ColorProfile::new_bt2020(), false),
+            (DISPLAY_P3, _) => Self::from_parsed_profile(ColorProfile::new_display_p3(), false),
             _ => None,
         }
     }
 
-    fn of_parsed(profile: ColorProfile, gray: bool) -> Option<Self> {
+    fn from_parsed_profile(profile: ColorProfile, is_gray: bool) -> Option<Self> {
         match profile.color_space {
             DataColorSpace::Rgb => {
                 let transform = to_srgb(&profile, Layout::Rgb)?;
+                // A grid of 6 x 6 x 6 colors shows whether the transform has a visible effect.
                 let probe: Vec<u8> = (0..216u8)
                     .flat_map(|n| [n % 6, n / 6 % 6, n / 36])
                     .map(|step| step * 51)
                     .collect();
-                changes(&probe, &apply_transform(&transform, &probe, 1)?).then_some(Self::Rgb(transform))
+                let converted = apply_transform(&transform, &probe, 1)?;
+                differs_visibly(&probe, &converted).then_some(Self::Rgb(transform))
             }
-            DataColorSpace::Gray if gray => {
+            DataColorSpace::Gray if is_gray => {
                 let grays: [u8; 256] = std::array::from_fn(|gray| gray as u8);
                 let converted = apply_transform(&to_srgb(&profile, Layout::Gray)?, &grays, 3)?;
                 let table = Box::new(std::array::from_fn(|gray| converted[3 * gray + 1]));
-                changes(&grays, &table[..]).then_some(Self::Gray(table))
+                differs_visibly(&grays, &table[..]).then_some(Self::Gray(table))
             }
             _ => None,
         }
     }
 
-    /// Converts `pixels`, three bytes each, to sRGB.
+    /// Converts RGB `pixels`, three bytes each, to sRGB in place.
     pub fn apply(&self, pixels: &mut [u8]) {
         match self {
-            Self::Gray(table) => pixels.iter_mut().for_each(|value| *value = table[usize::from(*value)]),
-            Self::Hdr(tones) => tones.apply(pixels),
+            Self::Gray(table) => {
+                for value in pixels {
+                    *value = table[usize::from(*value)];
+                }
+            }
+            Self::Hdr(tone_map) => tone_map.apply(pixels),
             Self::Rgb(transform) => {
                 if let Some(converted) = apply_transform(transform, pixels, 1) {
                     pixels.copy_from_slice(&converted);
@@ -79,21 +92,24 @@ impl SrgbConversion {
     }
 }
 
-/// The conversion of CMYK, four bytes per pixel, to sRGB by `profile`; `None` if that is no CMYK profile.
+/// Builds a transform from CMYK, four bytes per pixel, to sRGB. Returns `None` if `profile` is not a CMYK profile.
 pub(super) fn cmyk_to_srgb(profile: &[u8]) -> Option<Arc<Transform8BitExecutor>> {
-    let profile = parse(profile).filter(|profile| profile.color_space == DataColorSpace::Cmyk)?;
+    let profile = parse_profile(profile).filter(|profile| profile.color_space == DataColorSpace::Cmyk)?;
     to_srgb(&profile, Layout::Rgba)
 }
 
-/// Converts a YCbCr colour, as JPEG stores it, to RGB. ITU-T T.871, 7.
+/// Converts a YCbCr color, as JPEG stores it, to RGB. ITU-T T.871, 7.
 pub(crate) fn ycbcr_to_rgb([y, cb, cr]: [u8; 3]) -> [u8; 3] {
-    let (y, cb, cr) = (f32::from(y), f32::from(cb) - 128.0, f32::from(cr) - 128.0);
+    let y = f32::from(y);
+    let cb = f32::from(cb) - 128.0;
+    let cr = f32::from(cr) - 128.0;
+
     let green = y - 0.344_136 * cb - 0.714_136 * cr;
     // The cast clamps to 0 and 255.
     [y + 1.402 * cr, green, y + 1.772 * cb].map(|value| (value + 0.5) as u8)
 }
 
-fn parse(profile: &[u8]) -> Option<ColorProfile> {
+fn parse_profile(profile: &[u8]) -> Option<ColorProfile> {
     if profile.len() > MAX_PROFILE_BYTES {
         None
     } else {
@@ -112,14 +128,14 @@ fn to_srgb(profile: &ColorProfile, from: Layout) -> Option<Arc<Transform8BitExec
         .ok()
 }
 
-/// Applies `transform` to `values`. The output has `factor` times as many.
+/// Applies `transform` to `values`. The output has `factor` bytes for each input byte.
 fn apply_transform(transform: &Arc<Transform8BitExecutor>, values: &[u8], factor: usize) -> Option<Vec<u8>> {
     let mut converted = vec![0; values.len() * factor];
     transform.transform(values, &mut converted).ok()?;
     Some(converted)
 }
 
-fn changes(before: &[u8], after: &[u8]) -> bool {
+fn differs_visibly(before: &[u8], after: &[u8]) -> bool {
     before
         .iter()
         .zip(after)
@@ -130,12 +146,12 @@ fn changes(before: &[u8], after: &[u8]) -> bool {
 mod tests {
     use super::*;
 
-    fn colours(profile: ColorProfile) -> Option<SrgbConversion> {
-        SrgbConversion::of(&profile.encode().unwrap(), false)
+    fn conversion_for(profile: ColorProfile) -> Option<SrgbConversion> {
+        SrgbConversion::from_icc_profile(&profile.encode().unwrap(), false)
     }
 
     fn converted_pixel(profile: ColorProfile, mut pixel: [u8; 3]) -> [u8; 3] {
-        colours(profile).unwrap().apply(&mut pixel);
+        conversion_for(profile).unwrap().apply(&mut pixel);
         pixel
     }
 
@@ -153,12 +169,12 @@ mod tests {
 
     #[test]
     fn srgb_needs_no_conversion() {
-        assert!(colours(ColorProfile::new_srgb()).is_none());
-        assert!(SrgbConversion::of(b"no profile", false).is_none());
+        assert!(conversion_for(ColorProfile::new_srgb()).is_none());
+        assert!(SrgbConversion::from_icc_profile(b"no profile", false).is_none());
     }
 
     #[test]
-    fn other_colour_spaces_become_srgb() {
+    fn other_color_spaces_are_converted_to_srgb() {
         // By definition, this red of Display P3 is outside sRGB, and gray is the same in both.
         let [red, green, blue] = converted_pixel(ColorProfile::new_display_p3(), [200, 60, 50]);
         assert!(red > 210 && green < 45 && blue < 45, "{red} {green} {blue}");
@@ -178,11 +194,13 @@ mod tests {
     fn gray_profiles_are_applied() {
         let profile = ColorProfile::new_gray_with_gamma(1.0).encode().unwrap();
         let mut pixel = [55; 3];
-        SrgbConversion::of(&profile, true).unwrap().apply(&mut pixel);
+        SrgbConversion::from_icc_profile(&profile, true)
+            .unwrap()
+            .apply(&mut pixel);
         assert!(pixel[0].abs_diff(128) < 4, "{pixel:?}");
         assert!(
-            SrgbConversion::of(&profile, false).is_none(),
-            "a picture with colours has no gray profile"
+            SrgbConversion::from_icc_profile(&profile, false).is_none(),
+            "a gray profile does not apply to a color image"
         );
     }
 
@@ -190,12 +208,12 @@ mod tests {
         #[test]
         fn damaged_profiles_cause_no_panic(changes in proptest::collection::vec((0usize..600, proptest::prelude::any::<u8>()), 0..20)) {
             let mut profile = ColorProfile::new_display_p3().encode().unwrap();
-            for (at, value) in changes {
-                let at = at % profile.len();
-                profile[at] = value;
+            for (position, value) in changes {
+                let position = position % profile.len();
+                profile[position] = value;
             }
-            if let Some(colours) = crate::decode::catch_panic(|| SrgbConversion::of(&profile, false)).flatten() {
-                colours.apply(&mut [1, 2, 3, 4, 5, 6]);
+            if let Some(conversion) = crate::decode::catch_panic(|| SrgbConversion::from_icc_profile(&profile, false)).flatten() {
+                conversion.apply(&mut [1, 2, 3, 4, 5, 6]);
             }
         }
     }

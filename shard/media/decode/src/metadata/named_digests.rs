@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use super::{Facts, named};
+use super::{FileMetadata, from_entries};
 
 /// The name of the attribute that lists the digests. Each item has the form `NAME=DIGEST`.
-pub const NOTES: &str = "evidence.notes";
+pub const DIGESTS_ATTRIBUTE: &str = "evidence.notes";
 /// The name for metadata that has no name of its own.
 pub(super) const OTHER: &str = "other_metadata";
 /// The name for GPS data. Collections that keep no locations drop the digests with this name.
@@ -19,9 +19,9 @@ const MAX_NAME_BYTES: usize = 32;
 
 /// Digests of metadata by name. A digest does not depend on the order in which its values were added.
 #[derive(Debug, Default)]
-pub struct Notes(BTreeMap<String, u64>);
+pub struct MetadataDigests(BTreeMap<String, u64>);
 
-impl Notes {
+impl MetadataDigests {
     /// Adds `value` to the digest called `name`.
     pub fn add(&mut self, name: &str, value: &[u8]) {
         self.add_field(name, name.as_bytes(), value);
@@ -37,17 +37,17 @@ impl Notes {
         *digest = digest.wrapping_add(xxh3_64_with_seed(value, xxh3_64(key)));
     }
 
-    /// Returns the attribute [`NOTES`], or nothing if no value was added.
-    pub fn into_facts(self) -> Facts {
-        to_facts([self])
+    /// Returns the attribute [`DIGESTS_ATTRIBUTE`], or nothing if no value was added.
+    pub fn into_metadata(self) -> FileMetadata {
+        to_metadata([self])
     }
 }
 
-/// Lists the digests of several sources in one attribute [`NOTES`].
-pub(super) fn to_facts(sources: impl IntoIterator<Item = Notes>) -> Facts {
-    let digests = sources.into_iter().flat_map(|notes| notes.0);
+/// Lists the digests of several sources in one attribute [`DIGESTS_ATTRIBUTE`].
+pub(super) fn to_metadata(sources: impl IntoIterator<Item = MetadataDigests>) -> FileMetadata {
+    let digests = sources.into_iter().flat_map(|source| source.0);
     let items: Vec<String> = digests
         .map(|(name, digest)| format!("{name}={:08x}", digest as u32))
         .collect();
-    named([(NOTES, (!items.is_empty()).then(|| items.into()))])
+    from_entries([(DIGESTS_ATTRIBUTE, (!items.is_empty()).then(|| items.into()))])
 }

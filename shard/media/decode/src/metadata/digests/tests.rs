@@ -1,15 +1,15 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::NOTES;
+use crate::DIGESTS_ATTRIBUTE;
 use crate::decoders::tiff_directory::tests::tiff;
-use crate::facts::exif::{EXIF_DIRECTORY, GPS_DIRECTORY};
+use crate::metadata::exif::{EXIF_DIRECTORY, GPS_DIRECTORY};
 
 /// The bytes and the format of a file. Only its container is valid.
 type TestFile = (Vec<u8>, Format);
 
 fn digests((bytes, format): &TestFile) -> Vec<String> {
-    let items = digest_file(bytes, *format).remove(NOTES);
+    let items = digest_file(bytes, *format).remove(DIGESTS_ATTRIBUTE);
     items.map_or_else(Vec::new, |items| serde_json::from_value(items).unwrap())
 }
 
