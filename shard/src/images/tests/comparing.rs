@@ -1,4 +1,4 @@
-//! Comparing replicas by their digests, and measuring the recall of searches.
+//! Tests the comparison of replicas by their digests, and the measurement of search recall.
 
 use bytes::Bytes;
 use omma_proto::internal::v1::image_command::Command;
@@ -41,7 +41,7 @@ fn replicas_are_compared_at_equal_indexes() {
     let mut history = History::new(rng.random());
     let log: Vec<_> = (0..300).map(|_| history.next()).collect();
     apply_in_chunks(&states[0], &log, &mut rng);
-    // It is behind, and is compared at the newest index that both have reached.
+    // The second replica lags, so it is compared at the newest digest index that both have reached.
     apply_in_chunks(&states[1], &log[..200], &mut rng);
     assert_eq!(
         compare(&states[0].digest_history(), &states[1].digest_history()),
@@ -53,7 +53,7 @@ fn replicas_are_compared_at_equal_indexes() {
         Some((300, true))
     );
 
-    // One image gets another embedding.
+    // The third replica applies a different command at one index.
     let mut other = log.clone();
     let changed = other
         .iter()
@@ -68,14 +68,13 @@ fn replicas_are_compared_at_equal_indexes() {
 }
 
 #[test]
-fn measuring_recall_keeps_no_old_versions_of_the_store_while_it_rests() {
-    let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+fn measuring_recall_retains_no_old_versions_of_the_store_while_paused() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut rng = StdRng::seed_from_u64(seed());
     let state = open(&dir);
-    apply(
-        &state,
-        1,
-        put(&Vec::from_iter((0..600).map(|i| (format!("i{i}"), unit(&mut rng))))),
-    );
+    let items: Vec<_> = (0..600).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
+    apply(&state, 1, put(&items));
+
     let answered = AnsweredQuery {
         uid: UID,
         field: FIRST,
@@ -84,8 +83,10 @@ fn measuring_recall_keeps_no_old_versions_of_the_store_while_it_rests() {
         hits: Vec::new(),
         applied: 1,
     };
-    let rest = || {
-        (0..8).for_each(|_| state.data().table.release_old_versions().unwrap());
+    let pause = || {
+        for _ in 0..8 {
+            state.data().table.release_old_versions().unwrap();
+        }
         until("old versions are released", || {
             state.data().table.release_old_versions().unwrap();
             max_retained_versions(dir.path()) < 6
@@ -93,18 +94,21 @@ fn measuring_recall_keeps_no_old_versions_of_the_store_while_it_rests() {
         true
     };
     assert_eq!(
-        state.recall(&answered, rest).unwrap(),
+        state.recall(&answered, pause).unwrap(),
         Some(Recall { expected: 1, found: 0 })
     );
 }
 
 #[test]
 fn recall_counts_missed_images_but_not_later_changes() {
-    [false, true].into_iter().for_each(measure_recall);
+    for has_codes in [false, true] {
+        measure_recall(has_codes);
+    }
 }
 
 fn measure_recall(has_codes: bool) {
-    let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+    let dir = tempfile::tempdir().unwrap();
+    let mut rng = StdRng::seed_from_u64(seed());
     let codes_above_bytes = if has_codes { 0 } else { usize::MAX };
     let config = ImagesConfig {
         codes_above_bytes,
@@ -113,14 +117,17 @@ fn measure_recall(has_codes: bool) {
     let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
     let items: Vec<_> = (0..600).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
     apply(&state, 1, put(&items));
-    let index = state.data().collections.live(UID).unwrap().vector(FIRST).unwrap();
-    until("the index has its form", || index.index.has_codes() == has_codes);
+    let vector = state.data().collections.live(UID).unwrap().vector(FIRST).unwrap();
+    until("the index has the expected quantization", || {
+        vector.index.has_codes() == has_codes
+    });
+
     let query = unit(&mut rng);
-    let thorough = GroupQuery {
+    let high_accuracy = GroupQuery {
         accuracy: Some(10.0),
         ..nearest(FIRST, &query, 10)
     };
-    let hits = state.find(thorough, None).unwrap();
+    let hits = state.find(high_accuracy, None).unwrap();
     let answered = AnsweredQuery {
         uid: UID,
         field: FIRST,
@@ -142,6 +149,7 @@ fn measure_recall(has_codes: bool) {
     assert_eq!(measured(&worse), Recall { expected: 10, found: 9 });
     assert_eq!(state.recall(&answered, || false).unwrap(), None);
 
+    // Later deletes and writes do not count as misses.
     let ids = vec![answered.hits[0].id.clone()];
     apply(
         &state,

@@ -1,5 +1,4 @@
-//! Searches of an int8 graph, ranked by the exact embeddings, must find nearly what an exact search finds, for any
-//! distribution of values.
+//! Tests the recall of int8 scalar quantization with rescoring, for several distributions of embedding values.
 
 use omma_common::vector::normalise;
 use omma_proto::internal::v1::StoredSchema;
@@ -11,15 +10,16 @@ use super::*;
 
 pub(super) const WIDE_DIMENSION: usize = 256;
 
-/// A random vector near one of `centres`, modified by `change`.
-pub(super) fn near(rng: &mut StdRng, centres: &[Vec<f32>], spread: f32, change: fn(f32, usize) -> f32) -> Vec<f32> {
-    let centre = &centres[rng.random_range(0..centres.len())];
-    let noisy = centre.iter().map(|x| x + spread * rng.random_range(-1.0..1.0f32));
-    let mut v: Vec<f32> = noisy.enumerate().map(|(i, x)| change(x, i)).collect();
-    normalise(&mut v, WIDE_DIMENSION).unwrap();
-    v
+/// A random unit vector near one of `centers`. Before normalization, `transform` maps each value and its dimension.
+pub(super) fn near(rng: &mut StdRng, centers: &[Vec<f32>], spread: f32, transform: fn(f32, usize) -> f32) -> Vec<f32> {
+    let center = &centers[rng.random_range(0..centers.len())];
+    let noisy = center.iter().map(|x| x + spread * rng.random_range(-1.0..1.0f32));
+    let mut embedding: Vec<f32> = noisy.enumerate().map(|(i, x)| transform(x, i)).collect();
+    normalise(&mut embedding, WIDE_DIMENSION).unwrap();
+    embedding
 }
 
+/// Writes `items` to a collection that uses int8 quantization.
 pub(super) fn put_in_eight_bits(state: &ImageState, index: u64, items: &[(String, Vec<f32>)]) {
     let schema = one_vector(WIDE_DIMENSION).map(|schema| StoredSchema {
         quantization: Quantization::I8.into(),
@@ -28,31 +28,39 @@ pub(super) fn put_in_eight_bits(state: &ImageState, index: u64, items: &[(String
     apply(
         state,
         index,
-        put_in(schema, items.iter().map(|(id, v)| embedded(id, v)).collect()),
+        put_in(
+            schema,
+            items.iter().map(|(id, embedding)| embedded(id, embedding)).collect(),
+        ),
     );
 }
 
-/// Recall@10 with most images in the graph, and more unindexed ones than candidates from the graph.
-fn recall(spread: f32, change: fn(f32, usize) -> f32) -> f64 {
+/// Measures recall@10. Most images are in the graph, but the unindexed ones still outnumber the graph's candidates.
+fn recall(spread: f32, transform: fn(f32, usize) -> f32) -> f64 {
     let dir = tempfile::tempdir().unwrap();
     let mut rng = StdRng::seed_from_u64(seed());
-    let centres: Vec<Vec<f32>> = (0..40)
+    let centers: Vec<Vec<f32>> = (0..40)
         .map(|_| (0..WIDE_DIMENSION).map(|_| rng.random_range(-1.0..1.0)).collect())
         .collect();
     let items: Vec<_> = (0..3_300)
-        .map(|i| (format!("i{i}"), near(&mut rng, &centres, spread, change)))
+        .map(|i| (format!("i{i}"), near(&mut rng, &centers, spread, transform)))
         .collect();
     let state = open(&dir);
     let (first, rest) = items.split_at(3_000);
     for (index, chunk) in (1..).zip(first.chunks(100)) {
         put_in_eight_bits(&state, index, chunk);
     }
-    until("the graph has what came", || state.stats().unindexed == 0);
+    until("the graph has all images", || state.stats().unindexed == 0);
     put_in_eight_bits(&state, 31, rest);
-    let (mut found, queries) = (0, 60);
+
+    let mut found = 0;
+    let queries = 60;
     for _ in 0..queries {
-        let query = near(&mut rng, &centres, spread, change);
-        let mut exact: Vec<(f32, &String)> = items.iter().map(|(id, v)| (dot(&query, v), id)).collect();
+        let query = near(&mut rng, &centers, spread, transform);
+        let mut exact: Vec<(f32, &String)> = items
+            .iter()
+            .map(|(id, embedding)| (dot(&query, embedding), id))
+            .collect();
         exact.sort_by(|a, b| b.0.total_cmp(&a.0));
         let hits = state.search(&query, 10).unwrap();
         found += hits
@@ -64,34 +72,34 @@ fn recall(spread: f32, change: fn(f32, usize) -> f32) -> f64 {
 }
 
 #[test]
-fn random_embeddings() {
+fn recall_is_high_for_random_embeddings() {
     let recall = recall(0.6, |x, _| x);
     assert!(recall >= 0.98, "{recall}");
 }
 
-/// The quantization clips this value, so that all scores of the graph are too low by far more than their error.
+/// Quantization clips the dominant value, so all graph scores are too low by far more than the rounding error.
 #[test]
-fn embeddings_with_one_dominant_value() {
+fn recall_is_high_with_one_dominant_value() {
     let recall = recall(0.6, |x, i| if i == 3 { 12.0 + x } else { x });
     assert!(recall >= 0.98, "{recall}");
 }
 
 #[test]
-fn embeddings_with_few_large_values() {
+fn recall_is_high_with_few_large_values() {
     let recall = recall(0.6, |x, _| x.powi(3));
     assert!(recall >= 0.98, "{recall}");
 }
 
 /// All values are rounded the same way.
 #[test]
-fn embeddings_with_two_distinct_values() {
+fn recall_is_high_with_two_distinct_values() {
     let recall = recall(0.6, |x, _| if x > 0.0 { 1.0 } else { 0.0 });
     assert!(recall >= 0.97, "{recall}");
 }
 
-/// Like frames of a film: their scores differ by less than the rounding error.
+/// Models the frames of a video, whose scores differ by less than the rounding error.
 #[test]
-fn nearly_equal_embeddings() {
+fn recall_is_high_for_nearly_equal_embeddings() {
     let recall = recall(0.05, |x, _| x);
     assert!(recall >= 0.95, "{recall}");
 }

@@ -1,4 +1,4 @@
-//! Several fields with embeddings: values that are added to stored documents, what a put keeps of them, and drops.
+//! Tests collections with several embedding fields: backfilling a field, which values an upsert keeps, and dropping a field.
 
 use omma_common::ids::FieldId;
 use omma_common::schema::built_in::ATTRIBUTES;
@@ -14,20 +14,22 @@ use super::support::{SECOND, SUPPLIED, delete, embedding_value, nearest, schema,
 use super::*;
 use crate::images::{Document, Scan, image_count_of, schema_of};
 
-fn both() -> Option<StoredSchema> {
+/// The schema with the fields [`FIRST`] and [`SECOND`].
+fn both_fields() -> Option<StoredSchema> {
     schema(SECOND, &[FIRST, SECOND])
 }
 
-/// What the model of `field` makes of a picture, which is a number here.
-fn embed(field: FieldId, picture: u64) -> Vec<f32> {
-    unit(&mut StdRng::seed_from_u64(picture * 32 + u64::from(field)))
+/// A deterministic fake model: the embedding in `field` for the image content that the number `content` stands for.
+fn embed(field: FieldId, content: u64) -> Vec<f32> {
+    unit(&mut StdRng::seed_from_u64(content * 32 + u64::from(field)))
 }
 
-fn picture(id: &str, picture: u64, fields: &[FieldId]) -> PutRecord {
-    let bytes = Bytes::from(picture.to_le_bytes().to_vec());
+/// A write of an image with embeddings in `fields`. Its thumbnail encodes `content`, and its attribute `odd` is the parity.
+fn put_record(id: &str, content: u64, fields: &[FieldId]) -> PutRecord {
+    let bytes = Bytes::from(content.to_le_bytes().to_vec());
     let embeddings = fields
         .iter()
-        .map(|field| (*field, embedding_value(&embed(*field, picture))));
+        .map(|field| (*field, embedding_value(&embed(*field, content))));
     let values = embeddings.chain([(THUMBNAIL, bytes.clone())]).collect();
     let record = PutRecord {
         id: id.to_owned(),
@@ -35,18 +37,17 @@ fn picture(id: &str, picture: u64, fields: &[FieldId]) -> PutRecord {
         content_digest: bytes,
         ..PutRecord::default()
     };
-    with_attributes(record, [("odd".to_owned(), float((picture % 2) as f64))].into())
+    with_attributes(record, [("odd".to_owned(), float((content % 2) as f64))].into())
 }
 
-/// What a job makes of up to `most` images that lack [`SECOND`], with their ids.
+/// Simulates the backfill job: computes [`SECOND`] for up to `most` images that lack it. Returns the image ids and values.
 fn computed(state: &ImageState, most: usize) -> Vec<(String, ComputedValue)> {
-    let compute = |Document {
-                       doc, record, values, ..
-                   }| {
-        let value = embedding_value(&embed(
-            SECOND,
-            u64::from_le_bytes(values[&THUMBNAIL][..].try_into().unwrap()),
-        ));
+    let compute = |document: Document| {
+        let Document {
+            doc, record, values, ..
+        } = document;
+        let content = u64::from_le_bytes(values[&THUMBNAIL][..].try_into().unwrap());
+        let value = embedding_value(&embed(SECOND, content));
         (
             record.id,
             ComputedValue {
@@ -56,7 +57,8 @@ fn computed(state: &ImageState, most: usize) -> Vec<(String, ComputedValue)> {
             },
         )
     };
-    let (fields, slots) = (vec![THUMBNAIL], (0..SLOTS).collect());
+    let fields = vec![THUMBNAIL];
+    let slots = (0..SLOTS).collect();
     let scan = Scan {
         lacking: SECOND,
         needed: Some(THUMBNAIL),
@@ -77,10 +79,11 @@ fn computed(state: &ImageState, most: usize) -> Vec<(String, ComputedValue)> {
         .collect()
 }
 
-fn set(computed: Vec<(String, ComputedValue)>) -> Command {
+/// The command that stores the values from [`computed`].
+fn set_second(computed: Vec<(String, ComputedValue)>) -> Command {
     let values = computed.into_iter().map(|(_, value)| value).collect();
     Command::SetFields(SetFields {
-        schema: both(),
+        schema: both_fields(),
         field_id: SECOND,
         values,
     })
@@ -90,27 +93,28 @@ fn image(state: &ImageState, id: &str) -> GroupImage {
     state.get(UID, id, &[FIRST, SECOND, SUPPLIED]).unwrap().unwrap()
 }
 
-/// Each image must be found by the `fields` of its current picture, also through a filter, and nothing else must be there.
-fn check(state: &ImageState, pictures: &BTreeMap<String, u64>, fields: &[FieldId]) {
+/// Asserts that each of `fields` indexes exactly the images in `contents`, and finds each image by its current content, with
+/// and without a filter.
+fn check(state: &ImageState, contents: &BTreeMap<String, u64>, fields: &[FieldId]) {
     for &field in fields {
         assert_eq!(
             image_count_of(&state.collection(UID).unwrap(), field),
-            pictures.len() as u64
+            contents.len() as u64
         );
         let all = state
-            .find(nearest(field, &embed(0, 0), 2 * pictures.len()), None)
+            .find(nearest(field, &embed(0, 0), 2 * contents.len()), None)
             .unwrap();
-        assert_eq!(all.len(), pictures.len());
-        for (id, &picture) in pictures.iter().step_by(pictures.len().div_ceil(40)) {
+        assert_eq!(all.len(), contents.len());
+        for (id, &content) in contents.iter().step_by(contents.len().div_ceil(40)) {
             let found = |filter| {
                 state
-                    .find(nearest(field, &embed(field, picture), 1), filter)
+                    .find(nearest(field, &embed(field, content), 1), filter)
                     .unwrap()
                     .remove(0)
             };
-            let [own, other] = [picture, picture + 1].map(|n| format!("odd = {}", n % 2));
+            let [matching, other] = [content, content + 1].map(|n| format!("odd = {}", n % 2));
             assert!(
-                [found(None), found(Some(&own))]
+                [found(None), found(Some(&matching))]
                     .iter()
                     .all(|hit| hit.id == *id && hit.score > 0.9999),
                 "{id}"
@@ -121,20 +125,24 @@ fn check(state: &ImageState, pictures: &BTreeMap<String, u64>, fields: &[FieldId
 }
 
 #[test]
-fn a_field_is_backfilled_while_pictures_change_and_outlasts_restarts_snapshots_and_a_drop() {
+fn a_backfilled_field_survives_concurrent_writes_restarts_snapshots_and_the_drop_of_another_field() {
     const IMAGES: u64 = 2_200;
-    let (dir, mut rng, mut index) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()), 0..);
+    let dir = tempfile::tempdir().unwrap();
+    let mut rng = StdRng::seed_from_u64(seed());
+    let mut index = 0..;
     let mut run = |state: &ImageState, command| apply(state, index.next().unwrap() + 1, command);
-    let mut pictures: BTreeMap<_, _> = (0..IMAGES).map(|n| (format!("i{n}"), n)).collect();
+    let mut contents: BTreeMap<_, _> = (0..IMAGES).map(|n| (format!("i{n}"), n)).collect();
     let mut state = open(&dir);
     run(
         &state,
         put_in(
             schema(FIRST, &[FIRST]),
-            pictures.iter().map(|(id, n)| picture(id, *n, &[FIRST])).collect(),
+            contents.iter().map(|(id, n)| put_record(id, *n, &[FIRST])).collect(),
         ),
     );
-    run(&state, put_in(both(), Vec::new()));
+    run(&state, put_in(both_fields(), Vec::new()));
+
+    // Backfill the second field, while images change between computing their values and storing them.
     for round in 1..=24 {
         let stale = computed(&state, 150);
         let changed = stale.iter().take(5).map(|(id, _)| id.clone());
@@ -142,23 +150,21 @@ fn a_field_is_backfilled_while_pictures_change_and_outlasts_restarts_snapshots_a
             .chain((0..10).map(|_| format!("i{}", rng.random_range(0..IMAGES))))
             .collect();
         for (n, id) in (1..).zip(changed) {
-            let (new, fields) = (
-                round * 10_000 + n,
-                if rng.random_bool(0.5) {
-                    &[FIRST, SECOND][..]
-                } else {
-                    &[FIRST]
-                },
-            );
+            let new = round * 10_000 + n;
+            let fields = if rng.random_bool(0.5) {
+                &[FIRST, SECOND][..]
+            } else {
+                &[FIRST]
+            };
             if rng.random_bool(0.3) {
-                pictures.remove(&id);
+                contents.remove(&id);
                 run(&state, delete(vec![id]));
             } else {
-                run(&state, put_in(both(), vec![picture(&id, new, fields)]));
-                pictures.insert(id, new);
+                run(&state, put_in(both_fields(), vec![put_record(&id, new, fields)]));
+                contents.insert(id, new);
             }
         }
-        run(&state, set(stale));
+        run(&state, set_second(stale));
         if round % 8 == 0 {
             until("there is a checkpoint", || {
                 state.stats().unindexed == 0 && state.stats().checkpoint_age.is_some() || round > 8
@@ -168,15 +174,18 @@ fn a_field_is_backfilled_while_pictures_change_and_outlasts_restarts_snapshots_a
             state = open(&dir);
         }
     }
-    run(&state, set(computed(&state, 4_000)));
-    check(&state, &pictures, &[FIRST, SECOND]);
+    run(&state, set_second(computed(&state, 4_000)));
+    check(&state, &contents, &[FIRST, SECOND]);
 
+    // The backfilled field survives a snapshot.
     let other = tempfile::tempdir().unwrap();
-    let (follower, (raft, chunks)) = (open(&other), state.snapshot().unwrap());
+    let follower = open(&other);
+    let (raft, chunks) = state.snapshot().unwrap();
     follower.install(raft, chunks).unwrap();
     assert_eq!(follower.stats().collections, state.stats().collections);
-    check(&follower, &pictures, &[FIRST, SECOND]);
+    check(&follower, &contents, &[FIRST, SECOND]);
 
+    // Drop the first field.
     run(&state, put_in(schema(SECOND, &[SECOND]), Vec::new()));
     assert!(matches!(
         state.search(&embed(FIRST, 1), 1),
@@ -192,31 +201,38 @@ fn a_field_is_backfilled_while_pictures_change_and_outlasts_restarts_snapshots_a
     });
     state.flush().unwrap();
     drop(state);
-    let (state, third) = (open(&dir), tempfile::tempdir().unwrap());
-    check(&state, &pictures, &[SECOND]);
-    let (follower, (raft, chunks)) = (open(&third), state.snapshot().unwrap());
+    let state = open(&dir);
+    let third = tempfile::tempdir().unwrap();
+    check(&state, &contents, &[SECOND]);
+    let follower = open(&third);
+    let (raft, chunks) = state.snapshot().unwrap();
     follower.install(raft, chunks).unwrap();
     assert_eq!(
         follower.stats().digest,
         state.stats().digest,
-        "the digest has lost what the field had added"
+        "the digest no longer includes the dropped field"
     );
 }
 
 #[test]
-fn an_added_embedding_keeps_the_document_and_follows_a_slot_that_is_leaving() {
+fn a_backfilled_embedding_keeps_its_document_and_is_exported_by_a_slot_move() {
     let dir = tempfile::tempdir().unwrap();
     let state = open(&dir);
     let written_at = |id| keys::index_of(state.snapshot_of(UID).unwrap().doc_of(id).unwrap().unwrap());
     apply(
         &state,
         1,
-        put_in(both(), vec![picture("a", 1, &[FIRST]), picture("b", 2, &[FIRST])]),
+        put_in(
+            both_fields(),
+            vec![put_record("a", 1, &[FIRST]), put_record("b", 2, &[FIRST])],
+        ),
     );
-    let (before, etag) = (state.stats().digest, image(&state, "a").etag);
-    apply(&state, 2, set(computed(&state, 1)));
+    let before = state.stats().digest;
+    let etag = image(&state, "a").etag;
+    apply(&state, 2, set_second(computed(&state, 1)));
     assert_eq!((written_at("a"), image(&state, "a").etag), (1, etag));
     assert_ne!(state.stats().digest, before);
+
     let slots = vec![SlotRange { first: 0, last: 4095 }];
     let leave = StepSlots {
         move_id: 1,
@@ -226,34 +242,38 @@ fn an_added_embedding_keeps_the_document_and_follows_a_slot_that_is_leaving() {
     };
     apply(&state, 3, Command::StepSlots(leave));
     let first_pass = state.export(1, Default::default()).unwrap().batch.unwrap();
-    apply(&state, 4, set(computed(&state, 1)));
+    apply(&state, 4, set_second(computed(&state, 1)));
     let second_pass = state.export(1, first_pass.to.unwrap()).unwrap().batch.unwrap();
-    let sent = |records: Vec<PutRecord>| Vec::from_iter(records.into_iter().map(|record| record.values));
+    let sent = |records: Vec<PutRecord>| records.into_iter().map(|record| record.values).collect::<Vec<_>>();
     assert_eq!(
         sent(first_pass.records),
         [
-            picture("a", 1, &[FIRST, SECOND]).values,
-            picture("b", 2, &[FIRST]).values
+            put_record("a", 1, &[FIRST, SECOND]).values,
+            put_record("b", 2, &[FIRST]).values
         ]
     );
-    assert_eq!(sent(second_pass.records), [picture("b", 2, &[FIRST, SECOND]).values]);
+    assert_eq!(sent(second_pass.records), [put_record("b", 2, &[FIRST, SECOND]).values]);
     assert_eq!(written_at("b"), 1);
 }
 
 #[test]
-fn schemas_may_be_late_but_puts_may_not() {
+fn a_stale_schema_rejects_a_put_and_never_restores_a_dropped_field() {
     let dir = tempfile::tempdir().unwrap();
     let state = open(&dir);
     apply(
         &state,
         1,
-        put_in(schema(SECOND, &[SECOND]), vec![picture("a", 1, &[SECOND])]),
+        put_in(schema(SECOND, &[SECOND]), vec![put_record("a", 1, &[SECOND])]),
     );
-    let late = put_in(schema(FIRST, &[FIRST]), vec![picture("b", 2, &[FIRST])]);
+    let late = put_in(schema(FIRST, &[FIRST]), vec![put_record("b", 2, &[FIRST])]);
     assert_eq!(apply(&state, 2, late).refusal(), ImageRefusal::StaleSchema);
-    apply(&state, 3, put_in(both(), vec![picture("c", 3, &[FIRST, SECOND])]));
+    apply(
+        &state,
+        3,
+        put_in(both_fields(), vec![put_record("c", 3, &[FIRST, SECOND])]),
+    );
     let stored = state.collection(UID).unwrap();
-    let added = Vec::from_iter(schema_of(&stored).fields.range(FIRST..).map(|(id, _)| *id));
+    let added: Vec<_> = schema_of(&stored).fields.range(FIRST..).map(|(id, _)| *id).collect();
     assert_eq!(
         (stored.image_count, added, image_count_of(&stored, FIRST)),
         (2, vec![SECOND], 0)
@@ -261,20 +281,21 @@ fn schemas_may_be_late_but_puts_may_not() {
 }
 
 #[test]
-fn a_picture_keeps_its_embeddings_until_it_is_replaced() {
+fn an_image_keeps_its_embeddings_until_its_content_is_replaced() {
     let dir = tempfile::tempdir().unwrap();
-    let (state, mut index) = (open(&dir), 1..);
+    let state = open(&dir);
+    let mut index = 1..;
     let mut effect = |record| {
         let put = put_in(schema(SUPPLIED, &[FIRST, SECOND, SUPPLIED]), vec![record]);
         apply(&state, index.next().unwrap(), put).effects().next().unwrap()
     };
-    let fields = || Vec::from_iter(image(&state, "a").values.into_keys());
+    let fields = || image(&state, "a").values.into_keys().collect::<Vec<_>>();
     let supplied = || values::whole_embedding(&image(&state, "a").values, SUPPLIED);
     let supply = |id, n| update(id, SUPPLIED, embedding_value(&embed(SUPPLIED, n)));
     let without_thumbnail = |record| with_value(record, THUMBNAIL, Bytes::new());
-    effect(without_thumbnail(picture("a", 1, &[FIRST])));
+    effect(without_thumbnail(put_record("a", 1, &[FIRST])));
     assert!(image(&state, "a").needs_picture);
-    assert_eq!(effect(picture("a", 1, &[FIRST, SECOND])), PutEffect::Unchanged);
+    assert_eq!(effect(put_record("a", 1, &[FIRST, SECOND])), PutEffect::Unchanged);
     let GroupImage {
         etag, needs_picture, ..
     } = image(&state, "a");
@@ -290,66 +311,67 @@ fn a_picture_keeps_its_embeddings_until_it_is_replaced() {
     );
     assert_eq!(supplied(), Some(embed(SUPPLIED, 6)));
     assert_eq!(
-        effect(with_value(picture("a", 1, &[FIRST]), ATTRIBUTES, Bytes::new())),
+        effect(with_value(put_record("a", 1, &[FIRST]), ATTRIBUTES, Bytes::new())),
         PutEffect::Replaced
     );
     assert_eq!(fields(), [FIRST, SECOND, SUPPLIED]);
-    let again = PutRecord {
+    let reencode = PutRecord {
         mode: PutMode::Reencode.into(),
-        ..picture("a", 1, &[FIRST])
+        ..put_record("a", 1, &[FIRST])
     };
-    effect(again.clone());
+    effect(reencode.clone());
     assert_eq!(
         fields(),
         [FIRST, SECOND, SUPPLIED],
-        "it was encoded again, with the same result"
+        "re-encoding with the same result keeps all fields"
     );
-    effect(with_value(again, FIRST, embedding_value(&embed(FIRST, 9))));
+    effect(with_value(reencode, FIRST, embedding_value(&embed(FIRST, 9))));
     assert_eq!(fields(), [FIRST, SUPPLIED]);
-    effect(picture("a", 2, &[FIRST]));
+    effect(put_record("a", 2, &[FIRST]));
     assert_eq!(fields(), [FIRST]);
 
-    // An image's first picture replaces the embeddings of models, and keeps those that were supplied.
+    // When an image first gets content, its model embeddings are replaced and its client-supplied embeddings are kept.
     effect(without_thumbnail(PutRecord {
         content_digest: Bytes::new(),
-        ..picture("a", 3, &[SECOND, SUPPLIED])
+        ..put_record("a", 3, &[SECOND, SUPPLIED])
     }));
-    effect(picture("a", 4, &[FIRST]));
+    effect(put_record("a", 4, &[FIRST]));
     assert_eq!(
         (fields(), supplied()),
         (vec![FIRST, SUPPLIED], Some(embed(SUPPLIED, 3)))
     );
 }
 
-/// Such embeddings are in the index under later versions than their documents.
+/// Updated embeddings are indexed under versions that differ from their document ids.
 #[test]
-fn embeddings_that_are_updated_again_and_again_are_found_once_also_after_restarts() {
+fn repeatedly_updated_embeddings_are_found_once_across_restarts() {
     const IMAGES: u64 = 2_000;
-    let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+    let dir = tempfile::tempdir().unwrap();
+    let mut rng = StdRng::seed_from_u64(seed());
     let write = |records| put_in(schema(SUPPLIED, &[SUPPLIED]), records);
-    let mut pictures: BTreeMap<_, _> = (0..IMAGES).map(|n| (format!("i{n:04}"), n)).collect();
+    let mut contents: BTreeMap<_, _> = (0..IMAGES).map(|n| (format!("i{n:04}"), n)).collect();
     let mut state = open(&dir);
     apply(
         &state,
         1,
-        write(pictures.iter().map(|(id, n)| picture(id, *n, &[SUPPLIED])).collect()),
+        write(contents.iter().map(|(id, n)| put_record(id, *n, &[SUPPLIED])).collect()),
     );
     for round in 2..6 {
         let change = |_| {
             // These are the images that `check` searches for.
             let id = format!("i{:04}", 50 * rng.random_range(0..IMAGES / 50));
-            // The number stays odd or even, as the attribute says.
-            let n = *pictures.entry(id.clone()).and_modify(|n| *n += IMAGES).or_default();
+            // Keep the parity, so that the attribute `odd` stays correct.
+            let n = *contents.entry(id.clone()).and_modify(|n| *n += IMAGES).or_default();
             update(&id, SUPPLIED, embedding_value(&embed(SUPPLIED, n)))
         };
         apply(&state, round, write((0..15).map(change).collect()));
         until("there is a checkpoint", || {
             state.stats().unindexed == 0 && state.stats().checkpoint > 0
         });
-        check(&state, &pictures, &[SUPPLIED]);
+        check(&state, &contents, &[SUPPLIED]);
         state.flush().unwrap();
         drop(state);
         state = open(&dir);
-        check(&state, &pictures, &[SUPPLIED]);
+        check(&state, &contents, &[SUPPLIED]);
     }
 }

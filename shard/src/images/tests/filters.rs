@@ -1,5 +1,6 @@
-//! Compares filtered searches with brute force: random histories, restarts, checkpoints, snapshots, and images that are
-//! replaced meanwhile. Seeds are printed; set `OMMA_SEED` to repeat one.
+//! Compares filtered searches with a brute-force model, across restarts, checkpoints, snapshots and concurrent writes.
+//!
+//! Each test prints its seed; set `OMMA_SEED` to repeat a run.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,8 +28,9 @@ type Attributes = BTreeMap<String, AttributeValue>;
 const K: usize = 5;
 
 fn put(items: &[(String, Vec<f32>, Attributes)], put_micros: i64) -> Command {
-    let record =
-        |(id, v, attributes): &(String, Vec<f32>, Attributes)| with_attributes(embedded(id, v), attributes.clone());
+    let record = |(id, embedding, attributes): &(String, Vec<f32>, Attributes)| {
+        with_attributes(embedded(id, embedding), attributes.clone())
+    };
     let records = items.iter().map(record).collect();
     Command::Put(PutRecords {
         schema: one_vector(DIMENSION),
@@ -38,12 +40,12 @@ fn put(items: &[(String, Vec<f32>, Attributes)], put_micros: i64) -> Command {
     })
 }
 
-/// A random history and the expected state.
+/// Generates a random sequence of commands on images with attributes, and tracks the state that they should produce.
 pub(super) struct History {
     pub(super) rng: StdRng,
     index: u64,
     pub(super) model: BTreeMap<String, (Vec<f32>, Attributes)>,
-    /// Orders images by when they were first stored.
+    /// The creation time of each image, in microseconds.
     pub(super) created: BTreeMap<String, i64>,
 }
 
@@ -58,9 +60,9 @@ impl History {
     }
 
     pub(super) fn run(&mut self, state: &ImageState, steps: usize) {
-        self.log(steps)
-            .into_iter()
-            .for_each(|(index, command)| drop(apply(state, index, command)));
+        for (index, command) in self.log(steps) {
+            apply(state, index, command);
+        }
     }
 
     fn log(&mut self, steps: usize) -> Vec<(u64, Command)> {
@@ -73,8 +75,10 @@ impl History {
             .map(|_| format!("i{}", self.rng.random_range(0..300)))
             .collect();
         if self.rng.random_bool(0.2) {
-            ids.iter()
-                .for_each(|id| drop((self.model.remove(id), self.created.remove(id))));
+            for id in &ids {
+                self.model.remove(id);
+                self.created.remove(id);
+            }
             return (
                 self.index,
                 Command::Delete(DeleteRecords {
@@ -83,13 +87,14 @@ impl History {
                 }),
             );
         }
+
         let mut item = |id: String| {
             // An image that keeps its embedding keeps its document, whose attributes are updated.
             let kept = self
                 .model
                 .get(&id)
                 .filter(|_| self.rng.random_bool(0.5))
-                .map(|(v, _)| v.clone());
+                .map(|(embedding, _)| embedding.clone());
             let new = (kept.unwrap_or_else(|| unit(&mut self.rng)), attributes(&mut self.rng));
             self.model.insert(id.clone(), new.clone());
             (id, new.0, new.1)
@@ -102,20 +107,23 @@ impl History {
         (self.index, put(&items, now))
     }
 
-    /// Each answer must equal the result of checking every image.
+    /// Asserts that searches with 30 random filters return the same hits as a brute-force search of the model.
     fn check(&mut self, state: &ImageState) {
         for i in 0..30 {
-            let (query, filter) = (unit(&mut self.rng), filter(&mut self.rng, i % 3));
+            let query = unit(&mut self.rng);
+            let filter = filter(&mut self.rng, i % 3);
             let satisfying = self
                 .model
                 .iter()
                 .filter(|(id, (_, attributes))| matches(&filter, id, attributes));
-            let mut want: Vec<(f32, &String)> = satisfying.map(|(id, (v, _))| (dot(&query, v), id)).collect();
-            want.sort_by(|a, b| rank(a.0, a.1, b.0, b.1));
-            want.truncate(K);
+            let mut expected: Vec<(f32, &String)> = satisfying
+                .map(|(id, (embedding, _))| (dot(&query, embedding), id))
+                .collect();
+            expected.sort_by(|a, b| rank(a.0, a.1, b.0, b.1));
+            expected.truncate(K);
             let hits = state.search_where(&query, K, Some(&filter));
-            let got: Vec<_> = hits.iter().map(|hit| (hit.score, &hit.id)).collect();
-            assert_eq!(got, want, "{filter:?}");
+            let actual: Vec<_> = hits.iter().map(|hit| (hit.score, &hit.id)).collect();
+            assert_eq!(actual, expected, "{filter:?}");
             assert!(
                 hits.iter()
                     .all(|hit| values::own_and_file(&hit.values).0 == self.model[&hit.id].1)
@@ -125,8 +133,9 @@ impl History {
 }
 
 #[test]
-fn equals_brute_force_also_after_restarts() {
-    let (dir, mut history) = (tempfile::tempdir().unwrap(), History::new());
+fn filtered_searches_match_brute_force_across_restarts() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut history = History::new();
     for _ in 0..3 {
         let state = open(&dir);
         history.check(&state);
@@ -140,18 +149,22 @@ fn equals_brute_force_also_after_restarts() {
 
 #[test]
 fn a_snapshot_includes_the_attributes() {
-    let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (leader, follower, mut history) = (open(&from), open(&to), History::new());
+    let from = tempfile::tempdir().unwrap();
+    let to = tempfile::tempdir().unwrap();
+    let leader = open(&from);
+    let follower = open(&to);
+    let mut history = History::new();
     history.run(&leader, 300);
     let (raft, chunks) = leader.snapshot().unwrap();
     let later = history.log(150);
-    later
-        .iter()
-        .for_each(|(index, command)| drop(apply(&leader, *index, command.clone())));
+    for (index, command) in &later {
+        apply(&leader, *index, command.clone());
+    }
+
     follower.install(raft, chunks).unwrap();
-    later
-        .into_iter()
-        .for_each(|(index, command)| drop(apply(&follower, index, command)));
+    for (index, command) in later {
+        apply(&follower, index, command);
+    }
     history.check(&follower);
     follower.flush().unwrap();
     drop(follower);
@@ -164,6 +177,7 @@ fn integer(n: i64) -> AttributeValue {
     }
 }
 
+/// Attributes with the single integer `n`.
 pub(super) fn numbered(n: i64) -> Attributes {
     Attributes::from([("n".to_owned(), integer(n))])
 }
@@ -176,10 +190,10 @@ fn n_is(n: i64) -> Filter {
     Filter::from(Condition::Equals(condition))
 }
 
-/// Restarts from a checkpoint, and from one that is damaged.
 #[test]
-fn restarts_from_a_checkpoint_of_any_kind() {
-    let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+fn filters_work_after_restarting_from_an_intact_or_corrupt_checkpoint() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut rng = StdRng::seed_from_u64(seed());
     let state = open(&dir);
     let items: Vec<_> = (0..4_000)
         .map(|i| (format!("i{i}"), unit(&mut rng), numbered(i % 40)))
@@ -189,6 +203,7 @@ fn restarts_from_a_checkpoint_of_any_kind() {
     }
     until("a checkpoint is written", || state.stats().checkpoint > 0);
     until("the graph has all images", || state.stats().unindexed == 0);
+
     // After the checkpoint, one image is deleted, one changes and one is new.
     apply(
         &state,
@@ -212,7 +227,7 @@ fn restarts_from_a_checkpoint_of_any_kind() {
     state.flush().unwrap();
     drop(state);
 
-    let expect = |what: &str| {
+    let check_after_restart = |what: &str| {
         let state = open(&dir);
         let found = |n: i64| {
             let hits = state.search_where(&items[0].1, 1000, Some(&n_is(n)));
@@ -220,32 +235,36 @@ fn restarts_from_a_checkpoint_of_any_kind() {
             ids.sort();
             ids
         };
-        let of = |n: usize| (n..4_000).step_by(40).map(|i| format!("i{i}"));
-        let sorted = |ids: Vec<String>| {
-            BTreeMap::from_iter(ids.into_iter().map(|id| (id, ())))
-                .into_keys()
-                .collect::<Vec<_>>()
+        let original_ids = |n: usize| (n..4_000).step_by(40).map(|i| format!("i{i}"));
+        let sorted = |mut ids: Vec<String>| {
+            ids.sort();
+            ids
         };
-        let threes = of(3)
+        let threes = original_ids(3)
             .filter(|id| !["i3", "i43"].contains(&id.as_str()))
             .chain(["new".to_owned()]);
         assert_eq!(found(3), sorted(threes.collect()), "{what}");
-        assert_eq!(found(4), sorted(of(4).chain(["i43".to_owned()]).collect()), "{what}");
-        assert_eq!(found(5), sorted(of(5).collect()), "{what}");
+        assert_eq!(
+            found(4),
+            sorted(original_ids(4).chain(["i43".to_owned()]).collect()),
+            "{what}"
+        );
+        assert_eq!(found(5), sorted(original_ids(5).collect()), "{what}");
     };
-    expect("from the checkpoint");
+    check_after_restart("from the checkpoint");
     crate::images::indexes::checkpoint::tests::corrupt(&dir.path().join("checkpoints/1.0"), UID);
-    expect("from a damaged one");
+    check_after_restart("from a damaged one");
 }
 
-/// An image that always satisfies the filter is found whatever else changes; one that no longer satisfies it is not.
+/// While an image is rewritten, a filter that it always matches must always find it, and one that it never matches must not.
 #[test]
 fn searches_never_miss_an_image_that_is_being_replaced() {
-    let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+    let dir = tempfile::tempdir().unwrap();
+    let mut rng = StdRng::seed_from_u64(seed());
     let state = open(&dir);
     let target = unit(&mut rng);
-    let colours = |n: i64| Attributes::from([("n".to_owned(), integer(1)), ("other".to_owned(), integer(n))]);
-    apply(&state, 1, put(&[("target".into(), target.clone(), colours(0))], 0));
+    let with_other = |n: i64| Attributes::from([("n".to_owned(), integer(1)), ("other".to_owned(), integer(n))]);
+    apply(&state, 1, put(&[("target".into(), target.clone(), with_other(0))], 0));
     let stop = AtomicBool::new(false);
     std::thread::scope(|threads| {
         for _ in 0..2 {
@@ -262,7 +281,7 @@ fn searches_never_miss_an_image_that_is_being_replaced() {
             apply(
                 &state,
                 index,
-                put(&[("target".into(), target.clone(), colours(index as i64))], 0),
+                put(&[("target".into(), target.clone(), with_other(index as i64))], 0),
             );
         }
         stop.store(true, Ordering::Relaxed);

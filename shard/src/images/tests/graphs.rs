@@ -1,4 +1,4 @@
-//! Graphs are checkpointed and rebuilt, and use the precision that the collection asks for.
+//! Tests the life cycle of HNSW graphs: checkpoints, rebuilds, and the quantization that a collection requests.
 
 use std::ops::Range;
 
@@ -18,24 +18,25 @@ use crate::images::store::keys;
 use crate::images::{ImageState, ImagesConfig, Preloads, offline};
 use crate::store::Store;
 
-/// The graph of nearly equal images is not connected.
+/// Nearly equal images produce a graph that is not connected.
 #[test]
 fn a_search_of_nearly_equal_images_finds_k_hits() {
-    const MANY: usize = 2_000;
+    const IMAGES: usize = 2_000;
     let dir = tempfile::tempdir().unwrap();
     let state = open(&dir);
     let embedding = |n: usize| {
         let mut values = vec![0.0; DIMENSION];
         let length = (1.0 + (n * n) as f32).sqrt();
-        (values[0], values[1]) = (1.0 / length, n as f32 / length);
+        values[0] = 1.0 / length;
+        values[1] = n as f32 / length;
         values
     };
-    let items: Vec<_> = (0..MANY).map(|n| (format!("i{n}"), embedding(n))).collect();
+    let items: Vec<_> = (0..IMAGES).map(|n| (format!("i{n}"), embedding(n))).collect();
     for (index, chunk) in (1..).zip(items.chunks(100)) {
         apply(&state, index, put(chunk));
     }
     until("the graph has all images", || state.stats().unindexed == 0);
-    for k in [10, 1_000, MANY] {
+    for k in [10, 1_000, IMAGES] {
         for filter in [None, Some(&Filter::default())] {
             let hits = state.search_where(&embedding(700), k, filter);
             assert_eq!(hits.len(), k, "with a filter: {}", filter.is_some());
@@ -63,20 +64,21 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
         }),
     );
     state.flush().unwrap();
-    let (covered, digest) = (state.stats().checkpoint, state.stats().digest);
+    let covered = state.stats().checkpoint;
+    let digest = state.stats().digest;
     drop(state);
 
-    let expect_all = |state: &ImageState| {
-        for (id, v) in items.iter().skip(1).step_by(97) {
-            assert_eq!(&state.search(v, 1).unwrap()[0].id, id);
+    let assert_all_found = |state: &ImageState| {
+        for (id, embedding) in items.iter().skip(1).step_by(97) {
+            assert_eq!(&state.search(embedding, 1).unwrap()[0].id, id);
         }
         assert_ne!(state.search(&items[0].1, 1).unwrap()[0].id, "i0");
         assert_eq!(state.stats().digest, digest);
     };
     let state = open(&dir);
     assert!(state.stats().checkpoint >= covered);
-    assert!(state.stats().graph > 0, "nothing is built again that was checkpointed");
-    expect_all(&state);
+    assert!(state.stats().graph > 0, "the graph is loaded from the checkpoint");
+    assert_all_found(&state);
     drop(state);
 
     checkpoint::tests::corrupt(&dir.path().join("checkpoints/1.0"), UID);
@@ -84,8 +86,8 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
     until("the graph is built again", || {
         (state.stats().unindexed, state.stats().graph) == (0, 3_999)
     });
-    expect_all(&state);
-    until("it is checkpointed again", || state.stats().checkpoint > 0);
+    assert_all_found(&state);
+    until("a new checkpoint is written", || state.stats().checkpoint > 0);
     drop(state);
 
     let store = Store::open(dir.path(), 64 << 20).unwrap();
@@ -94,14 +96,14 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
     assert_eq!(offline::read_checkpoints(&store, 1).unwrap().0, 0);
     drop(store);
     let state = open(&dir);
-    expect_all(&state);
-    until("the graph is built from nothing", || {
+    assert_all_found(&state);
+    until("the graph is rebuilt without a checkpoint", || {
         (state.stats().unindexed, state.stats().graph) == (0, 3_999)
     });
 }
 
 #[tokio::test]
-async fn a_preloaded_checkpoint_is_used_if_it_fits() {
+async fn a_preloaded_checkpoint_is_used_only_if_its_configuration_matches() {
     let dir = tempfile::tempdir().unwrap();
     let mut rng = StdRng::seed_from_u64(seed());
     let items: Vec<_> = (0..2_100).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
@@ -121,14 +123,16 @@ async fn a_preloaded_checkpoint_is_used_if_it_fits() {
     state.flush().unwrap();
     drop(state);
 
-    let [i16, i8] = [omma_index::Quantization::I16, omma_index::Quantization::I8].map(|p| ImagesConfig {
-        precision: Some(p),
-        ..Default::default()
-    });
-    let preload = async || Preloads::begin(dir.path(), &i16, 1).take(1).await;
-    let (fitting, other) = (preload().await, preload().await);
+    let [config_i16, config_i8] =
+        [omma_index::Quantization::I16, omma_index::Quantization::I8].map(|precision| ImagesConfig {
+            precision: Some(precision),
+            ..Default::default()
+        });
+    let preload = async || Preloads::begin(dir.path(), &config_i16, 1).take(1).await;
+    let matching = preload().await;
+    let other = preload().await;
     std::fs::remove_dir_all(dir.path().join("checkpoints")).unwrap();
-    for (config, preloaded, is_used) in [(&i8, other, false), (&i16, fitting, true)] {
+    for (config, preloaded, is_used) in [(&config_i8, other, false), (&config_i16, matching, true)] {
         let store = Store::open(dir.path(), 64 << 20).unwrap();
         let data = Replica::open(store.clone(), 1, config, preloaded).unwrap().data();
         let collection = data.collections.live(UID).unwrap();
@@ -144,9 +148,10 @@ async fn a_preloaded_checkpoint_is_used_if_it_fits() {
     }
 }
 
-/// A graph is not rebuilt for fewer removed images, so their tombstones stay.
+/// A graph is not rebuilt for fewer removed images than this, so their tombstones remain.
 const FEW_TOMBSTONES: usize = 64;
 
+/// Number of tombstones in the table for the field [`FIRST`].
 fn tombstones(state: &ImageState) -> usize {
     state
         .data()
@@ -155,7 +160,7 @@ fn tombstones(state: &ImageState) -> usize {
         .count()
 }
 
-/// Opens the state again. The first `left` of `items` must be all that it has.
+/// Restarts the state, and asserts that it holds exactly the first `left` of `items`.
 fn reopen(state: ImageState, dir: &TempDir, items: &[(String, Vec<f32>)], left: usize) -> ImageState {
     state.flush().unwrap();
     drop(state);
@@ -173,7 +178,7 @@ fn reopen(state: ImageState, dir: &TempDir, items: &[(String, Vec<f32>)], left: 
 }
 
 #[test]
-fn deleted_images_leave_the_checkpoint() {
+fn deleted_images_are_removed_from_the_checkpoint() {
     let dir = tempfile::tempdir().unwrap();
     let mut rng = StdRng::seed_from_u64(seed());
     let items: Vec<_> = (0..3_900).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
@@ -190,7 +195,7 @@ fn deleted_images_leave_the_checkpoint() {
     }
     until("a checkpoint is written", || state.stats().checkpoint > 0);
     until("the graph has all images", || state.stats().unindexed == 0);
-    // The checkpoint has at least the first 2,000 images, so nothing that is left is newer.
+    // The checkpoint has at least the first 2,000 images, so it covers all images that remain.
     apply(&state, 40, delete(2_000..3_900));
     let first = dir.path().join(format!("checkpoints/1.0/{UID:016x}.1"));
     until("a smaller checkpoint replaces it", || {
@@ -200,7 +205,7 @@ fn deleted_images_leave_the_checkpoint() {
 
     apply(&state, 41, delete(0..2_000));
     let checkpoints = || std::fs::read_dir(dir.path().join("checkpoints/1.0")).unwrap().count();
-    until("nothing is left of them", || {
+    until("the checkpoints and tombstones are removed", || {
         checkpoints() == 0 && tombstones(&state) < FEW_TOMBSTONES
     });
     reopen(state, &dir, &items, 0);
@@ -216,7 +221,7 @@ fn a_small_collection_that_is_overwritten_keeps_few_tombstones() {
         items = (0..100).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
         apply(&state, index, put(&items));
     }
-    until("most of them are deleted", || tombstones(&state) < FEW_TOMBSTONES);
+    until("most tombstones are deleted", || tombstones(&state) < FEW_TOMBSTONES);
     reopen(state, &dir, &items, 100);
 }
 
@@ -256,8 +261,8 @@ fn graphs_use_the_quantization_of_the_collection() {
     // The collection keeps its quantization, whatever a later command says.
     apply(&state, 25, quantized(&items[2_400..], Quantization::Unspecified));
     assert_eq!(precision(&state), omma_index::Quantization::I8);
-    for (id, v) in items.iter().step_by(83) {
-        let hit = &state.search(v, 1).unwrap()[0];
+    for (id, embedding) in items.iter().step_by(83) {
+        let hit = &state.search(embedding, 1).unwrap()[0];
         assert!(
             hit.id == *id && (hit.score - 1.0).abs() < 1e-5,
             "{hit:?} for {id}: ranked by the stored embedding"

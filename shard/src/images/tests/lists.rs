@@ -1,6 +1,8 @@
-//! Compares lists, counts and collapsed searches with brute force. Seeds are printed; set `OMMA_SEED` to repeat one.
+//! Compares lists, counts and grouped (collapsed) searches with a brute-force model.
+//!
+//! Each test prints its seed; set `OMMA_SEED` to repeat a run.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use omma_common::plan::Collapser;
@@ -23,9 +25,10 @@ use crate::group::state_machine::StateMachine;
 use crate::images::{ImageState, ListOptions};
 use crate::random_attributes::filter;
 
-/// The ids of all pages of a list.
-fn listed(state: &ImageState, options: &ListOptions<'_>) -> Vec<String> {
-    let (mut after, mut ids) = (Vec::new(), Vec::new());
+/// Follows the pagination to the end, and returns all listed ids.
+fn list_all_ids(state: &ImageState, options: &ListOptions<'_>) -> Vec<String> {
+    let mut after = Vec::new();
+    let mut ids = Vec::new();
     loop {
         let page = state
             .list(
@@ -46,7 +49,7 @@ fn listed(state: &ImageState, options: &ListOptions<'_>) -> Vec<String> {
             return ids;
         }
         let last = page.images.last().unwrap().sort_key.to_vec();
-        assert!(last > after, "a page without progress");
+        assert!(last > after, "a page excluded progress");
         after = last;
     }
 }
@@ -61,133 +64,169 @@ fn sortable(value: Option<&AttributeValue>) -> Option<(u8, f64)> {
     }
 }
 
+/// Compares lists in each order, counts and collapsed searches with the model, for 30 random filters.
 fn check(history: &mut History, state: &ImageState) {
     for i in 0..30 {
         let filter = filter(&mut history.rng, i % 3);
-        let satisfying = || {
-            history
-                .model
-                .iter()
-                .filter(|(id, (_, attributes))| matches(&filter, id, attributes))
-        };
-        let (count, prefix) = (history.rng.random_range(1..40), ["", "i1", "i25"][i % 3]);
-        let by_id = ListOptions {
+        let attribute = ["a", "b", "c"][i % 3];
+        let descending = i % 2 == 0;
+        let options = ListOptions {
             filter: Some(&filter),
-            id_prefix: prefix,
-            count,
+            id_prefix: ["", "i1", "i25"][i % 3],
+            count: history.rng.random_range(1..40),
             ..ListOptions::default()
         };
-        let want: Vec<_> = satisfying()
-            .map(|(id, _)| id.clone())
-            .filter(|id| id.starts_with(prefix))
+
+        let mut matching = Vec::new();
+        for (id, (_, attributes)) in &history.model {
+            if matches(&filter, id, attributes) {
+                matching.push(id.clone());
+            }
+        }
+        let with_prefix: Vec<_> = matching
+            .iter()
+            .filter(|id| id.starts_with(options.id_prefix))
+            .cloned()
             .collect();
-        assert_eq!(listed(state, &by_id), want, "{filter:?}");
 
-        let name = ["a", "b", "c"][i % 3];
-        let order = ImageOrder {
-            attribute: name.to_owned(),
-            descending: i % 2 == 0,
-            by_create_time: false,
-            shuffled: false,
-        };
-        let by_value = ListOptions {
-            order: Some(&order),
-            id_prefix: "",
-            ..by_id
-        };
-        let value = |id: &String| sortable(history.model[id].1.get(name));
-        let mut want: Vec<_> = satisfying().filter_map(|(id, _)| value(id)).collect();
-        want.sort_by(|a, b| a.partial_cmp(b).unwrap());
-        if order.descending {
-            want.reverse();
-        }
-        let ids = listed(state, &by_value);
-        assert_eq!(
-            ids.iter().filter_map(value).collect::<Vec<_>>(),
-            want,
-            "{order:?} {filter:?}"
-        );
-        assert_eq!(
-            ids.iter().collect::<std::collections::BTreeSet<_>>().len(),
-            want.len(),
-            "one is there twice"
-        );
-
-        let order = ImageOrder {
-            attribute: String::new(),
-            descending: i % 2 == 0,
-            by_create_time: true,
-            shuffled: false,
-        };
-        let by_age = ListOptions {
-            order: Some(&order),
-            ..by_id
-        };
-        let mut want: Vec<_> = satisfying()
-            .map(|(id, _)| id.clone())
-            .filter(|id| id.starts_with(prefix))
-            .collect();
-        want.sort_by_key(|id| history.created[id]);
-        if order.descending {
-            want.reverse();
-        }
-        assert_eq!(listed(state, &by_age), want, "{order:?} {filter:?}");
-
-        let counts = state.count(UID, Some(&filter), &[name.to_owned()], None).unwrap();
-        assert_eq!(counts.image_count, satisfying().count() as u64);
-        for counted in &counts.attributes[0].values {
-            let has = |(_, (_, attributes)): &(&String, &(Vec<f32>, BTreeMap<_, _>))| {
-                let (stored, wanted) = (attributes.get(name), counted.value.as_ref().unwrap());
-                match (stored.and_then(|s: &AttributeValue| s.kind.as_ref()), &wanted.kind) {
-                    (Some(Kind::StringListValue(list)), Some(Kind::StringValue(text))) => list.values.contains(text),
-                    (Some(Kind::FloatValue(a)), Some(Kind::FloatValue(b))) => a == b,
-                    (stored, wanted) => stored == wanted.as_ref(),
-                }
-            };
-            assert_eq!(
-                counted.image_count,
-                satisfying().filter(has).count() as u64,
-                "{counted:?}"
-            );
-        }
-        collapse(history, state, &filter, name, i % 3 + 1);
+        assert_eq!(list_all_ids(state, &options), with_prefix, "{filter:?}");
+        check_order_by_attribute(history, state, options, attribute, descending, &matching);
+        check_order_by_create_time(history, state, options, descending, with_prefix);
+        check_counts(history, state, &filter, attribute, &matching);
+        check_collapse(history, state, &filter, attribute, i % 3 + 1);
     }
 }
 
-fn collapse(history: &mut History, state: &ImageState, filter: &Filter, name: &str, most: usize) {
+/// Lists by `attribute`, excluded an id prefix. `matching` holds the ids that match the filter.
+fn check_order_by_attribute(
+    history: &History,
+    state: &ImageState,
+    options: ListOptions<'_>,
+    attribute: &str,
+    descending: bool,
+    matching: &[String],
+) {
+    let order = ImageOrder {
+        attribute: attribute.to_owned(),
+        descending,
+        by_create_time: false,
+        shuffled: false,
+    };
+    let options = ListOptions {
+        order: Some(&order),
+        id_prefix: "",
+        ..options
+    };
+    let sort_key = |id: &String| sortable(history.model[id].1.get(attribute));
+    let mut expected: Vec<_> = matching.iter().filter_map(sort_key).collect();
+    expected.sort_by(|a, b| a.partial_cmp(b).unwrap());
+    if descending {
+        expected.reverse();
+    }
+
+    let ids = list_all_ids(state, &options);
+    let actual: Vec<_> = ids.iter().filter_map(sort_key).collect();
+    assert_eq!(actual, expected, "{order:?} {:?}", options.filter);
+    let distinct_ids: BTreeSet<_> = ids.iter().collect();
+    assert_eq!(distinct_ids.len(), expected.len(), "an image is listed twice");
+}
+
+/// Lists by creation time. `expected` holds the ids that must be listed, in any order.
+fn check_order_by_create_time(
+    history: &History,
+    state: &ImageState,
+    options: ListOptions<'_>,
+    descending: bool,
+    mut expected: Vec<String>,
+) {
+    let order = ImageOrder {
+        attribute: String::new(),
+        descending,
+        by_create_time: true,
+        shuffled: false,
+    };
+    let options = ListOptions {
+        order: Some(&order),
+        ..options
+    };
+    expected.sort_by_key(|id| history.created[id]);
+    if descending {
+        expected.reverse();
+    }
+    assert_eq!(
+        list_all_ids(state, &options),
+        expected,
+        "{order:?} {:?}",
+        options.filter
+    );
+}
+
+/// Counts the values of `attribute`. `matching` holds the ids that match `filter`.
+fn check_counts(history: &History, state: &ImageState, filter: &Filter, attribute: &str, matching: &[String]) {
+    let counts = state.count(UID, Some(filter), &[attribute.to_owned()], None).unwrap();
+    assert_eq!(counts.image_count, matching.len() as u64);
+
+    for counted in &counts.attributes[0].values {
+        let wanted = counted.value.as_ref().unwrap();
+        let has_value = |id: &&String| {
+            let stored = history.model[*id]
+                .1
+                .get(attribute)
+                .and_then(|value| value.kind.as_ref());
+            match (stored, &wanted.kind) {
+                (Some(Kind::StringListValue(list)), Some(Kind::StringValue(text))) => list.values.contains(text),
+                (Some(Kind::FloatValue(a)), Some(Kind::FloatValue(b))) => a == b,
+                (stored, wanted) => stored == wanted.as_ref(),
+            }
+        };
+        assert_eq!(
+            counted.image_count,
+            matching.iter().filter(has_value).count() as u64,
+            "{counted:?}"
+        );
+    }
+}
+
+/// Searches with at most `max_hits` hits for each value of the attribute `name`, and with the best image excluded.
+fn check_collapse(history: &mut History, state: &ImageState, filter: &Filter, name: &str, max_hits: usize) {
     const K: usize = 12;
     let embedding = &unit(&mut history.rng);
     let satisfying = history
         .model
         .iter()
         .filter(|(id, (_, attributes))| matches(filter, id, attributes));
-    let mut all: Vec<(f32, &String)> = satisfying.map(|(id, (v, _))| (dot(embedding, v), id)).collect();
+    let mut all: Vec<(f32, &String)> = satisfying
+        .map(|(id, (stored, _))| (dot(embedding, stored), id))
+        .collect();
     all.sort_by(|a, b| rank(a.0, a.1, b.0, b.1));
-    let without: Vec<String> = all.first().map(|(_, id)| (*id).clone()).into_iter().collect();
-    let mut values = Collapser::new(most);
+    let excluded: Vec<String> = all.first().map(|(_, id)| (*id).clone()).into_iter().collect();
+    let mut values = Collapser::new(max_hits);
     all.retain(|(_, id)| {
-        !without.contains(id)
+        !excluded.contains(id)
             && values.try_admit_partial(&omma_common::plan::value_fingerprints(history.model[*id].1.get(name)))
     });
-    let by = Collapse {
+
+    let grouping = Collapse {
         attribute: name.to_owned(),
-        max_hits: most as u32,
+        max_hits: max_hits as u32,
     };
-    let (filter, collapse) = (Some(filter.clone()), Some(by.clone()));
+    let filter = Some(filter.clone());
+    let collapse = Some(grouping.clone());
     let query = GroupQuery {
         filter: filter.clone(),
         collapse,
-        excluded_ids: without,
+        excluded_ids: excluded,
         ..nearest(FIRST, embedding, K)
     };
     let hits = state.find(query, None).unwrap();
-    let got: Vec<_> = hits.iter().map(|hit| (hit.score, &hit.id)).collect();
-    assert_eq!(got, all[..K.min(all.len())], "{by:?} {filter:?}");
+    let actual: Vec<_> = hits.iter().map(|hit| (hit.score, &hit.id)).collect();
+    assert_eq!(actual, all[..K.min(all.len())], "{grouping:?} {filter:?}");
 }
 
 #[test]
-fn equals_brute_force_also_after_a_restart() {
-    let (dir, mut history) = (tempfile::tempdir().unwrap(), History::new());
+fn lists_and_counts_match_brute_force_across_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut history = History::new();
     for _ in 0..2 {
         let state = open(&dir);
         check(&mut history, &state);
@@ -202,11 +241,12 @@ fn put(ids: impl Iterator<Item = u64>, n: i64, rng: &mut StdRng) -> Command {
     put_in(one_vector(DIMENSION), ids.map(record).collect())
 }
 
-/// All images exist all the time; each is replaced repeatedly.
+/// All images exist throughout the test, but each is replaced repeatedly.
 #[test]
-fn images_replaced_meanwhile_are_listed_and_counted_once() {
+fn concurrently_replaced_images_are_listed_and_counted_once() {
     const IMAGES: u64 = 200;
-    let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+    let dir = tempfile::tempdir().unwrap();
+    let mut rng = StdRng::seed_from_u64(seed());
     let state = open(&dir);
     apply(&state, 1, put(0..IMAGES, 0, &mut rng));
     let done = AtomicBool::new(false);
@@ -248,7 +288,8 @@ fn images_replaced_meanwhile_are_listed_and_counted_once() {
 
 #[test]
 fn a_delete_keeps_images_that_were_replaced_since() {
-    let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+    let dir = tempfile::tempdir().unwrap();
+    let mut rng = StdRng::seed_from_u64(seed());
     let state = open(&dir);
     apply(&state, 1, put(0..3, 0, &mut rng));
     let all: SlotSet = (0..SLOTS).collect();

@@ -1,4 +1,4 @@
-//! A read sees one moment, whatever is applied while it runs.
+//! Tests snapshot isolation: a read is unaffected by entries that are applied while it runs.
 
 use omma_common::filter::parse;
 use omma_common::schema::built_in::ATTRIBUTES;
@@ -12,7 +12,8 @@ use crate::images::{Nearest, Scope, Snapshot};
 const IMAGES: usize = 200;
 const K: usize = 10;
 
-/// Each embedding comes with another picture. An update of it keeps the picture, and so the document.
+/// A write whose content digest is derived from its embedding, so that a new embedding creates a new document. In contrast,
+/// an [`update`] of the embedding keeps the content, and therefore the document.
 fn image(id: &str, embedding: &[f32]) -> PutRecord {
     let record = PutRecord {
         id: id.to_owned(),
@@ -22,7 +23,8 @@ fn image(id: &str, embedding: &[f32]) -> PutRecord {
     with_attributes(with_value(record, SUPPLIED, embedding_value(embedding)), numbered(0))
 }
 
-fn best(snapshot: &Snapshot, embedding: &[f32], scope: &Scope) -> Vec<(String, f32)> {
+/// The ids and scores of the [`K`] nearest neighbors.
+fn top_hits(snapshot: &Snapshot, embedding: &[f32], scope: &Scope) -> Vec<(String, f32)> {
     let query = Nearest {
         field: SUPPLIED,
         embedding,
@@ -40,25 +42,29 @@ fn best(snapshot: &Snapshot, embedding: &[f32], scope: &Scope) -> Vec<(String, f
 
 #[test]
 fn a_search_of_a_snapshot_is_unaffected_by_later_writes() {
-    let (dir, rng) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(seed()));
-    let (state, mut index, query) = (open(&dir), 1.., unit(rng));
+    let dir = tempfile::tempdir().unwrap();
+    let rng = &mut StdRng::seed_from_u64(seed());
+    let state = open(&dir);
+    let mut index = 1..;
+    let query = unit(rng);
     let mut run = |command| assert_eq!(apply(&state, index.next().unwrap(), command).refusal, 0);
     let write = |records| put_in(schema(SUPPLIED, &[SUPPLIED]), records);
-    let items = Vec::from_iter((0..IMAGES).map(|n| (format!("i{n}"), unit(rng))));
+    let items: Vec<_> = (0..IMAGES).map(|n| (format!("i{n}"), unit(rng))).collect();
     run(write(
         items.iter().map(|(id, embedding)| image(id, embedding)).collect(),
     ));
-    let mut expected = Vec::from_iter(items.iter().map(|(id, embedding)| (id.clone(), dot(&query, embedding))));
+    let mut expected: Vec<_> = items
+        .iter()
+        .map(|(id, embedding)| (id.clone(), dot(&query, embedding)))
+        .collect();
     expected.sort_by(|a, b| b.1.total_cmp(&a.1));
     let (snapshot, allowed) = state
-        .snapshot_with(UID, None, |now| now.index.select(&parse("n = 0").unwrap()))
+        .snapshot_with(UID, None, |selector| selector.index.select(&parse("n = 0").unwrap()))
         .unwrap();
 
-    // The best images are deleted, replaced, or get another embedding or attribute. The worst and new ones become the best.
-    let (id, opposite) = (
-        |at: usize| expected[at].0.as_str(),
-        Vec::from_iter(query.iter().map(|x| -x)),
-    );
+    // Delete, replace or update the best hits. Make the worst image and some new images the best hits.
+    let id = |rank: usize| expected[rank].0.as_str();
+    let opposite: Vec<_> = query.iter().map(|x| -x).collect();
     run(delete(vec![id(0).to_owned()]));
     run(write(vec![
         image(id(1), &opposite),
@@ -77,23 +83,23 @@ fn a_search_of_a_snapshot_is_unaffected_by_later_writes() {
             ..Scope::default()
         },
     ] {
-        assert_eq!(best(&snapshot, &query, &scope), expected[..K]);
+        assert_eq!(top_hits(&snapshot, &query, &scope), expected[..K]);
     }
     for (id, score) in &expected {
         let doc = snapshot.doc_of(id).unwrap().unwrap();
         assert_eq!(
-            snapshot.score(SUPPLIED, &query, doc).unwrap().map(|own| own.value),
+            snapshot.score(SUPPLIED, &query, doc).unwrap().map(|score| score.value),
             Some(*score),
             "{id}"
         );
         assert_eq!(snapshot.attributes(doc).unwrap(), numbered(0), "{id}");
     }
 
-    // A new search sees all of it, although the index still has the old embeddings.
+    // A new search sees all of these changes, although the index still has the old embeddings.
     assert_eq!(state.stats().tombstones, 0);
-    let now = state.find(nearest(SUPPLIED, &query, IMAGES + 3), None).unwrap();
+    let hits = state.find(nearest(SUPPLIED, &query, IMAGES + 3), None).unwrap();
     assert_eq!(
-        [0, IMAGES + 1, IMAGES + 2].map(|at| now[at].id.as_str()),
+        [0, IMAGES + 1, IMAGES + 2].map(|rank| hits[rank].id.as_str()),
         [id(IMAGES - 1), id(3), id(4)]
     );
     drop(snapshot);
@@ -101,13 +107,12 @@ fn a_search_of_a_snapshot_is_unaffected_by_later_writes() {
 }
 
 #[test]
-fn a_count_of_long_values_is_cut_and_says_so() {
-    let (dir, rng) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(seed()));
+fn a_count_of_long_values_is_truncated_and_reports_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let rng = &mut StdRng::seed_from_u64(seed());
     let long = |n: usize| [("text".to_owned(), omma_proto::attributes::string(format!("{n:60000}")))].into();
-    let (state, records) = (
-        open(&dir),
-        (0..20).map(|n| with_attributes(image(&n.to_string(), &unit(rng)), long(n))),
-    );
+    let state = open(&dir);
+    let records = (0..20).map(|n| with_attributes(image(&n.to_string(), &unit(rng)), long(n)));
     apply(&state, 1, put_in(schema(SUPPLIED, &[SUPPLIED]), records.collect()));
     let counted = state
         .count(UID, None, &["text".to_owned()], None)
@@ -119,8 +124,10 @@ fn a_count_of_long_values_is_cut_and_says_so() {
 
 #[test]
 fn entries_are_applied_during_a_slow_filter_and_the_next_read_sees_them() {
-    let (dir, rng) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(seed()));
-    let (state, filter) = (open(&dir), parse("n = 0").unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let rng = &mut StdRng::seed_from_u64(seed());
+    let state = open(&dir);
+    let filter = parse("n = 0").unwrap();
     let mut write = |index, id| {
         apply(
             &state,
@@ -129,11 +136,11 @@ fn entries_are_applied_during_a_slow_filter_and_the_next_read_sees_them() {
         )
     };
     write(1, "old");
-    let during = state.snapshot_with(UID, None, |now| {
+    let during = state.snapshot_with(UID, None, |selector| {
         write(2, "new");
         write(3, "newer");
         apply(&state, 4, delete(vec!["old".to_owned()]));
-        (now.index.select(&filter).len(), state.has_deferred(UID))
+        (selector.index.select(&filter).len(), state.has_deferred(UID))
     });
     assert_eq!(during.unwrap().1, (1, true));
     assert_eq!(state.count(UID, Some(&filter), &[], None).unwrap().image_count, 2);

@@ -1,10 +1,10 @@
-//! A retry takes effect once, until a command lets the group forget its request.
+//! Tests idempotency: a retried request takes effect only once, until a command makes the group forget its outcome.
 
 use omma_proto::internal::v1::ForgetOutcomes;
 
 use super::*;
 
-/// Applies commands with request ids from log index `first` on, all at once.
+/// Applies `(request id, command)` pairs as one batch, starting at log index `first`.
 fn apply_all(state: &ImageState, first: u64, requests: &[(&str, Command)]) -> Vec<ImageOutcome> {
     let entry = |(index, (id, command)): (u64, &(&str, Command))| CommittedEntry {
         index,
@@ -21,6 +21,7 @@ fn set_x(axis: usize) -> Command {
     put(&[("x".to_owned(), (0..DIMENSION).map(|i| f32::from(i == axis)).collect())])
 }
 
+/// The axis that [`set_x`] last gave the image `x`.
 fn axis_of_x(state: &ImageState) -> Option<usize> {
     state.embedding_of("x")?.iter().position(|value| *value == 1.0)
 }
@@ -30,7 +31,7 @@ fn a_retry_takes_effect_once_after_any_number_of_other_requests() {
     let dir = tempfile::tempdir().unwrap();
     let state = open(&dir);
     let first = apply_all(&state, 1, &[("r", set_x(1)), ("s", set_x(2))]);
-    // More than the 65,536 that a group once kept.
+    // Send more than 65,536 other requests, to show that outcomes are not evicted by count.
     let ids: Vec<String> = (0..66_000).map(|i| i.to_string()).collect();
     let others: Vec<_> = ids
         .iter()
@@ -45,28 +46,29 @@ fn forget(until_index: u64) -> (&'static str, Command) {
     ("", Command::Forget(ForgetOutcomes { until_index }))
 }
 
-/// Whether the table has anything of outcomes.
+/// Whether the table has any outcome or request id entry.
 fn stores_outcomes(state: &ImageState) -> bool {
     [b"q", b"u"]
         .iter()
         .any(|prefix| state.data().table.prefix(*prefix).next().is_some())
 }
 
-/// Replicas apply entries in chunks of different sizes, restart, and begin with snapshots.
+/// The result must not depend on batch sizes, restarts, or whether a replica started from a snapshot.
 #[test]
 fn all_replicas_forget_a_request_at_the_same_index() {
-    let (r, s) = (("r", set_x(1)), ("s", set_x(2)));
+    let first = ("r", set_x(1));
+    let second = ("s", set_x(2));
     let log = [
-        r.clone(),
-        s.clone(),
-        r.clone(),
+        first.clone(),
+        second.clone(),
+        first.clone(),
         forget(1),
-        s.clone(),
-        r.clone(),
-        s.clone(),
+        second.clone(),
+        first.clone(),
+        second.clone(),
         forget(5),
-        r,
-        s,
+        first,
+        second,
     ];
     let [created, replaced] = [PutEffect::Created, PutEffect::Replaced].map(|effect| vec![effect as i32]);
     let effects = [
@@ -81,6 +83,7 @@ fn all_replicas_forget_a_request_at_the_same_index() {
         &replaced,
         &replaced,
     ];
+    // The expected axis of `x` after each entry.
     let axes = [1, 2, 2, 2, 2, 1, 1, 1, 1, 2];
     for (split, by_snapshot) in (1..log.len()).flat_map(|split| [(split, false), (split, true)]) {
         let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
@@ -89,15 +92,16 @@ fn all_replicas_forget_a_request_at_the_same_index() {
         let snapshot = by_snapshot.then(|| before.snapshot().unwrap());
         drop(before);
         let state = open(&dirs[usize::from(by_snapshot)]);
-        snapshot
-            .into_iter()
-            .for_each(|(raft, chunks)| state.install(raft, chunks).unwrap());
-        for at in split..log.len() {
-            outcomes.extend(apply_all(&state, at as u64 + 1, &log[at..=at]));
+        if let Some((raft, chunks)) = snapshot {
+            state.install(raft, chunks).unwrap();
+        }
+
+        for position in split..log.len() {
+            outcomes.extend(apply_all(&state, position as u64 + 1, &log[position..=position]));
             assert_eq!(
                 axis_of_x(&state),
-                Some(axes[at]),
-                "entry {at}, split at {split}, snapshot: {by_snapshot}"
+                Some(axes[position]),
+                "entry {position}, split at {split}, snapshot: {by_snapshot}"
             );
         }
         assert_eq!(
@@ -108,7 +112,7 @@ fn all_replicas_forget_a_request_at_the_same_index() {
 }
 
 #[test]
-fn forgotten_outcomes_leave_the_table() {
+fn forgotten_outcomes_are_removed_from_the_table() {
     let dir = tempfile::tempdir().unwrap();
     let state = open(&dir);
     let ids: Vec<String> = (0..1_000).map(|i| i.to_string()).collect();

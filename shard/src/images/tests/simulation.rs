@@ -1,8 +1,10 @@
-//! Simulates three replicas of one log. A seed selects the steps: chunks of entries, crashes, restarts, retries, and
-//! snapshots that are read and installed while their source applies more. In any order, each request must have one
-//! effect and one answer, and all replicas must end equal to each other and to a plain map.
+//! A randomized simulation of three replicas that apply the same log.
 //!
-//! `OMMA_SEED` repeats one seed; `OMMA_SIMULATIONS` sets how many are run.
+//! A seed determines the steps: applying batches of entries, crashes, retried requests, and snapshots that are
+//! transferred while their source keeps applying. In every interleaving, each request must take effect once and always
+//! get the same response, and all replicas must end in the same state as a plain map.
+//!
+//! Set `OMMA_SEED` to repeat one seed, or `OMMA_SIMULATIONS` to choose the number of seeds.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
@@ -22,7 +24,9 @@ use crate::images::{ImageState, ImagesConfig};
 use crate::store::Store;
 
 pub(super) const DIMENSION: usize = 8;
+/// Number of distinct image ids.
 const IDS: u32 = 24;
+/// Number of entries in the generated log.
 const ENTRIES: usize = 150;
 
 /// The log, and the state that every replica must reach.
@@ -31,53 +35,54 @@ struct Log {
     model: BTreeMap<String, Vec<f32>>,
 }
 
+/// A random vector of unit length.
 pub(super) fn vector(rng: &mut StdRng) -> Vec<f32> {
-    let mut v: Vec<f32> = (0..DIMENSION).map(|_| rng.random_range(-1.0..1.0)).collect();
-    omma_common::vector::normalise(&mut v, DIMENSION).unwrap();
-    v
+    let mut embedding: Vec<f32> = (0..DIMENSION).map(|_| rng.random_range(-1.0..1.0)).collect();
+    omma_common::vector::normalise(&mut embedding, DIMENSION).unwrap();
+    embedding
 }
 
 impl Log {
-    /// Puts and deletes of a few images. One entry in five repeats an earlier request, which must have no effect.
-    fn draw(rng: &mut StdRng) -> Self {
+    /// Generates upserts and deletes of a few images. One entry in five retries an earlier request, and must have no effect.
+    fn generate(rng: &mut StdRng) -> Self {
         let mut log = Self {
             commands: Vec::new(),
             model: BTreeMap::new(),
         };
         for request in 0..ENTRIES {
             if request > 0 && rng.random_bool(0.2) {
-                let again = log.commands[rng.random_range(0..log.commands.len())].clone();
-                log.commands.push(again);
+                let retry = log.commands[rng.random_range(0..log.commands.len())].clone();
+                log.commands.push(retry);
                 continue;
             }
             let mut ids: Vec<String> = (0..rng.random_range(1..4))
                 .map(|_| format!("i{}", rng.random_range(0..IDS)))
                 .collect();
             ids.dedup();
-            let command = match rng.random_bool(0.3) {
-                true => {
-                    ids.iter().for_each(|id| drop(log.model.remove(id)));
-                    Command::Delete(DeleteRecords {
-                        ids,
-                        ..Default::default()
-                    })
+            let command = if rng.random_bool(0.3) {
+                for id in &ids {
+                    log.model.remove(id);
                 }
-                false => {
-                    let items: Vec<_> = ids.into_iter().map(|id| (id, vector(rng))).collect();
-                    log.model.extend(items.iter().cloned());
-                    put_in(
-                        one_vector(DIMENSION),
-                        items.iter().map(|(id, v)| embedded(id, v)).collect(),
-                    )
-                }
+                Command::Delete(DeleteRecords {
+                    ids,
+                    ..Default::default()
+                })
+            } else {
+                let items: Vec<_> = ids.into_iter().map(|id| (id, vector(rng))).collect();
+                log.model.extend(items.iter().cloned());
+                put_in(
+                    one_vector(DIMENSION),
+                    items.iter().map(|(id, embedding)| embedded(id, embedding)).collect(),
+                )
             };
             log.commands.push(encode(&format!("r{request}"), UID, command));
         }
         log
     }
 
-    fn entries(&self, after: u64, most: usize) -> Vec<CommittedEntry> {
-        let commands = self.commands.iter().skip(after as usize).take(most);
+    /// Up to `limit` entries that follow log index `after`.
+    fn entries(&self, after: u64, limit: usize) -> Vec<CommittedEntry> {
+        let commands = self.commands.iter().skip(after as usize).take(limit);
         (after + 1..)
             .zip(commands)
             .map(|(index, command)| CommittedEntry {
@@ -111,49 +116,54 @@ impl Replica {
         self.state.stats().applied
     }
 
-    /// Restarts from the files on disk, as after kill -9.
+    /// Simulates `kill -9`: copies the files on disk to `into` without flushing, and restarts from the copy.
     pub(super) fn crash(self, into: PathBuf) -> Self {
-        copy(&self.folder, &into);
+        copy_folder(&self.folder, &into);
         drop(self);
         Self::open(into)
     }
 }
 
-fn copy(from: &Path, to: &Path) {
+fn copy_folder(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap().flatten() {
-        let (path, into) = (entry.path(), to.join(entry.file_name()));
-        match path.is_dir() {
-            true => copy(&path, &into),
-            false => drop(std::fs::copy(path, into).unwrap()),
+        let path = entry.path();
+        let into = to.join(entry.file_name());
+        if path.is_dir() {
+            copy_folder(&path, &into);
+        } else {
+            std::fs::copy(path, into).unwrap();
         }
     }
 }
 
-/// A snapshot transfer, read chunk by chunk.
+/// A snapshot transfer in progress.
 struct Transfer {
+    /// The replica that receives the snapshot.
     to: usize,
     raft: Bytes,
-    at: u64,
+    /// The applied index of the snapshot.
+    applied: u64,
+    /// The chunks that have not been read yet.
     chunks: SnapshotChunks,
-    read: Vec<Bytes>,
+    received: Vec<Bytes>,
 }
 
-struct World {
+struct Simulation {
     rng: StdRng,
     log: Log,
     replicas: Vec<Option<Replica>>,
     transfer: Option<Transfer>,
     /// The outcome of each entry on the first replica that applied it.
-    answers: HashMap<u64, Bytes>,
+    outcomes: HashMap<u64, Bytes>,
     folder: tempfile::TempDir,
-    folders: usize,
+    crash_count: usize,
 }
 
-impl World {
+impl Simulation {
     fn new(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
-        let log = Log::draw(&mut rng);
+        let log = Log::generate(&mut rng);
         let folder = tempfile::tempdir().unwrap();
         let replicas = (0..3)
             .map(|i| Some(Replica::open(folder.path().join(format!("first-{i}")))))
@@ -163,9 +173,9 @@ impl World {
             log,
             replicas,
             transfer: None,
-            answers: HashMap::new(),
+            outcomes: HashMap::new(),
             folder,
-            folders: 0,
+            crash_count: 0,
         }
     }
 
@@ -173,28 +183,28 @@ impl World {
         self.replicas[i].as_ref().unwrap()
     }
 
-    fn apply(&mut self, i: usize, most: usize) {
+    fn apply(&mut self, i: usize, limit: usize) {
         let state = self.replica(i).state.clone();
-        let entries = self.log.entries(self.replica(i).applied(), most);
-        let Some(last) = entries.last().map(|e| e.index) else {
+        let entries = self.log.entries(self.replica(i).applied(), limit);
+        let Some(last) = entries.last().map(|entry| entry.index) else {
             return;
         };
         let first = entries[0].index;
         let outcomes = state.apply(entries, Bytes::from(last.to_be_bytes().to_vec())).unwrap();
         for (index, outcome) in (first..).zip(outcomes) {
-            let known = self.answers.entry(index).or_insert_with(|| outcome.clone());
+            let known = self.outcomes.entry(index).or_insert_with(|| outcome.clone());
             assert_eq!(
                 *known, outcome,
-                "replica {i} answers entry {index} in another way than the first did"
+                "replica {i} has a different outcome for entry {index} than the first replica that applied it"
             );
         }
     }
 
     fn crash(&mut self, i: usize) {
-        // Snapshot transfers from or to it are lost.
+        // A crash aborts the snapshot transfer.
         self.transfer = None;
-        self.folders += 1;
-        let into = self.folder.path().join(format!("crash-{}", self.folders));
+        self.crash_count += 1;
+        let into = self.folder.path().join(format!("crash-{}", self.crash_count));
         let crashed = self.replicas[i].take().unwrap().crash(into);
         self.replicas[i] = Some(crashed);
     }
@@ -202,38 +212,37 @@ impl World {
     fn begin_transfer(&mut self) {
         let from = self.rng.random_range(0..3);
         let to = (from + self.rng.random_range(1..3)) % 3;
-        let at = self.replica(from).applied();
-        if at <= self.replica(to).applied() {
+        let applied = self.replica(from).applied();
+        if applied <= self.replica(to).applied() {
             return;
         }
         let (raft, chunks) = self.replica(from).state.snapshot().unwrap();
         self.transfer = Some(Transfer {
             to,
             raft,
-            at,
+            applied,
             chunks,
-            read: Vec::new(),
+            received: Vec::new(),
         });
     }
 
-    /// Reads another chunk. After the last one, installs the snapshot, unless the replica has applied as much
-    /// meanwhile.
-    fn go_on_with_transfer(&mut self) {
+    /// Starts a transfer or reads its next chunk. After the last chunk, installs the snapshot unless the receiver has caught up.
+    fn advance_transfer(&mut self) {
         let Some(mut transfer) = self.transfer.take() else {
             return self.begin_transfer();
         };
         if let Some(chunk) = transfer.chunks.next() {
-            transfer.read.push(chunk.unwrap());
+            transfer.received.push(chunk.unwrap());
             self.transfer = Some(transfer);
             return;
         }
-        if transfer.at > self.replica(transfer.to).applied() {
-            let chunks = transfer.read.into_iter().map(Ok);
+        if transfer.applied > self.replica(transfer.to).applied() {
+            let chunks = transfer.received.into_iter().map(Ok);
             self.replica(transfer.to)
                 .state
                 .install(transfer.raft, Box::new(chunks))
                 .unwrap();
-            assert_eq!(self.replica(transfer.to).applied(), transfer.at);
+            assert_eq!(self.replica(transfer.to).applied(), transfer.applied);
         }
     }
 
@@ -241,26 +250,29 @@ impl World {
         let i = self.rng.random_range(0..3);
         match self.rng.random_range(0..20) {
             0..9 => {
-                let most = self.rng.random_range(1..8);
-                self.apply(i, most);
+                let limit = self.rng.random_range(1..8);
+                self.apply(i, limit);
             }
             9 => self.replica(i).state.flush().unwrap(),
             10 => self.crash(i),
-            _ => self.go_on_with_transfer(),
+            _ => self.advance_transfer(),
         }
     }
 
+    /// Brings all replicas up to date, retries every request, and checks the final state.
     fn finish(mut self) {
         for i in 0..3 {
             self.apply(i, usize::MAX);
         }
-        // Repeats every request on each replica: the answers must be the same, without an effect.
-        let again = self.log.commands.clone();
-        self.log.commands.extend(again);
+
+        // Retry every request on each replica. The outcomes must be the same, and the state must not change.
+        let retry = self.log.commands.clone();
+        self.log.commands.extend(retry);
         for index in 1..=ENTRIES as u64 {
-            self.answers
-                .insert(index + ENTRIES as u64, self.answers[&index].clone());
+            self.outcomes
+                .insert(index + ENTRIES as u64, self.outcomes[&index].clone());
         }
+
         let digest = self.replica(0).state.stats().digest;
         assert!(!digest.is_empty());
         let ids: Vec<String> = (0..IDS).map(|i| format!("i{i}")).collect();
@@ -291,21 +303,25 @@ impl World {
 }
 
 fn simulate(seed: u64) {
-    let mut world = World::new(seed);
+    let mut simulation = Simulation::new(seed);
     for _ in 0..200 {
-        world.step();
+        simulation.step();
     }
-    world.finish();
+    simulation.finish();
+}
+
+/// The seed in `OMMA_SEED`, or else the first `OMMA_SIMULATIONS` seeds.
+pub(super) fn seeds() -> std::ops::Range<u64> {
+    let read_number = |name: &str| std::env::var(name).ok().and_then(|value| value.parse::<u64>().ok());
+    match read_number("OMMA_SEED") {
+        Some(seed) => seed..seed + 1,
+        None => 0..read_number("OMMA_SIMULATIONS").unwrap_or(4),
+    }
 }
 
 #[test]
 fn replicas_end_equal_after_random_faults() {
-    let number = |name: &str| std::env::var(name).ok().and_then(|v| v.parse::<u64>().ok());
-    let seeds = match number("OMMA_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("OMMA_SIMULATIONS").unwrap_or(4),
-    };
-    for seed in seeds {
+    for seed in seeds() {
         println!("OMMA_SEED={seed}");
         simulate(seed);
     }

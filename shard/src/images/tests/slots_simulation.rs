@@ -1,10 +1,16 @@
-//! Simulates two groups between which slots move. A seed selects the steps: writes by old and new maps, retries, leader
-//! changes, crashes, snapshots that are read while more is applied, and steps and batches that are late or repeated. In
-//! any order, each request must have one effect and one answer, each image must be readable in one group, and the
-//! replicas must end equal to each other and, together, to a plain map. Meanwhile another collection is deleted by a
-//! client whose map may be older than the second group; nothing of the collection may remain.
+//! A randomized simulation of a slot move between two groups.
 //!
-//! `OMMA_SEED` repeats one seed; `OMMA_SIMULATIONS` sets how many are run.
+//! A seed determines the steps: writes routed by current and stale cluster maps, retries, leader changes, crashes,
+//! snapshot transfers, and move commands that are delayed or duplicated. In every interleaving:
+//!
+//! - Each request takes effect once, and always gets the same response.
+//! - Each image is readable in exactly one group.
+//! - The replicas of a group end in the same state, and both groups together match a plain map.
+//!
+//! Meanwhile a client deletes another collection, using a map that may predate the second group. No data of that collection
+//! may remain.
+//!
+//! Set `OMMA_SEED` to repeat one seed, or `OMMA_SIMULATIONS` to choose the number of seeds.
 
 mod group;
 
@@ -21,7 +27,7 @@ use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 
 use super::UID;
-use super::simulation::{DIMENSION, Replica, vector};
+use super::simulation::{DIMENSION, Replica, seeds, vector};
 use super::support::{FIRST, embedded, nearest, one_vector, put_in};
 use crate::group::state_machine::StateMachine;
 use crate::images::apply::command::encode;
@@ -34,36 +40,44 @@ const REPLICAS: usize = 2;
 /// The collection that is deleted.
 const OTHER: u64 = UID + 1;
 
-/// A request of a client.
-struct Op {
+/// A client request, which may be sent several times.
+struct Request {
     request_id: String,
-    /// The images to put; without embeddings: a delete.
+    /// The image ids and their embeddings. The request is a delete if the embeddings are `None`.
     items: Vec<(String, Option<Vec<f32>>)>,
-    /// The answer for each image.
-    answers: BTreeMap<String, i32>,
+    /// The first effect reported for each image.
+    effects: BTreeMap<String, i32>,
 }
 
-struct World {
+struct Simulation {
     rng: StdRng,
+    /// The source and the target of the move.
     groups: [Group; 2],
+    /// The move as the cluster map records it.
     moving: SlotMove,
+    /// The slots that move.
     slots: SlotSet,
-    purge: (u64, u64),
+    /// The collection uid and document id request which the purge of the source continues.
+    purge_cursor: (u64, u64),
     purged: bool,
-    over: bool,
-    late: Vec<(usize, Bytes)>,
-    ops: Vec<Op>,
+    move_finished: bool,
+    /// Move commands that may be delivered again later, each with its group.
+    delayed_commands: Vec<(usize, Bytes)>,
+    requests: Vec<Request>,
+    /// The expected embedding of each image.
     model: BTreeMap<String, Vec<f32>>,
     folder: tempfile::TempDir,
-    folders: usize,
-    refused: usize,
-    /// Number of groups that the deletion of the other collection knows, and how many of them have dropped it.
-    known: usize,
-    dropped: usize,
-    deleted: bool,
+    crash_count: usize,
+    /// Number of writes that were rejected because their slots were moving.
+    rejected_writes: usize,
+    /// Number of groups that the client deleting the other collection knows about.
+    known_groups: usize,
+    /// Number of groups that have dropped the other collection.
+    dropped_groups: usize,
+    other_deleted: bool,
 }
 
-impl World {
+impl Simulation {
     fn new(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         let folder = tempfile::tempdir().unwrap();
@@ -75,6 +89,7 @@ impl World {
             leader: 0,
             transfer: None,
         };
+
         let first = rng.random_range(0..1500);
         let slots: SlotSet = (first..first + 2000).collect();
         let moving = SlotMove {
@@ -85,31 +100,31 @@ impl World {
             ..Default::default()
         };
         let groups = [group(0), group(1)];
-        let (late, ops, model) = (Vec::new(), Vec::new(), BTreeMap::new());
-        let (purge, purged, over, folders, refused) = ((0, 0), false, false, 0, 0);
-        let (known, dropped, deleted) = (rng.random_range(1..=2), 0, false);
-        let mut world = Self {
+        let known_groups = rng.random_range(1..=2);
+
+        let mut simulation = Self {
             rng,
             groups,
             moving,
             slots,
-            purge,
-            purged,
-            over,
-            late,
-            ops,
-            model,
+            purge_cursor: (0, 0),
+            purged: false,
+            move_finished: false,
+            delayed_commands: Vec::new(),
+            requests: Vec::new(),
+            model: BTreeMap::new(),
             folder,
-            folders,
-            refused,
-            known,
-            dropped,
-            deleted,
+            crash_count: 0,
+            rejected_writes: 0,
+            known_groups,
+            dropped_groups: 0,
+            other_deleted: false,
         };
-        world.fill_other();
-        world
+        simulation.fill_other();
+        simulation
     }
 
+    /// Writes the images of the collection that is deleted later.
     fn fill_other(&mut self) {
         let records = (0..IDS)
             .map(|i| embedded(&format!("i{i}"), &vector(&mut self.rng)))
@@ -117,24 +132,25 @@ impl World {
         self.groups[0].propose(encode("", OTHER, put_in(one_vector(DIMENSION), records)));
     }
 
-    /// One step of deleting the other collection. It ends only when all current groups have dropped the collection, not
-    /// just those of the map with which it began.
+    /// Takes one step in deleting the other collection. The deletion ends only when all current groups have dropped the
+    /// collection, not just the groups in the map with which it began.
     fn delete_other(&mut self) {
-        if self.dropped < self.known {
-            self.groups[self.dropped].propose(encode("", OTHER, Command::Drop(DropRecords {})));
-            self.dropped += 1;
+        if self.dropped_groups < self.known_groups {
+            self.groups[self.dropped_groups].propose(encode("", OTHER, Command::Drop(DropRecords {})));
+            self.dropped_groups += 1;
         } else {
-            self.deleted = self.known == self.groups.len();
-            self.known = self.groups.len();
+            self.other_deleted = self.known_groups == self.groups.len();
+            self.known_groups = self.groups.len();
         }
     }
 
-    /// The group to which the map sends an image; with `old`, an outdated map.
-    fn group_of(&self, id: &str, old: bool) -> usize {
-        usize::from(self.moving.switched && !old && self.slots.contains(slot_of(id)))
+    /// The group to which the cluster map routes an image. A `stale_map` predates the move.
+    fn group_of(&self, id: &str, stale_map: bool) -> usize {
+        usize::from(self.moving.switched && !stale_map && self.slots.contains(slot_of(id)))
     }
 
-    fn new_op(&mut self) {
+    /// Creates a random upsert or delete, and sends it.
+    fn new_request(&mut self) {
         let mut ids: Vec<_> = (0..self.rng.random_range(1..5))
             .map(|_| format!("i{}", self.rng.random_range(0..IDS)))
             .collect();
@@ -145,22 +161,22 @@ impl World {
             .into_iter()
             .map(|id| (id, (!delete).then(|| vector(&mut self.rng))))
             .collect();
-        self.ops.push(Op {
-            request_id: format!("r{}", self.ops.len()),
+        self.requests.push(Request {
+            request_id: format!("r{}", self.requests.len()),
             items,
-            answers: BTreeMap::new(),
+            effects: BTreeMap::new(),
         });
-        self.send(self.ops.len() - 1);
+        self.send(self.requests.len() - 1);
     }
 
-    /// Sends a request or repeats it, split into parts by the map.
-    fn send(&mut self, at: usize) {
-        let old = self.rng.random_bool(0.2);
+    /// Sends or retries a request, split across the groups according to a current or stale map.
+    fn send(&mut self, request: usize) {
+        let stale_map = self.rng.random_bool(0.2);
         for g in 0..2 {
-            let items: Vec<_> = self.ops[at]
+            let items: Vec<_> = self.requests[request]
                 .items
                 .iter()
-                .filter(|(id, _)| self.group_of(id, old) == g)
+                .filter(|(id, _)| self.group_of(id, stale_map) == g)
                 .cloned()
                 .collect();
             if items.is_empty() {
@@ -172,65 +188,73 @@ impl World {
                     ..Default::default()
                 }),
                 Some(_) => {
-                    let record = |(id, v): &(String, Option<Vec<f32>>)| PutRecord {
-                        // Some images are always the same picture, which is encoded again.
+                    let record = |(id, embedding): &(String, Option<Vec<f32>>)| PutRecord {
+                        // Some images always have the same content, so writing them again is a re-encoding.
                         content_digest: if id.len() % 2 == 0 {
                             vec![7].into()
                         } else {
                             Default::default()
                         },
                         mode: PutMode::Reencode.into(),
-                        ..embedded(id, v.as_ref().unwrap())
+                        ..embedded(id, embedding.as_ref().unwrap())
                     };
                     put_in(one_vector(DIMENSION), items.iter().map(record).collect())
                 }
             };
-            let outcome = self.groups[g].propose(encode(&self.ops[at].request_id, UID, command));
+            let outcome = self.groups[g].propose(encode(&self.requests[request].request_id, UID, command));
             match outcome.refusal() {
-                ImageRefusal::Unspecified => self.answered(at, &items, &outcome),
-                ImageRefusal::SlotsMoved => self.refused += 1,
-                why => panic!("{why:?} for {}", self.ops[at].request_id),
+                ImageRefusal::Unspecified => self.check_outcome(request, &items, &outcome),
+                ImageRefusal::SlotsMoved => self.rejected_writes += 1,
+                reason => panic!("{reason:?} for {}", self.requests[request].request_id),
             }
         }
     }
 
-    fn answered(&mut self, at: usize, items: &[(String, Option<Vec<f32>>)], outcome: &ImageOutcome) {
-        let given: Vec<i32> = match items[0].1 {
+    /// Checks the outcome for some `items` of a request against the model or their first outcome, and updates the model.
+    fn check_outcome(&mut self, request: usize, items: &[(String, Option<Vec<f32>>)], outcome: &ImageOutcome) {
+        let actual: Vec<i32> = match items[0].1 {
             Some(_) => outcome.effects.clone(),
-            None => outcome.existed.iter().map(|e| i32::from(*e)).collect(),
+            None => outcome.existed.iter().map(|existed| i32::from(*existed)).collect(),
         };
-        assert_eq!(given.len(), items.len());
-        for ((id, v), given) in items.iter().zip(given) {
-            let before = match v {
-                Some(v) => self.model.get(id).map_or(PutEffect::Created, |old| match old == v {
-                    true => PutEffect::Unchanged,
-                    false => PutEffect::Replaced,
-                }) as i32,
+        assert_eq!(actual.len(), items.len());
+        for ((id, embedding), actual) in items.iter().zip(actual) {
+            let expected = match embedding {
+                Some(embedding) => self
+                    .model
+                    .get(id)
+                    .map_or(PutEffect::Created, |old| match old == embedding {
+                        true => PutEffect::Unchanged,
+                        false => PutEffect::Replaced,
+                    }) as i32,
                 None => i32::from(self.model.contains_key(id)),
             };
-            if let Some(first) = self.ops[at].answers.get(id) {
-                assert_eq!(*first, given, "{id} of {}, sent again", self.ops[at].request_id);
+            if let Some(first) = self.requests[request].effects.get(id) {
+                assert_eq!(
+                    *first, actual,
+                    "{id} of {}, sent again",
+                    self.requests[request].request_id
+                );
                 continue;
             }
-            assert_eq!(before, given, "{id} of {}", self.ops[at].request_id);
-            self.ops[at].answers.insert(id.clone(), given);
-            match v {
-                Some(v) => self.model.insert(id.clone(), v.clone()),
+            assert_eq!(expected, actual, "{id} of {}", self.requests[request].request_id);
+            self.requests[request].effects.insert(id.clone(), actual);
+            match embedding {
+                Some(embedding) => self.model.insert(id.clone(), embedding.clone()),
                 None => self.model.remove(id),
             };
         }
     }
 
-    /// The images that the leaders serve, by one map, must equal the model.
+    /// Asserts that the images that the leaders serve, according to one version of the map, match the model.
     fn read(&mut self) {
-        let old = self.rng.random_bool(0.2);
-        let moved = self.moving.switched && !old;
+        let stale_map = self.rng.random_bool(0.2);
+        let moved = self.moving.switched && !stale_map;
         let mut found = Vec::new();
         for g in 0..2 {
-            let asked: SlotSet = (0..SLOTS)
-                .filter(|s| usize::from(moved && self.slots.contains(*s)) == g)
+            let requested: SlotSet = (0..SLOTS)
+                .filter(|slot| usize::from(moved && self.slots.contains(*slot)) == g)
                 .collect();
-            if asked.is_empty() {
+            if requested.is_empty() {
                 continue;
             }
             let state = &self.groups[g].leader().state;
@@ -238,21 +262,21 @@ impl World {
             let k = self.rng.random_range(1..IDS as usize);
             let reading = Reading {
                 uid: UID,
-                slots: Some(&asked),
+                slots: Some(&requested),
                 ..Reading::default()
             };
             let search = |k| answer(state, reading, &nearest(FIRST, embedding, k)).map(|found| found.hits);
             let Ok(hits) = search(IDS as usize) else { return };
-            let few = search(k).unwrap();
+            let top_hits = search(k).unwrap();
             assert_eq!(
-                few[..],
+                top_hits[..],
                 hits[..k.min(hits.len())],
-                "the best of few are the best of all"
+                "the top k hits are a prefix of all hits"
             );
             found.extend(hits.into_iter().map(|hit| hit.id));
             for id in (0..IDS)
                 .map(|i| format!("i{i}"))
-                .filter(|id| asked.contains(slot_of(id)))
+                .filter(|id| requested.contains(slot_of(id)))
             {
                 assert_eq!(
                     state.embedding_of(&id).as_ref(),
@@ -273,16 +297,24 @@ impl World {
         }
     }
 
+    /// Executes the next action of the move. Its command may be lost, or delivered again later.
     fn drive(&mut self) {
-        let (source, target) = (self.move_status(0), self.move_status(1));
+        let source = self.move_status(0);
+        let target = self.move_status(1);
         let caught_up = self.rng.random_bool(0.3);
-        let act = next_action(&self.moving, false, caught_up, self.purged, &source, &target);
-        let command = match act {
+        let next = next_action(&self.moving, false, caught_up, self.purged, &source, &target);
+        let (g, uid, command) = match next {
             MoveAction::Wait => return,
-            MoveAction::Switch(_) => return self.moving.switched = true,
-            MoveAction::End => return self.over = true,
+            MoveAction::Switch(_) => {
+                self.moving.switched = true;
+                return;
+            }
+            MoveAction::End => {
+                self.move_finished = true;
+                return;
+            }
             MoveAction::Step(side, action) => {
-                let imported_index = source.r#move.as_ref().map_or(0, |m| m.step_index);
+                let imported_index = source.r#move.as_ref().map_or(0, |current| current.step_index);
                 let slots = self.moving.slots.clone();
                 let step = StepSlots {
                     move_id: 1,
@@ -302,23 +334,24 @@ impl World {
                 let Some(found) = self.groups[0]
                     .leader()
                     .state
-                    .next_purge(1, self.purge.0, self.purge.1)
+                    .next_purge(1, self.purge_cursor.0, self.purge_cursor.1)
                     .unwrap()
                 else {
-                    return self.purged = true;
+                    self.purged = true;
+                    return;
                 };
-                self.purge = found.next;
+                self.purge_cursor = found.next;
                 (0, found.uid, Command::Purge(PurgeRecords { ids: found.ids }))
             }
         };
-        let (g, uid, command) = command;
+
         let command = encode("", uid, command);
         if self.rng.random_bool(0.3) {
-            self.late.push((g, command.clone()));
+            self.delayed_commands.push((g, command.clone()));
         }
         // A lost command is sent again, because the driver of the move checks its progress. Purges are not repeated, so
         // they are never lost here.
-        if act == MoveAction::Purge || self.rng.random_bool(0.9) {
+        if next == MoveAction::Purge || self.rng.random_bool(0.9) {
             self.groups[g].propose(command);
         }
     }
@@ -326,23 +359,23 @@ impl World {
     fn step(&mut self) {
         let g = self.rng.random_range(0..2);
         match self.rng.random_range(0..23) {
-            0..5 => self.new_op(),
+            0..5 => self.new_request(),
             22 => self.delete_other(),
-            5..8 if !self.ops.is_empty() => {
-                let at = self.rng.random_range(0..self.ops.len());
-                self.send(at);
+            5..8 if !self.requests.is_empty() => {
+                let request = self.rng.random_range(0..self.requests.len());
+                self.send(request);
             }
             8..11 => self.drive(),
             11 | 12 => self.read(),
             13 => {
-                if let Some((g, command)) = self.late.choose(&mut self.rng).cloned() {
+                if let Some((g, command)) = self.delayed_commands.choose(&mut self.rng).cloned() {
                     self.groups[g].propose(command);
                 }
             }
             14 => {
                 let other = 1 - self.groups[g].leader;
-                let most = self.rng.random_range(1..8);
-                self.groups[g].apply(other, most);
+                let limit = self.rng.random_range(1..8);
+                self.groups[g].apply(other, limit);
             }
             15 => {
                 self.groups[g].transfer = None;
@@ -352,8 +385,8 @@ impl World {
             16 => self.groups[g].leader().state.flush().unwrap(),
             17 => {
                 let i = self.rng.random_range(0..REPLICAS);
-                self.folders += 1;
-                let into = self.folder.path().join(format!("crash-{}", self.folders));
+                self.crash_count += 1;
+                let into = self.folder.path().join(format!("crash-{}", self.crash_count));
                 self.groups[g].transfer = None;
                 let crashed = self.groups[g].replicas[i].take().unwrap().crash(into);
                 self.groups[g].replicas[i] = Some(crashed);
@@ -363,24 +396,25 @@ impl World {
         }
     }
 
+    /// Completes the move and the deletion, retries every request, and checks the final state.
     fn finish(mut self) {
         for _ in 0..2000 {
-            if self.over {
+            if self.move_finished {
                 break;
             }
             self.drive();
         }
         assert!(
-            self.over,
+            self.move_finished,
             "the move does not end: {:?}, {:?}",
             self.move_status(0),
             self.move_status(1)
         );
-        while !self.deleted {
+        while !self.other_deleted {
             self.delete_other();
         }
-        for at in 0..self.ops.len() {
-            self.send(at);
+        for request in 0..self.requests.len() {
+            self.send(request);
         }
         self.read();
         let count = |moved: bool| {
@@ -401,34 +435,36 @@ impl World {
             assert_eq!(
                 stats[0].images,
                 count(g == 1),
-                "group {g} has what the map says and nothing else"
+                "group {g} holds exactly the images that the map assigns to it"
             );
             assert_eq!(slot_set(&self.moving.slots), self.slots);
         }
     }
 }
 
+/// Runs one seed, and returns the number of writes that the move caused to be rejected.
 fn simulate(seed: u64) -> usize {
-    let mut world = World::new(seed);
+    let mut simulation = Simulation::new(seed);
     for _ in 0..300 {
-        world.step();
+        simulation.step();
     }
-    let refused = world.refused;
-    world.finish();
-    refused
+    let rejected_writes = simulation.rejected_writes;
+    simulation.finish();
+    rejected_writes
 }
 
 #[test]
 fn slots_move_despite_random_faults() {
-    let number = |name: &str| std::env::var(name).ok().and_then(|v| v.parse::<u64>().ok());
-    let seeds = match number("OMMA_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("OMMA_SIMULATIONS").unwrap_or(4),
-    };
-    let single = seeds.end - seeds.start == 1;
-    let refused: usize = seeds.map(|seed| (println!("OMMA_SEED={seed}"), simulate(seed)).1).sum();
+    let seeds = seeds();
+    let is_single_seed = seeds.end - seeds.start == 1;
+
+    let mut rejected_writes = 0;
+    for seed in seeds {
+        println!("OMMA_SEED={seed}");
+        rejected_writes += simulate(seed);
+    }
     assert!(
-        single || refused > 0,
-        "no write met a slot on the move: nothing was tried"
+        is_single_seed || rejected_writes > 0,
+        "no write hit a moving slot, so the simulation tested nothing"
     );
 }

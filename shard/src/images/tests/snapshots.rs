@@ -1,4 +1,4 @@
-//! Snapshots that are read while more entries are applied, and installed while the state is asked for its counters.
+//! Tests Raft snapshots, including concurrent writes on the sender and concurrent status reads on the receiver.
 
 use std::fs::File;
 use std::sync::mpsc;
@@ -14,8 +14,10 @@ use crate::group::state_machine::{StateError, StateMachine};
 
 #[test]
 fn a_snapshot_read_while_more_is_applied_leads_to_the_same_state() {
-    let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (leader, follower) = (open(&from), open(&to));
+    let from = tempfile::tempdir().unwrap();
+    let to = tempfile::tempdir().unwrap();
+    let leader = open(&from);
+    let follower = open(&to);
     let mut history = History::new(seed());
     history.run(&leader, 400);
 
@@ -25,7 +27,7 @@ fn a_snapshot_read_while_more_is_applied_leads_to_the_same_state() {
     let later = history.run(&leader, 200);
     follower.install(raft, chunks).unwrap();
 
-    assert_eq!(follower.stats().digest, digest, "nothing that came later is in it");
+    assert_eq!(follower.stats().digest, digest, "the snapshot contains no later writes");
     for (index, command) in later {
         apply(&follower, index, command);
     }
@@ -43,8 +45,10 @@ fn a_snapshot_read_while_more_is_applied_leads_to_the_same_state() {
 
 #[test]
 fn images_that_change_while_a_snapshot_is_read_are_in_it_once() {
-    let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (leader, follower) = (open(&from), open(&to));
+    let from = tempfile::tempdir().unwrap();
+    let to = tempfile::tempdir().unwrap();
+    let leader = open(&from);
+    let follower = open(&to);
     let mut rng = StdRng::seed_from_u64(seed());
     let items: Vec<_> = (0..9_000).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
     for (index, chunk) in (1..).zip(items.chunks(100)) {
@@ -53,26 +57,26 @@ fn images_that_change_while_a_snapshot_is_read_are_in_it_once() {
     let (raft, mut chunks) = leader.snapshot().unwrap();
     let first = chunks.next().unwrap();
 
-    // For some images that were read already and some that were not: replaced; replaced and deleted; deleted and put
-    // again.
+    // Change some images that the snapshot has already read, and some that it has not. In each range, ten are replaced,
+    // ten are replaced and then deleted, and ten are deleted and then written again.
     let mut later = vec![];
     for from in [0, 8_900] {
         let ids: Vec<_> = (from..from + 30).map(|i| format!("i{i}")).collect();
-        let some = |from: usize, rng: &mut StdRng| -> Vec<_> {
+        let new_items = |from: usize, rng: &mut StdRng| -> Vec<_> {
             ids[from..from + 20].iter().map(|id| (id.clone(), unit(rng))).collect()
         };
-        later.push(put(&some(0, &mut rng)));
+        later.push(put(&new_items(0, &mut rng)));
         later.push(Command::Delete(DeleteRecords {
             ids: ids[10..30].to_vec(),
             ..Default::default()
         }));
-        later.push(put(&some(10, &mut rng)[10..]));
+        later.push(put(&new_items(10, &mut rng)[10..]));
     }
     for (index, command) in (91..).zip(later.clone()) {
         apply(&leader, index, command);
     }
     let rest: Vec<_> = chunks.collect();
-    assert!(!rest.is_empty(), "the snapshot must be read in several pieces for this");
+    assert!(!rest.is_empty(), "this test needs a snapshot of several chunks");
     follower
         .install(raft, Box::new(std::iter::once(first).chain(rest)))
         .unwrap();
@@ -86,14 +90,19 @@ fn images_that_change_while_a_snapshot_is_read_are_in_it_once() {
     );
     for (id, old) in [&items[0], &items[8_900]] {
         let hit = &follower.search(old, 1).unwrap()[0];
-        assert!(hit.id != *id || hit.score < 0.999, "{id} is found where it was");
+        assert!(
+            hit.id != *id || hit.score < 0.999,
+            "{id} is still found by its old embedding"
+        );
     }
 }
 
 #[test]
 fn an_installed_snapshot_replaces_the_old_state() {
-    let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (leader, follower) = (open(&from), open(&to));
+    let from = tempfile::tempdir().unwrap();
+    let to = tempfile::tempdir().unwrap();
+    let leader = open(&from);
+    let follower = open(&to);
     let mut history = History::new(seed());
     history.run(&leader, 100);
     apply(&follower, 1, put(&[("stale".to_owned(), unit(&mut history.rng))]));
@@ -106,58 +115,69 @@ fn an_installed_snapshot_replaces_the_old_state() {
 
 #[test]
 fn a_damaged_snapshot_changes_nothing() {
-    let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (leader, follower) = (open(&from), open(&to));
+    let from = tempfile::tempdir().unwrap();
+    let to = tempfile::tempdir().unwrap();
+    let leader = open(&from);
+    let follower = open(&to);
     let mut history = History::new(seed());
     history.run(&leader, 50);
-    let mut own = History::new(1);
-    own.run(&follower, 50);
+    let mut follower_history = History::new(1);
+    follower_history.run(&follower, 50);
     let (raft, chunks) = leader.snapshot().unwrap();
-    let cut: Vec<_> = chunks
-        .map(|c| c.map(|b| b.slice(..b.len().saturating_sub(9))))
+    let truncated: Vec<_> = chunks
+        .map(|chunk| chunk.map(|bytes| bytes.slice(..bytes.len().saturating_sub(9))))
         .collect();
     assert!(matches!(
-        follower.install(raft, Box::new(cut.into_iter())),
+        follower.install(raft, Box::new(truncated.into_iter())),
         Err(StateError::Damaged { .. })
     ));
-    own.check(&follower);
+    follower_history.check(&follower);
 }
 
-/// The result of `work`, which runs on another thread, so that a test fails instead of waiting for ever.
-fn in_time<T: Send + 'static>(what: &str, work: impl FnOnce() -> T + Send + 'static) -> T {
-    let (send, result) = mpsc::channel();
-    std::thread::spawn(move || drop(send.send(work())));
+/// Runs `work` on another thread and returns its result. Panics with the message `what` instead of hanging forever.
+fn with_timeout<T: Send + 'static>(what: &str, work: impl FnOnce() -> T + Send + 'static) -> T {
+    let (sender, result) = mpsc::channel();
+    std::thread::spawn(move || drop(sender.send(work())));
     result.recv_timeout(Duration::from_secs(120)).expect(what)
 }
 
-/// Otherwise a node that installs a snapshot would be silent for all its groups.
+/// If these reads blocked, a node that installs a snapshot would stop responding for all of its groups.
 #[test]
-fn a_state_answers_while_it_installs_a_snapshot() {
-    let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (leader, follower) = (open(&from), open(&to));
+fn a_state_serves_status_reads_while_it_installs_a_snapshot() {
+    let from = tempfile::tempdir().unwrap();
+    let to = tempfile::tempdir().unwrap();
+    let leader = open(&from);
+    let follower = open(&to);
     let mut history = History::new(seed());
     history.run(&leader, 100);
     apply(&follower, 1, put(&[("old".to_owned(), unit(&mut history.rng))]));
-    // Everything that a node reads of its states for peers, the cluster status and metrics.
-    let answer = |what: &str| {
+
+    // Performs all reads that a node needs for its peers, the cluster status and the metrics.
+    let read_status = |what: &str| {
         let state = follower.clone();
-        in_time(what, move || {
-            let (stats, digests) = (state.stats(), state.digest_history());
+        with_timeout(what, move || {
+            let stats = state.stats();
+            let digests = state.digest_history();
             assert!(state.index_memory_bytes() > 0 && state.slot_move().0.is_none());
             (stats.images, digests.last().unwrap().applied_index)
         })
     };
 
     let (raft, mut chunks) = leader.snapshot().unwrap();
-    // Without a buffer: a chunk is sent when the one before it is installed.
-    let (send, received) = mpsc::sync_channel(0);
+    // The channel is unbuffered, so sending a chunk completes only after the previous one is installed.
+    let (sender, received) = mpsc::sync_channel(0);
     let installing = follower.clone();
     let install = std::thread::spawn(move || installing.install(raft, Box::new(received.into_iter())));
-    chunks.by_ref().take(5).for_each(|chunk| send.send(chunk).unwrap());
-    assert_eq!(answer("it answers while it receives the snapshot"), (1, 1));
+    for chunk in chunks.by_ref().take(5) {
+        sender.send(chunk).unwrap();
+    }
+    assert_eq!(
+        read_status("the follower responds while it receives the snapshot"),
+        (1, 1)
+    );
 
-    // Then it opens the new state: it looks for a checkpoint, and reads every embedding. A pipe in place of the checkpoint's
-    // manifest makes it wait there.
+    // Next, the follower opens the new generation, which looks for a checkpoint and reads every embedding. A named pipe in
+    // place of the checkpoint's manifest blocks it at that point.
     let checkpoint = to.path().join(format!("checkpoints/1.1/{UID:016x}.1"));
     std::fs::create_dir_all(&checkpoint).unwrap();
     let pipe = checkpoint.join("manifest");
@@ -168,10 +188,15 @@ fn a_state_answers_while_it_installs_a_snapshot() {
             .unwrap()
             .success()
     );
-    chunks.for_each(|chunk| send.send(chunk).unwrap());
-    drop(send);
-    let manifest = in_time("it opens the new state", move || File::create(pipe).unwrap());
-    assert_eq!(answer("it answers while it opens the new state"), (1, 1));
+    for chunk in chunks {
+        sender.send(chunk).unwrap();
+    }
+    drop(sender);
+    let manifest = with_timeout("the follower opens the new state", move || File::create(pipe).unwrap());
+    assert_eq!(
+        read_status("the follower responds while it opens the new state"),
+        (1, 1)
+    );
 
     drop(manifest);
     install.join().unwrap().unwrap();

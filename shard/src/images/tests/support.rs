@@ -19,17 +19,18 @@ use crate::group::state_machine::StateError;
 use crate::images::ImageState;
 use crate::search::{Reading, answer};
 
-/// The field of a model. Most tests have no other.
+/// An embedding field that a model computes. Most tests use only this field.
 pub(crate) const FIRST: FieldId = LAST_RESERVED + 1;
-/// The field of another model.
+/// An embedding field that a second model computes.
 pub(crate) const SECOND: FieldId = FIRST + 1;
-/// The field whose embeddings callers send.
+/// An embedding field whose values the client supplies.
 pub(crate) const SUPPLIED: FieldId = FIRST + 2;
-/// The regions of [`FIRST`].
+/// A multi-vector field with the region embeddings of [`FIRST`].
 pub(crate) const PARTS: FieldId = FIRST + 3;
-/// A number that is computed from the picture. Filters call it `sharpness`.
+/// A numeric field computed from the image content. Its name in filters is `sharpness`.
 pub(crate) const SHARPNESS: FieldId = FIRST + 4;
 
+/// The definition of one of the test fields above.
 fn field(id: FieldId, dimension: usize) -> Field {
     let (name, kind, source, input) = match id {
         FIRST => ("first", FieldKind::Vector, source::MODEL, ""),
@@ -55,7 +56,7 @@ fn field(id: FieldId, dimension: usize) -> Field {
     }
 }
 
-/// A request for a collection that has the added fields `ids`, and has had those up to `last_field_id`.
+/// A request header for a collection with the built-in fields and `ids`. `last_field_id` is the highest id ever assigned.
 pub(crate) fn header(dimension: usize, last_field_id: FieldId, ids: &[FieldId]) -> GroupRequestHeader {
     let fields = ids.iter().map(|id| field(*id, dimension)).collect();
     GroupRequestHeader {
@@ -66,7 +67,7 @@ pub(crate) fn header(dimension: usize, last_field_id: FieldId, ids: &[FieldId]) 
     }
 }
 
-/// The schema of a [`header`] with the usual dimension.
+/// The stored schema of a [`header`] with the default test dimension.
 pub(crate) fn schema(last_id: FieldId, ids: &[FieldId]) -> Option<StoredSchema> {
     Some(stored::of(&header(DIMENSION, last_id, ids)))
 }
@@ -76,7 +77,7 @@ pub(crate) fn one_vector(dimension: usize) -> Option<StoredSchema> {
     Some(stored::of(&header(dimension, FIRST, &[FIRST])))
 }
 
-/// The value of a field. It is not rounded, so that tests can compare scores exactly.
+/// Encodes an embedding as a field value without rounding it, so that tests can compare scores exactly.
 pub(crate) fn embedding_value(embedding: &[f32]) -> Bytes {
     prost::Message::encode_to_vec(&Embeddings::from(embedding.to_vec()).to_message(false)).into()
 }
@@ -85,7 +86,7 @@ pub(crate) fn attributes_value(attributes: Attributes) -> Bytes {
     values::of_attributes(attributes, Bytes::new())
 }
 
-/// An image without a picture, with an embedding in [`FIRST`].
+/// A write of an image without content, with an embedding in [`FIRST`].
 pub(crate) fn embedded(id: &str, embedding: &[f32]) -> PutRecord {
     PutRecord {
         id: id.to_owned(),
@@ -103,7 +104,7 @@ pub(crate) fn with_attributes(record: PutRecord, attributes: Attributes) -> PutR
     with_value(record, ATTRIBUTES, attributes_value(attributes))
 }
 
-/// Changes one value of a stored image.
+/// A write that changes one value of an existing image.
 pub(crate) fn update(id: &str, field: FieldId, value: Bytes) -> PutRecord {
     PutRecord {
         id: id.to_owned(),
@@ -113,6 +114,7 @@ pub(crate) fn update(id: &str, field: FieldId, value: Bytes) -> PutRecord {
     }
 }
 
+/// A command that writes `records` with the given schema.
 pub(crate) fn put_in(schema: Option<StoredSchema>, records: Vec<PutRecord>) -> Command {
     Command::Put(PutRecords {
         schema,
@@ -128,13 +130,13 @@ pub(crate) fn delete(ids: Vec<String>) -> Command {
     })
 }
 
-/// The query for the `k` images that are nearest by one field.
+/// A query for the `k` nearest neighbors in `field`.
 pub(crate) fn nearest(field: FieldId, embedding: &[f32], k: usize) -> GroupQuery {
     plan::single(plan::knn(field, to_bytes(embedding)), k)
 }
 
 impl ImageState {
-    /// The hits of a query, among the images that satisfy the text of a `filter`.
+    /// Runs `query`. If `filter` is given, it is parsed and replaces the query's filter.
     pub(crate) fn find(&self, query: GroupQuery, filter: Option<&str>) -> Result<Vec<GroupHit>, StateError> {
         let filter = filter
             .map(|text| omma_common::filter::parse(text).unwrap())
@@ -150,12 +152,12 @@ impl ImageState {
         .hits)
     }
 
-    /// The `k` images that are nearest by [`FIRST`].
+    /// The `k` nearest neighbors in [`FIRST`].
     pub(crate) fn search(&self, embedding: &[f32], k: usize) -> Result<Vec<GroupHit>, StateError> {
         self.find(nearest(FIRST, embedding, k), None)
     }
 
-    /// As [`ImageState::search`], among the images that satisfy `filter`. The hits bring their attributes.
+    /// Searches like [`ImageState::search`] among the images that match `filter`. The hits include their attributes.
     pub(crate) fn search_where(&self, embedding: &[f32], k: usize, filter: Option<&Filter>) -> Vec<GroupHit> {
         let query = GroupQuery {
             filter: filter.cloned(),
@@ -174,7 +176,7 @@ impl ImageState {
         .hits
     }
 
-    /// What an image has in [`FIRST`]; `None` if there is no such image.
+    /// The embedding of an image in [`FIRST`], or `None` if the image does not exist.
     pub(crate) fn embedding_of(&self, id: &str) -> Option<Vec<f32>> {
         let image = self.get(UID, id, &[FIRST]).unwrap()?;
         Some(values::whole_embedding(&image.values, FIRST).unwrap())

@@ -1,4 +1,4 @@
-//! A change of one value writes that value and touches only its index, and a restart finds it.
+//! Tests partial updates: changing stats value writes only that value, touches only its index, and survives a restart.
 
 use std::ops::Range;
 
@@ -14,14 +14,14 @@ use super::*;
 use crate::images::DocId;
 use crate::store::Value;
 
-/// A job sets fewer values with one command while it is slow, and each command has the schema.
+/// The size of a slow job's batches. Small batches are the expensive case, because each command repeats the schema.
 const VALUES_PER_COMMAND: usize = 50;
 
 fn all_fields() -> Option<StoredSchema> {
     schema(SHARPNESS, &[FIRST, SECOND, SHARPNESS])
 }
 
-/// The images `i0`, `i1` and so on, with two embeddings each. Their attribute `n` is 0 at first.
+/// A collection of the images `i0`, `i1` and so on, each with two embeddings and an attribute `n` that starts at 0.
 struct Photos {
     state: ImageState,
     dir: TempDir,
@@ -29,9 +29,10 @@ struct Photos {
 }
 
 impl Photos {
-    /// Returns once the graphs have all of them.
+    /// Writes `count` images, and waits until they are all indexed.
     fn new(count: usize) -> Self {
-        let (dir, rng) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(seed()));
+        let dir = tempfile::tempdir().unwrap();
+        let rng = &mut StdRng::seed_from_u64(seed());
         let mut photos = Self {
             state: open(&dir),
             dir,
@@ -51,7 +52,7 @@ impl Photos {
         photos
     }
 
-    /// Returns the size of the command in the log.
+    /// Applies a command, and returns its encoded size in bytes.
     fn run(&mut self, command: Command) -> usize {
         self.index += 1;
         let bytes = encode("", UID, command.clone()).len();
@@ -66,30 +67,34 @@ impl Photos {
             .collect()
     }
 
-    /// Gives each image its number as its sharpness. Returns the size of the commands.
+    /// Sets the sharpness of each image to its number. Returns the total size of the commands in bytes.
     fn set_sharpness(&mut self, images: Range<usize>) -> usize {
         let computed = |(n, doc): (usize, DocId)| ComputedValue {
             doc,
             value: values::of_scalar(&float(n as f64)),
             ..ComputedValue::default()
         };
-        let all = Vec::from_iter(images.clone().zip(self.docs(images)).map(computed));
-        let set = |some: &[ComputedValue]| SetFields {
+        let all: Vec<_> = images.clone().zip(self.docs(images)).map(computed).collect();
+        let set = |batch: &[ComputedValue]| SetFields {
             schema: all_fields(),
             field_id: SHARPNESS,
-            values: some.to_vec(),
+            values: batch.to_vec(),
         };
         all.chunks(VALUES_PER_COMMAND)
-            .map(|some| self.run(Command::SetFields(set(some))))
+            .map(|batch| self.run(Command::SetFields(set(batch))))
             .sum()
     }
 
     fn set_n(&mut self, images: Range<usize>, n: i64) {
-        let all = Vec::from_iter(images.map(|at| update(&format!("i{at}"), ATTRIBUTES, attributes_value(numbered(n)))));
-        all.chunks(1_000)
-            .for_each(|some| _ = self.run(put_in(all_fields(), some.to_vec())));
+        let all: Vec<_> = images
+            .map(|i| update(&format!("i{i}"), ATTRIBUTES, attributes_value(numbered(n))))
+            .collect();
+        for batch in all.chunks(1_000) {
+            self.run(put_in(all_fields(), batch.to_vec()));
+        }
     }
 
+    /// The number of images that match each filter.
     fn counts<const N: usize>(&self, filters: [&str; N]) -> [usize; N] {
         filters.map(|text| {
             self.state
@@ -109,12 +114,12 @@ impl Photos {
             .collect()
     }
 
-    /// Of each vector index: its rows in the graph, those that wait, those that are removed, and its newest version.
+    /// For each vector index: its number of graph rows, unindexed rows and removed rows, and its watermark.
     fn vector_indexes(&self) -> Vec<(usize, usize, usize, u64)> {
         let all = self.state.data().collections.live(UID).unwrap().all_vectors();
         all.iter()
-            .map(|one| one.index.stats())
-            .map(|one| (one.graph, one.unindexed, one.removed, one.watermark))
+            .map(|vector| vector.index.stats())
+            .map(|stats| (stats.graph, stats.unindexed, stats.removed, stats.watermark))
             .collect()
     }
 
@@ -132,10 +137,13 @@ impl Photos {
 
 fn set_a_field_and_an_attribute(count: usize) {
     let mut photos = Photos::new(count);
-    let (docs, indexes, before) = (photos.docs(0..count), photos.vector_indexes(), photos.table());
+    let docs = photos.docs(0..count);
+    let indexes = photos.vector_indexes();
+    let before = photos.table();
     assert_eq!(indexes.len(), 2);
 
-    let (logged, after) = (photos.set_sharpness(0..count), photos.table());
+    let logged = photos.set_sharpness(0..count);
+    let after = photos.table();
     let written = after.iter().filter(|(key, value)| before.get(*key) != Some(*value));
     let stored: usize = written.map(|(key, value)| key.len() + value.len()).sum();
     assert!(before.keys().all(|key| after.contains_key(key)), "an entry was removed");
@@ -153,7 +161,7 @@ fn set_a_field_and_an_attribute(count: usize) {
         photos.counts(["sharpness >= 0", "n = 0", "n = 1"]),
         [count, 10, count - 10]
     );
-    assert!(photos.docs(0..count) == docs, "an image has another document");
+    assert!(photos.docs(0..count) == docs, "the document id of an image changed");
     assert_eq!(photos.vector_indexes(), indexes);
     let stats = photos.state.stats();
     assert_eq!((stats.tombstones, stats.unindexed), (0, 0));
@@ -171,12 +179,12 @@ fn nightly_setting_a_field_of_100_000_images_writes_under_200_bytes_for_each() {
 }
 
 #[test]
-fn an_attribute_outlasts_a_field_of_its_name() {
+fn an_attribute_survives_the_drop_of_a_field_with_the_same_name() {
     let mut photos = Photos::new(5);
-    let namesake = attributes_value([("sharpness".to_owned(), float(-1.0))].into());
+    let same_name = attributes_value([("sharpness".to_owned(), float(-1.0))].into());
     photos.run(put_in(
         schema(SECOND, &[FIRST, SECOND]),
-        vec![update("i3", ATTRIBUTES, namesake)],
+        vec![update("i3", ATTRIBUTES, same_name)],
     ));
     photos.set_sharpness(0..5);
     let filters = ["sharpness = -1", "sharpness >= 0"];

@@ -1,4 +1,4 @@
-//! A group of the simulation.
+//! A simulated Raft group with two replicas.
 
 use bytes::Bytes;
 use omma_proto::internal::v1::ImageOutcome;
@@ -7,13 +7,23 @@ use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateMachine};
 use crate::images::apply::command::decode_outcome;
 use crate::images::tests::simulation::Replica;
 
-/// One group: its log, its replicas, and which of them leads.
+/// A group's log, its replicas, and the position of its leader among them.
 pub(super) struct Group {
     pub(super) log: Vec<Bytes>,
+    /// A replica is `None` only while it is restarted.
     pub(super) replicas: Vec<Option<Replica>>,
     pub(super) leader: usize,
-    /// A snapshot on its way to the follower.
-    pub(super) transfer: Option<(Bytes, u64, SnapshotChunks, Vec<Bytes>)>,
+    pub(super) transfer: Option<Transfer>,
+}
+
+/// A snapshot that is being sent to the follower.
+pub(super) struct Transfer {
+    raft: Bytes,
+    /// The applied index of the snapshot.
+    applied: u64,
+    /// The chunks that have not been read yet.
+    chunks: SnapshotChunks,
+    received: Vec<Bytes>,
 }
 
 impl Group {
@@ -25,16 +35,16 @@ impl Group {
         self.replica(self.leader)
     }
 
-    /// Applies entries and returns the outcome of the last one.
-    pub(super) fn apply(&self, i: usize, most: usize) -> Option<Bytes> {
+    /// Applies up to `limit` pending entries to replica `i`, and returns the outcome of the last one.
+    pub(super) fn apply(&self, i: usize, limit: usize) -> Option<Bytes> {
         let replica = self.replica(i);
         let after = replica.applied();
-        let commands = self.log.iter().skip(after as usize).take(most);
+        let commands = self.log.iter().skip(after as usize).take(limit);
         let entries: Vec<_> = (after + 1..)
             .zip(commands)
-            .map(|(index, c)| CommittedEntry {
+            .map(|(index, command)| CommittedEntry {
                 index,
-                command: Some(c.clone()),
+                command: Some(command.clone()),
             })
             .collect();
         let last = entries.last()?.index;
@@ -45,32 +55,34 @@ impl Group {
             .pop()
     }
 
+    /// Appends a command to the log, applies it on the leader, and returns its outcome.
     pub(super) fn propose(&mut self, command: Bytes) -> ImageOutcome {
         self.log.push(command);
         decode_outcome(&self.apply(self.leader, usize::MAX).unwrap())
     }
 
+    /// Starts a snapshot transfer to a lagging follower, reads its next chunk, or installs it after the last chunk.
     pub(super) fn snapshot_step(&mut self) {
-        let other = 1 - self.leader;
-        match self.transfer.take() {
-            None if self.replica(other).applied() < self.leader().applied() => {
+        let follower = 1 - self.leader;
+        let Some(mut transfer) = self.transfer.take() else {
+            if self.replica(follower).applied() < self.leader().applied() {
                 let (raft, chunks) = self.leader().state.snapshot().unwrap();
-                self.transfer = Some((raft, self.leader().applied(), chunks, Vec::new()));
+                self.transfer = Some(Transfer {
+                    raft,
+                    applied: self.leader().applied(),
+                    chunks,
+                    received: Vec::new(),
+                });
             }
-            None => {}
-            Some((raft, at, mut chunks, mut read)) => match chunks.next() {
-                Some(chunk) => {
-                    read.push(chunk.unwrap());
-                    self.transfer = Some((raft, at, chunks, read));
-                }
-                None if at > self.replica(other).applied() => {
-                    self.replica(other)
-                        .state
-                        .install(raft, Box::new(read.into_iter().map(Ok)))
-                        .unwrap();
-                }
-                None => {}
-            },
+            return;
+        };
+
+        if let Some(chunk) = transfer.chunks.next() {
+            transfer.received.push(chunk.unwrap());
+            self.transfer = Some(transfer);
+        } else if transfer.applied > self.replica(follower).applied() {
+            let chunks = Box::new(transfer.received.into_iter().map(Ok));
+            self.replica(follower).state.install(transfer.raft, chunks).unwrap();
         }
     }
 }
