@@ -46,7 +46,8 @@ pub fn snapshot(store: &Store, bytes: &[u8]) {
 
 /// Decodes a stored value, whose type the first byte selects.
 ///
-/// The remaining bytes are decoded twice: unchanged, and wrapped in a valid header and checksum so that they reach the parser.
+/// The remaining bytes are decoded twice: unchanged, and wrapped in a valid header and checksum so that they reach the
+/// parser.
 pub fn stored(bytes: &[u8]) {
     let Some((kind, bytes)) = bytes.split_first() else {
         return;

@@ -95,7 +95,8 @@ impl ImageState {
         self.replica.data()
     }
 
-    /// Returns a weak reference that tells whether any clone of this state still exists, for example in a running request.
+    /// Returns a weak reference that tells whether any clone of this state still exists, for example in a running
+    /// request.
     pub fn downgrade(&self) -> Weak<dyn Any + Send + Sync> {
         let replica: Weak<Replica> = Arc::downgrade(&self.replica);
         replica
@@ -223,7 +224,8 @@ impl ImageState {
         vectors.iter().map(|vector| vector.index.unindexed()).max().unwrap_or(0)
     }
 
-    /// Whether updates to a collection's attribute index are queued in memory, behind a slow read or the drop of a field.
+    /// Whether updates to a collection's attribute index are queued in memory, behind a slow read or the drop of a
+    /// field.
     pub(crate) fn has_deferred(&self, uid: u64) -> bool {
         let data = self.data();
         data.collections.live(uid).is_some_and(|indexes| {

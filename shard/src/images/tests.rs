@@ -70,7 +70,8 @@ pub(crate) fn unit(rng: &mut StdRng) -> Vec<f32> {
     embedding
 }
 
-/// The thumbnail size that the tests derive from an embedding. It is 0, meaning no thumbnail, for about half of the images.
+/// The thumbnail size that the tests derive from an embedding. It is 0, meaning no thumbnail, for about half of the
+/// images.
 fn thumbnail_bytes(embedding: &[f32]) -> usize {
     (embedding[0] * 100.0).max(0.0) as usize
 }
@@ -143,7 +144,8 @@ impl History {
         log
     }
 
-    /// Asserts that `state` matches the model: the same counts and embeddings, and each image is its own nearest neighbor.
+    /// Asserts that `state` matches the model: the same counts and embeddings, and each image is its own nearest
+    /// neighbor.
     fn check(&self, state: &ImageState) {
         let thumbnails: usize = self.model.values().map(|embedding| thumbnail_bytes(embedding)).sum();
         let stats = state.stats();

@@ -184,7 +184,8 @@ impl<'a> PendingChanges<'a> {
         outcomes::find_by_request(&self.staged, self.forgotten, scope, request_id)
     }
 
-    /// Whether a collection is dropped, taking this batch into account. `None` if this group has never seen the collection.
+    /// Whether a collection is dropped, taking this batch into account. `None` if this group has never seen the
+    /// collection.
     pub(super) fn is_dropped(&self, uid: u64) -> Option<bool> {
         let changed = self.collections.get(&uid).map(|collection| collection.dropped);
         changed.or_else(|| self.data.collections.stored(uid).map(|collection| collection.dropped))
@@ -210,7 +211,8 @@ impl<'a> PendingChanges<'a> {
     }
 }
 
-/// Whether an outcome is stored for retries. A rejection is not stored if the request will be sent again and may succeed.
+/// Whether an outcome is stored for retries. A rejection is not stored if the request will be sent again and may
+/// succeed.
 fn is_final(outcome: &ImageOutcome, request_scope: u64) -> bool {
     match outcome.refusal() {
         // The images belong to another group now, or will arrive here later.

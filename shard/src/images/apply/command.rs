@@ -39,7 +39,8 @@ pub fn decode_outcome(outcome: &Bytes) -> ImageOutcome {
     ImageOutcome::decode(outcome.clone()).unwrap_or_else(|_| rejected(ImageRefusal::Invalid))
 }
 
-/// A 16-byte hash of what the client sent. It distinguishes a retry from a different request that reuses the request id.
+/// A 16-byte hash of what the client sent. It distinguishes a retry from a different request that reuses the request
+/// id.
 pub(in crate::images) fn fingerprint(command: &Command) -> Bytes {
     let mut hasher = blake3::Hasher::new();
     match command {
@@ -95,7 +96,8 @@ pub(in crate::images) fn slot_of_part(part: u64) -> u16 {
     (part >> PART_BITS) as u16
 }
 
-/// Computes one *part* for each image of a request: a 64-bit value with the image's slot and a fingerprint of its write.
+/// Computes one *part* for each image of a request: a 64-bit value with the image's slot and a fingerprint of its
+/// write.
 ///
 /// Parts let a group recognize a retry even if a slot move has changed how the request is split across groups.
 pub(in crate::images) fn parts(command: &Command) -> Vec<u64> {

@@ -51,7 +51,8 @@ impl PendingChanges<'_> {
         Ok(retry::delete_outcome(existed))
     }
 
-    /// Deletes an image on behalf of a slot move, without checking that its slot is writable. Returns whether it existed.
+    /// Deletes an image on behalf of a slot move, without checking that its slot is writable. Returns whether it
+    /// existed.
     pub(super) fn delete_id(&mut self, uid: u64, id: &str) -> Result<bool, StateError> {
         if self.is_dropped(uid) != Some(false) {
             return Ok(false);

@@ -71,7 +71,8 @@ impl PendingChanges<'_> {
         Ok(ImageOutcome::default())
     }
 
-    /// Stores the events and log heads of a group that has given up its last slots. Events that already exist are skipped.
+    /// Stores the events and log heads of a group that has given up its last slots. Events that already exist are
+    /// skipped.
     pub(super) fn adopt_events(&mut self, uid: u64, adopt: AdoptEvents) -> Result<ImageOutcome, StateError> {
         let schema = adopt.schema.unwrap_or_default();
         if schema.last_id == 0 || is_malformed(&schema, &[]) || adopt.events.len() > RECORDS_PER_COMMAND {

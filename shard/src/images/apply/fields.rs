@@ -23,9 +23,9 @@ use crate::images::store::keys::{self, Version};
 impl PendingChanges<'_> {
     /// Merges the schema `new` into the collection's schema.
     ///
-    /// Field ids only grow, so the merge is safe even if `new` is stale. A field above the collection's `last_id` is added.
-    /// A field that `new` lacks is dropped only if its id is at most `new.last_id`. The values of dropped fields are removed
-    /// in the background.
+    /// Field ids only grow, so the merge is safe even if `new` is stale. A field above the collection's `last_id` is
+    /// added. A field that `new` lacks is dropped only if its id is at most `new.last_id`. The values of dropped fields
+    /// are removed in the background.
     pub(super) fn set_schema(&mut self, uid: u64, new: &StoredSchema) -> Result<(), ImageRefusal> {
         if self.is_dropped(uid) == Some(true) {
             return Err(ImageRefusal::CollectionDropped);
@@ -131,8 +131,8 @@ impl PendingChanges<'_> {
 impl Writer<'_, '_> {
     /// Writes the `new` values of `field` and its dependent fields to a document. An empty value removes the old one.
     ///
-    /// Returns `Unspecified`, and writes nothing, if the field or the document is gone, the slot is not writable, or the
-    /// input of the computation has changed since the job read it.
+    /// Returns `Unspecified`, and writes nothing, if the field or the document is gone, the slot is not writable, or
+    /// the input of the computation has changed since the job read it.
     fn set_computed(
         &mut self,
         version: Version,

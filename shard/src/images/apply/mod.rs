@@ -1,8 +1,9 @@
 //! Applies committed Raft entries to the replica.
 //!
 //! Applying has two phases. First, [`changes`] computes the effect of each command in memory. It depends only on the
-//! current state and the command, so every replica reaches the same result. Then the whole batch is written to the table
-//! and the indexes, and becomes visible to reads atomically. [`retry`] ensures that a retried request takes effect once.
+//! current state and the command, so every replica reaches the same result. Then the whole batch is written to the
+//! table and the indexes, and becomes visible to reads atomically. [`retry`] ensures that a retried request takes
+//! effect once.
 
 mod changes;
 pub mod command;
@@ -62,7 +63,8 @@ pub(super) fn apply(data: &ReplicaData, entries: &[CommittedEntry], raft: &Bytes
     Ok(outcomes)
 }
 
-/// Writes the changes of all entries up to log index `applied`, and makes them visible. The caller holds the apply lock.
+/// Writes the changes of all entries up to log index `applied`, and makes them visible. The caller holds the apply
+/// lock.
 fn commit(data: &ReplicaData, changes: PendingChanges<'_>, applied: u64, raft: &Bytes) -> Result<(), StateError> {
     let PendingChanges {
         staged,

@@ -25,7 +25,8 @@ use crate::images::store::keys::{self, Version};
 use crate::images::{Document, Expiry, schema_of};
 
 impl PendingChanges<'_> {
-    /// Applies a batch of writes. A rejection applies to the whole batch; other preconditions are checked for each image.
+    /// Applies a batch of writes. A rejection applies to the whole batch; other preconditions are checked for each
+    /// image.
     pub(super) fn put(&mut self, uid: u64, index: u64, put: PutRecords) -> Result<ImageOutcome, StateError> {
         let PutRecords {
             schema,

@@ -17,11 +17,12 @@ use super::command::{RECORDS_PER_COMMAND, decode_outcome, rejected};
 
 /// Number of stored outcomes at which a request id stops accepting new images.
 const MAX_OUTCOMES: usize = 1024;
-/// Total number of parts in its stored outcomes above which a request id stops accepting new images. It exceeds the size
-/// of a command, because an image can appear in the outcomes of several attempts.
+/// Total number of parts in its stored outcomes above which a request id stops accepting new images. It exceeds the
+/// size of a command, because an image can appear in the outcomes of several attempts.
 const MAX_PARTS: usize = 2 * RECORDS_PER_COMMAND;
 
-/// The effect of a request on one image: a `PutEffect` for a write; for a delete, 1 if the image existed and 0 otherwise.
+/// The effect of a request on one image: a `PutEffect` for a write; for a delete, 1 if the image existed and 0
+/// otherwise.
 pub(in crate::images) type Effect = i32;
 
 /// Compares a request with the `stored` outcomes that have the same request id.
@@ -32,9 +33,9 @@ pub(in crate::images) type Effect = i32;
 /// Otherwise returns `Continue` with the known effect on each image, or `None` for an image that is new. The list is
 /// empty if there are no stored outcomes.
 ///
-/// `may_be_new` tells whether the image with a given part can be new although others in the request are known. Any image
-/// can be new if every stored outcome is partial or was imported from another group, because this group may not have
-/// received its whole share of the request yet.
+/// `may_be_new` tells whether the image with a given part can be new although others in the request are known. Any
+/// image can be new if every stored outcome is partial or was imported from another group, because this group may not
+/// have received its whole share of the request yet.
 pub(super) fn look_up(
     stored: &[StoredOutcome],
     fingerprint: &Bytes,

@@ -17,7 +17,8 @@ use crate::images::store::slots::Slots;
 use crate::images::store::{keys, outcomes};
 
 impl PendingChanges<'_> {
-    /// Runs `change` on a copy of the slot states. Stores the copy if `change` returns `Some`, and discards it otherwise.
+    /// Runs `change` on a copy of the slot states. Stores the copy if `change` returns `Some`, and discards it
+    /// otherwise.
     fn change_slots<T>(&mut self, change: impl FnOnce(&mut Slots) -> Option<T>) -> Option<T> {
         let mut slots = (*self.slots).clone();
         let changed = change(&mut slots)?;
@@ -73,7 +74,8 @@ impl PendingChanges<'_> {
                 if !arriving.contains(slot_of(&record.id)) {
                     continue;
                 }
-                // The image must inherit nothing from an earlier import of its id: the source may have deleted that one since.
+                // The image must inherit nothing from an earlier import of its id: the source may have deleted that one
+                // since.
                 self.delete_id(uid, &record.id)?;
                 self.writer(uid)
                     .put(keys::version(index, position), &record, 0, &Expiry::default())?;

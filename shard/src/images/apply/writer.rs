@@ -75,7 +75,8 @@ impl<'a> Writer<'_, 'a> {
         }
     }
 
-    /// Replaces the loaded values of `old` with `new`. Writes only the values that differ, and removes those not in `new`.
+    /// Replaces the loaded values of `old` with `new`. Writes only the values that differ, and removes those not in
+    /// `new`.
     ///
     /// If any filterable value changes, both `old` and `new` must contain all filterable values.
     pub(super) fn update(&mut self, old: &Document, version: Version, new: Values) {

@@ -1,10 +1,11 @@
 //! A size-bounded cache of decoded image ids and embeddings.
 //!
 //! A search rescores its candidates with their stored embeddings. Reading one from the store takes two lookups of a few
-//! microseconds each, mostly spent on CPU cache misses. For all candidates together, that costs more than the graph search.
+//! microseconds each, mostly spent on CPU cache misses. For all candidates together, that costs more than the graph
+//! search.
 //!
-//! Entries are keyed by version, and a version's value never changes, so they cannot become stale. The cache does not know
-//! in which snapshots a version is visible; the caller checks that.
+//! Entries are keyed by version, and a version's value never changes, so they cannot become stale. The cache does not
+//! know in which snapshots a version is visible; the caller checks that.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

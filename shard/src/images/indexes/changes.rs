@@ -1,8 +1,8 @@
 //! Updates to the indexes of a collection, and the queue of deferred updates to its attribute index.
 //!
 //! A read holds the attribute index's lock while it evaluates a filter, and a client can send a filter that is slow. If
-//! applying entries waited for that lock, every collection in the group would stall. Instead the updates are queued, and
-//! the next read of the collection applies them first. Dropping a field is always deferred, because it scans the
+//! applying entries waited for that lock, every collection in the group would stall. Instead the updates are queued,
+//! and the next read of the collection applies them first. Dropping a field is always deferred, because it scans the
 //! attributes of all images.
 
 use omma_common::file_attributes::Attributes;
@@ -133,8 +133,8 @@ impl Indexes {
         Ok(())
     }
 
-    /// Applies the queued updates up to log index `applied`, unless the attribute index is locked. Returns whether the index
-    /// is now up to date.
+    /// Applies the queued updates up to log index `applied`, unless the attribute index is locked. Returns whether the
+    /// index is now up to date.
     pub(in crate::images) fn try_catch_up(&self, applied: u64) -> Result<bool, StateError> {
         if !self.is_behind(applied) {
             return Ok(true);
@@ -146,7 +146,8 @@ impl Indexes {
         Ok(true)
     }
 
-    /// Read-locks the attribute index, after applying the queued updates up to log index `applied`, which must be published.
+    /// Read-locks the attribute index, after applying the queued updates up to log index `applied`, which must be
+    /// published.
     pub(in crate::images) fn attributes_as_of(
         &self,
         applied: u64,
@@ -161,8 +162,8 @@ impl Indexes {
 impl Deferred {
     /// Returns updates that restore the client attributes that have the same name as a field that this batch drops.
     ///
-    /// A write that raced with the creation of a field may have set an attribute of the same name. Dropping the field removes
-    /// that name from the whole index, but the attribute must survive.
+    /// A write that raced with the creation of a field may have set an attribute of the same name. Dropping the field
+    /// removes that name from the whole index, but the attribute must survive.
     fn restore_shadowed_attributes(&self, uid: u64) -> Result<Vec<IndexChange>, StateError> {
         let mut updates = Vec::new();
         for change in &self.changes {

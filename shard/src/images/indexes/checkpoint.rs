@@ -1,8 +1,8 @@
 //! Checkpoints: a collection's HNSW graphs and attribute index, saved to disk so that a restart need not rebuild them.
 //!
-//! Each checkpoint is a write-once directory named `<uid in hex>.<sequence number>`. Its data is written first, then its
-//! manifest, and only then is the previous checkpoint deleted. The newest checkpoint with a manifest is therefore complete,
-//! no matter when the process crashes. A corrupt checkpoint causes a rebuild, but never data loss.
+//! Each checkpoint is a write-once directory named `<uid in hex>.<sequence number>`. Its data is written first, then
+//! its manifest, and only then is the previous checkpoint deleted. The newest checkpoint with a manifest is therefore
+//! complete, no matter when the process crashes. A corrupt checkpoint causes a rebuild, but never data loss.
 
 use std::fs;
 use std::io::{ErrorKind, Write};
@@ -233,7 +233,8 @@ pub(in crate::images) fn remove(folder: &Path, uid: u64) -> Result<(), StateErro
     sync_folder(folder).map_err(with_path(folder))
 }
 
-/// Minimum number of new images for a new checkpoint. A smaller graph can be rebuilt about as quickly as it can be loaded.
+/// Minimum number of new images for a new checkpoint. A smaller graph can be rebuilt about as quickly as it can be
+/// loaded.
 pub(in crate::images) const MIN_NEW_IMAGES: usize = 2_000;
 
 /// Whether a new checkpoint is due for graphs that now hold `graph` images.

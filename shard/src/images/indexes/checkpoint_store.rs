@@ -1,8 +1,8 @@
 //! Stores the *parts* of a checkpoint, which are byte streams, in a write-once sled database. No other file uses sled.
 //!
-//! On corrupt files, sled can hang or allocate memory without bound. The digest of its large files is therefore verified
-//! before sled opens them. sled rewrites its few small files on every open, so these cannot be checksummed. Instead their
-//! contents are saved with the digest, and restored before each open.
+//! On corrupt files, sled can hang or allocate memory without bound. The digest of its large files is therefore
+//! verified before sled opens them. sled rewrites its few small files on every open, so these cannot be checksummed.
+//! Instead their contents are saved with the digest, and restored before each open.
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Error, ErrorKind, Read, Result, Write};
@@ -17,14 +17,15 @@ use xxhash_rust::xxh3::Xxh3;
 
 type Db = sled::Db<LEAF_FANOUT>;
 
-/// Number of entries in a sled leaf. Changing one entry rewrites its whole leaf. This value is part of the on-disk format.
+/// Number of entries in a sled leaf. Changing one entry rewrites its whole leaf. This value is part of the on-disk
+/// format.
 const LEAF_FANOUT: usize = 16;
 /// Number of bytes of a part stored in one entry. Smaller entries are slow to write.
 const CHUNK_BYTES: usize = 8 << 10;
 /// Number of entries after which the database is closed and reopened.
 ///
-/// sled keeps much of what it has written in memory until it is closed, regardless of flushes and cache size. Tests use a
-/// small value so that they all exercise reopening.
+/// sled keeps much of what it has written in memory until it is closed, regardless of flushes and cache size. Tests use
+/// a small value so that they all exercise reopening.
 const CHUNKS_PER_OPENING: u32 = if cfg!(test) { 64 } else { 4096 };
 /// Number of entries between flushes. A flush copies the data that it writes, so this bounds its memory.
 const CHUNKS_PER_FLUSH: u32 = CHUNKS_PER_OPENING / 4;
@@ -43,10 +44,11 @@ pub(in crate::images) fn memory_bytes(bytes: usize) -> usize {
     (2 * bytes).min(MAX_MEMORY_BYTES)
 }
 
-/// Durably writes `parts` parts into `folder`, which must not exist. Returns what [`read`] needs to verify and open them.
+/// Durably writes `parts` parts into `folder`, which must not exist. Returns what [`read`] needs to verify and open
+/// them.
 ///
-/// `fill` is called with each part number in descending order. It should write in large pieces, since each write becomes
-/// at least one entry.
+/// `fill` is called with each part number in descending order. It should write in large pieces, since each write
+/// becomes at least one entry.
 pub(in crate::images) fn write(
     folder: &Path,
     parts: u8,
@@ -299,7 +301,8 @@ mod tests {
 
     use super::*;
 
-    /// Leaves that compress differently are stored in different files. Some of these then have holes, which invite compaction.
+    /// Leaves that compress differently are stored in different files. Some of these then have holes, which invite
+    /// compaction.
     #[test]
     fn a_database_still_passes_its_digest_check_after_being_read() {
         for chunks in [20, 70, 150, 200, 290, 420] {

@@ -36,7 +36,8 @@ pub(crate) struct Indexes {
     pub(in crate::images) deferred: Mutex<VecDeque<Deferred>>,
     /// What the newest checkpoint covers.
     pub(in crate::images) covered: Mutex<CheckpointExtent>,
-    /// Approximate number of documents under [`keys::changed_documents`](crate::images::store::keys::changed_documents).
+    /// Approximate number of documents under
+    /// [`keys::changed_documents`](crate::images::store::keys::changed_documents).
     pub(in crate::images) changed: AtomicU64,
     /// The collection as of the checkpoint from which these indexes were loaded; the default value if there was none.
     pub(in crate::images) restored: StoredCollection,
@@ -130,8 +131,8 @@ impl Indexes {
     /// Approximate memory of all indexes, with ids and attributes, in bytes.
     pub(in crate::images) fn memory_bytes(&self) -> u64 {
         let vectors: usize = self.all_vectors().iter().map(|vector| vector.memory_bytes()).sum();
-        // A recursive read does not queue behind a writer that is waiting for a slow read. The timeout avoids waiting for the
-        // drop of a field; the last measured size is used instead.
+        // A recursive read does not queue behind a writer that is waiting for a slow read. The timeout avoids waiting
+        // for the drop of a field; the last measured size is used instead.
         if let Some(attributes) = self.attributes.try_read_recursive_for(MEASURE_LOCK_TIMEOUT) {
             self.attribute_bytes.store(attributes.memory_bytes(), Ordering::Relaxed);
         }
@@ -155,7 +156,8 @@ impl Indexes {
     }
 }
 
-/// The position of an image in the cluster-wide insertion order: its creation time, with a hash of its id to break ties.
+/// The position of an image in the cluster-wide insertion order: its creation time, with a hash of its id to break
+/// ties.
 ///
 /// The position does not change when the image is replaced or moves to another group.
 pub(in crate::images) fn inserted(record: &StoredRecord) -> Inserted {

@@ -18,8 +18,8 @@ const DEFAULT_RECORD_CACHE_BYTES: usize = 16 << 20;
 /// Settings of a replica's image state.
 #[derive(Debug, Clone)]
 pub struct ImagesConfig {
-    /// Scalar quantization for collections that do not choose one; `None` selects the default. Hits are always rescored with
-    /// the stored embeddings.
+    /// Scalar quantization for collections that do not choose one; `None` selects the default. Hits are always rescored
+    /// with the stored embeddings.
     pub precision: Option<omma_index::Quantization>,
     /// Number of threads that build the graph of one collection while no search is running.
     pub index_threads: usize,
@@ -62,7 +62,8 @@ impl Default for ImagesConfig {
 }
 
 impl ImagesConfig {
-    /// The index configuration for `field`, or `None` if the collection has no such field or it does not hold embeddings.
+    /// The index configuration for `field`, or `None` if the collection has no such field or it does not hold
+    /// embeddings.
     pub(in crate::images) fn index(&self, stored: &StoredCollection, field: FieldId) -> Option<IndexConfig> {
         let schema = schema_of(stored);
         let field = schema.fields.get(&field).filter(|field| has_embeddings(field))?;

@@ -1,8 +1,8 @@
 //! The vector index of one field.
 //!
 //! The index is keyed by the version of each value, so the old and the new embeddings of a document can coexist. The
-//! version usually equals the document id; [`LaterVersions`] maps the exceptions. A removed value is first *retired*: it
-//! stays in the index, hidden from new snapshots, until no older snapshot needs it.
+//! version usually equals the document id; [`LaterVersions`] maps the exceptions. A removed value is first *retired*:
+//! it stays in the index, hidden from new snapshots, until no older snapshot needs it.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::RangeInclusive;
@@ -129,8 +129,8 @@ impl VectorIndex {
         self.index.search(query, &SearchOptions { allowed, ..options }, exact)
     }
 
-    /// Quantizes the index to compact codes if it is large, or if the node's memory is filling up and there is still room for
-    /// the conversion. Returns whether it did.
+    /// Quantizes the index to compact codes if it is large, or if the node's memory is filling up and there is still
+    /// room for the conversion. Returns whether it did.
     pub(in crate::images) fn shorten_if_due(&self, memory: &Memory) -> bool {
         self.index.shorten_if_due(memory.is_half_full())
     }
@@ -172,7 +172,8 @@ impl AllowList for AllowedVersions<'_> {
     }
 
     fn count(&self, within: RangeInclusive<u64>, key_count: usize) -> usize {
-        /// From this many documents on, the count is estimated: sorting their keys would take longer than most searches.
+        /// From this many documents on, the count is estimated: sorting their keys would take longer than most
+        /// searches.
         const EXACT_COUNT_LIMIT: usize = 50_000;
         match self.docs.len() {
             ..EXACT_COUNT_LIMIT => self.keys(within).len(),

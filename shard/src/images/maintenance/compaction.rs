@@ -26,8 +26,8 @@ pub(super) struct LastApplied {
     pub(super) time: Instant,
 }
 
-/// Whether a compaction is due, which it is after a third of the table has been removed. An idle table therefore takes at
-/// most 1.5 times the space of its contents.
+/// Whether a compaction is due, which it is after a third of the table has been removed. An idle table therefore takes
+/// at most 1.5 times the space of its contents.
 fn is_due(removed_bytes: u64, table_bytes: u64) -> bool {
     removed_bytes >= (table_bytes / 3).max(MIN_REMOVED)
 }

@@ -108,8 +108,8 @@ pub(super) fn invalidate_checkpoint(data: &ReplicaData, collection: &Indexes) ->
         return Ok(());
     }
 
-    // The collection is too small to get a new checkpoint. Delete the change lists last: a restart needs them for as long
-    // as the old checkpoint exists.
+    // The collection is too small to get a new checkpoint. Delete the change lists last: a restart needs them for as
+    // long as the old checkpoint exists.
     checkpoint::remove(&data.checkpoints, collection.uid)?;
     *collection.covered.lock() = checkpoint::CheckpointExtent::default();
     Obsolete::find(data, collection)?.delete(data, collection)

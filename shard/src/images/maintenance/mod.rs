@@ -33,16 +33,16 @@ use crate::store::Batch;
 
 /// Number of images added to a graph before the thread moves on to the next collection.
 pub(super) const BATCH_SIZE: usize = 256;
-/// The wait after a round with no work. It doubles with each idle round, up to [`MAX_IDLE_WAIT`]. New images are searched
-/// exactly until they are indexed, so waiting does not reduce recall.
+/// The wait after a round with no work. It doubles with each idle round, up to [`MAX_IDLE_WAIT`]. New images are
+/// searched exactly until they are indexed, so waiting does not reduce recall.
 const MIN_IDLE_WAIT: Duration = Duration::from_millis(50);
 const MAX_IDLE_WAIT: Duration = Duration::from_secs(1);
 /// The wait after a failure, which avoids retrying in a tight loop on a full disk.
 const RETRY_WAIT: Duration = Duration::from_secs(5);
 /// Minimum interval between attempts to free memory while the node is at its memory limit.
 const RELEASE_INTERVAL: Duration = Duration::from_secs(10);
-/// Memory threshold above which a process runs only one rebuild, and one checkpoint, at a time. All groups of a node tend
-/// to gain and lose images together, so they would otherwise all start at once.
+/// Memory threshold above which a process runs only one rebuild, and one checkpoint, at a time. All groups of a node
+/// tend to gain and lose images together, so they would otherwise all start at once.
 const SMALL_WORK_BYTES: usize = 16 << 20;
 static LARGE_REBUILD: Mutex<()> = Mutex::new(());
 static LARGE_CHECKPOINT: Mutex<()> = Mutex::new(());
@@ -130,7 +130,8 @@ struct Schedule {
 impl Schedule {
     /// Whether long-running work on `vector` should continue.
     ///
-    /// It should not if the replica has stopped, a snapshot has replaced `data`, or the collection or field was dropped.
+    /// It should not if the replica has stopped, a snapshot has replaced `data`, or the collection or field was
+    /// dropped.
     fn is_needed(&self, replica: &Replica, data: &Arc<ReplicaData>, uid: u64, vector: &Arc<VectorIndex>) -> bool {
         let has_vector = |live: Arc<Indexes>| live.all_vectors().iter().any(|current| Arc::ptr_eq(current, vector));
         self.stopped.try_recv() == Err(TryRecvError::Empty)
@@ -228,7 +229,8 @@ fn release_memory_if_full(data: &ReplicaData, last: &mut Instant) -> Result<(), 
     Ok(())
 }
 
-/// Dequantizes, rebuilds and tunes a vector index, as far as each is due. Returns `false` if the index is no longer needed.
+/// Dequantizes, rebuilds and tunes a vector index, as far as each is due. Returns `false` if the index is no longer
+/// needed.
 fn optimize_index(
     replica: &Replica,
     data: &Arc<ReplicaData>,

@@ -15,8 +15,8 @@ const BATCH_SIZE: usize = 256;
 
 /// Removes a batch of forgotten outcomes from the table, and returns whether more may be left.
 ///
-/// `removed` is the log index up to which all outcomes have been removed, and is advanced by this call. Scanning from the
-/// start instead would have to skip the tombstones of all earlier removals.
+/// `removed` is the log index up to which all outcomes have been removed, and is advanced by this call. Scanning from
+/// the start instead would have to skip the tombstones of all earlier removals.
 pub(super) fn remove_forgotten(data: &ReplicaData, removed: &mut u64) -> Result<bool, StateError> {
     let _apply_lock = data.apply_lock.lock();
     let forgotten = data.forgotten.load(Ordering::Relaxed);

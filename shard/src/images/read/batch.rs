@@ -35,8 +35,8 @@ impl<R, F: Fn(u64) -> R> Reads<F> {
 
 /// Calls `read` for each of `keys`, and returns the results in the same order.
 ///
-/// The calling thread reads alone until it sees slow reads. It then adds workers from the runtime's blocking pool, since
-/// creating a thread would cost as much as a read. It never waits for a worker that has not started.
+/// The calling thread reads alone until it sees slow reads. It then adds workers from the runtime's blocking pool,
+/// since creating a thread would cost as much as a read. It never waits for a worker that has not started.
 pub(super) fn read_all<R: Send + 'static>(keys: &[u64], read: impl Fn(u64) -> R + Send + Sync + 'static) -> Vec<R> {
     let reads = Arc::new(Reads {
         keys: keys.to_vec(),
@@ -92,7 +92,8 @@ mod tests {
 
     use super::*;
 
-    /// Runs `count` slow reads, which panic on threads for which `is_broken` is true. Returns the number of threads used.
+    /// Runs `count` slow reads, which panic on threads for which `is_broken` is true. Returns the number of threads
+    /// used.
     fn read_slowly(count: u64, is_broken: impl Fn(ThreadId) -> bool + Send + Sync + 'static) -> usize {
         let slowly = move |key| {
             sleep(Duration::from_millis(5));

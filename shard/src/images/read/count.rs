@@ -1,5 +1,5 @@
-//! Counts the images that match a filter and their attribute values (facets), and finds the images for updates and deletes
-//! by filter.
+//! Counts the images that match a filter and their attribute values (facets), and finds the images for updates and
+//! deletes by filter.
 
 use omma_common::schema::built_in::ATTRIBUTES;
 use omma_common::schema::stored;
@@ -115,8 +115,8 @@ impl ImageState {
 
     /// Finds up to `limit` images in `slots` that match `filter`, after the document `cursor`.
     ///
-    /// Returns their document ids and image ids, and the number of matches that follow them. Fails unless all of `slots`
-    /// are writable.
+    /// Returns their document ids and image ids, and the number of matches that follow them. Fails unless all of
+    /// `slots` are writable.
     pub(crate) fn next_matching(
         &self,
         uid: u64,
@@ -136,7 +136,8 @@ impl ImageState {
         Ok((matches, after_cursor.saturating_sub(limit)))
     }
 
-    /// The mean size in bytes of an image's attributes, and the sum of the mean sizes of all fields. Does not read the table.
+    /// The mean size in bytes of an image's attributes, and the sum of the mean sizes of all fields. Does not read the
+    /// table.
     pub(crate) fn mean_bytes(&self, uid: u64) -> (usize, usize) {
         let mean = |totals: &FieldTotals| totals.bytes.checked_div(totals.image_count).unwrap_or(0) as usize;
         let Some(stored) = self.collection(uid) else {
@@ -148,8 +149,9 @@ impl ImageState {
         )
     }
 
-    /// The collection's [`largest_attribute_bytes`](omma_proto::internal::v1::StoredCollection::largest_attribute_bytes).
-    /// Does not read the table.
+    /// The collection's
+    /// [`largest_attribute_bytes`](omma_proto::internal::v1::StoredCollection::largest_attribute_bytes). Does not read
+    /// the table.
     pub(crate) fn largest_bytes(&self, uid: u64) -> usize {
         self.collection(uid)
             .map_or(0, |stored| stored.largest_attribute_bytes as usize)
@@ -162,7 +164,8 @@ impl ImageState {
 
     /// Evaluates `predicate` on the attribute index of a collection. Returns `false` if the collection has no indexes.
     ///
-    /// Returns `true` if the index cannot be brought up to date, so that the caller goes on to a read that reports the error.
+    /// Returns `true` if the index cannot be brought up to date, so that the caller goes on to a read that reports the
+    /// error.
     fn check_index(&self, uid: u64, predicate: impl FnOnce(&AttributeIndex) -> bool) -> bool {
         let data = self.data();
         let indexes = data.collections.live(uid);

@@ -52,7 +52,8 @@ fn events_after(
 }
 
 impl ImageState {
-    /// Reads the events of a subscription. For each of its logs, returns the head and up to `count` events after the cursor.
+    /// Reads the events of a subscription. For each of its logs, returns the head and up to `count` events after the
+    /// cursor.
     ///
     /// # Errors
     /// Fails if the table cannot be read.
@@ -92,8 +93,8 @@ impl ImageState {
 
     /// Finds a batch of events to remove from a collection.
     ///
-    /// `kept_from` maps a subscription id to the time, in microseconds since the Unix epoch, from which its events are kept.
-    /// It returns `None` for a deleted subscription, whose events and log heads are all removed.
+    /// `kept_from` maps a subscription id to the time, in microseconds since the Unix epoch, from which its events are
+    /// kept. It returns `None` for a deleted subscription, whose events and log heads are all removed.
     ///
     /// # Errors
     /// Fails if the table cannot be read.
@@ -108,7 +109,8 @@ impl ImageState {
             let room = MAX_EVENTS - old.expired.len() - old.orphaned.len();
             let kept_from = kept_from(place.subscription_id);
 
-            // Start at the beginning of the log: a head imported by one move may be ahead of events imported by an earlier one.
+            // Start at the beginning of the log: a head imported by one move may be ahead of events imported by an
+            // earlier one.
             for event in events_after(&table, uid, &head, 0).take(room) {
                 let event = event?;
                 match kept_from {
@@ -127,8 +129,8 @@ impl ImageState {
 
     /// Reads the next batch of events to hand over to another group.
     ///
-    /// `after` is the collection uid and position of the last exported event. Returns the uid of one collection with a batch
-    /// of its events, or `None` if no events are left.
+    /// `after` is the collection uid and position of the last exported event. Returns the uid of one collection with a
+    /// batch of its events, or `None` if no events are left.
     ///
     /// # Errors
     /// Fails if the table cannot be read.

@@ -1,4 +1,5 @@
-//! Looks up the outcome of earlier attempts of a write request, so that a retry can skip the work of preparing it again.
+//! Looks up the outcome of earlier attempts of a write request, so that a retry can skip the work of preparing it
+//! again.
 
 use std::sync::atomic::Ordering;
 
@@ -22,7 +23,8 @@ pub(crate) struct FirstTry {
 }
 
 impl ImageState {
-    /// Whether `request_id` has been used in `request_scope`, or in the collection `uid` if the scope is 0. Reads one key.
+    /// Whether `request_id` has been used in `request_scope`, or in the collection `uid` if the scope is 0. Reads one
+    /// key.
     pub(crate) fn knows_request(&self, request_scope: u64, uid: u64, request_id: &str) -> Result<bool, StateError> {
         let key = keys::request(outcomes::scope(request_scope, uid), request_id);
         Ok(!request_id.is_empty() && self.data().table.get(key)?.is_some())
@@ -38,8 +40,8 @@ impl ImageState {
         let data = self.data();
         let scope = outcomes::scope(header.request_scope, header.collection_uid);
 
-        // Read `forgotten` after taking the view. Outcomes are removed only after they are forgotten, so the view then has
-        // every outcome above that index.
+        // Read `forgotten` after taking the view. Outcomes are removed only after they are forgotten, so the view then
+        // has every outcome above that index.
         let applied = data.applied();
         let table = data.table.view();
         let forgotten = data.forgotten.load(Ordering::Relaxed);

@@ -14,8 +14,8 @@ use crate::images::store::etag;
 use crate::images::{DocId, Document, Expiry, image_count_of, schema_of};
 
 impl ImageState {
-    /// Whether the slots of all `ids` are currently writable. This check only avoids wasted work; the binding check happens
-    /// when the command is applied.
+    /// Whether the slots of all `ids` are currently writable. This check only avoids wasted work; the binding check
+    /// happens when the command is applied.
     pub fn may_write(&self, ids: &[String]) -> bool {
         let slots = self.data().slots();
         ids.iter().all(|id| slots.is_writable(slot_of(id)))
@@ -93,8 +93,8 @@ impl Snapshot {
         })
     }
 
-    /// Whether a document lacks a field that no job can compute from stored data, so that the client must send the image file
-    /// again. `loaded` holds the values that were already read.
+    /// Whether a document lacks a field that no job can compute from stored data, so that the client must send the
+    /// image file again. `loaded` holds the values that were already read.
     fn needs_picture(&self, doc: DocId, loaded: &Values) -> Result<bool, StateError> {
         let collection = self.collection();
         let lacks = |field| {

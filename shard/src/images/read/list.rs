@@ -18,8 +18,8 @@ use crate::images::store::keys;
 
 /// A page ends after its images exceed this size.
 const PAGE_BYTES: usize = 4 << 20;
-/// Maximum number of non-matching ids that a table scan skips before the attribute index is used instead. Skipping this many
-/// takes about a millisecond.
+/// Maximum number of non-matching ids that a table scan skips before the attribute index is used instead. Skipping this
+/// many takes about a millisecond.
 const MAX_SKIPPED: usize = 1_000;
 
 /// The parameters of a list request.

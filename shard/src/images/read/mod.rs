@@ -1,4 +1,5 @@
-//! The read operations of one replica. Each runs on a single [`snapshot`], so concurrent writes do not affect its result.
+//! The read operations of one replica. Each runs on a single [`snapshot`], so concurrent writes do not affect its
+//! result.
 
 mod batch;
 pub(super) mod count;

@@ -55,7 +55,8 @@ impl Rescorer<'_> {
             && (skipped.is_empty() || !skipped.contains(&self.vector.doc_of(version)))
     }
 
-    /// Reads and scores the embeddings of `versions`. The score is `None` if the value is gone or outside the requested slots.
+    /// Reads and scores the embeddings of `versions`. The score is `None` if the value is gone or outside the requested
+    /// slots.
     fn read_scores(&self, versions: &[Version]) -> Result<Vec<Option<Score>>, StateError> {
         if self.reads_records {
             let score = |record: Option<Arc<CachedRecord>>| {
@@ -150,7 +151,8 @@ impl Snapshot {
         Ok(top.into_sorted())
     }
 
-    /// The similarity between `embedding` and a document's value for `field`, or `None` if the document has no such value.
+    /// The similarity between `embedding` and a document's value for `field`, or `None` if the document has no such
+    /// value.
     pub(crate) fn score(&self, field: FieldId, embedding: &[f32], doc: DocId) -> Result<Option<Score>, StateError> {
         let Some(vector) = self.view.vectors.get(&field) else {
             return Ok(None);

@@ -1,4 +1,5 @@
-//! The query and result types of a nearest-neighbor search on one field, and the reader that loads candidates for rescoring.
+//! The query and result types of a nearest-neighbor search on one field, and the reader that loads candidates for
+//! rescoring.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -136,7 +137,8 @@ impl EmbeddingReader {
         Ok(Some(record))
     }
 
-    /// Scores one version of a document's embeddings. On a cache miss it does not read the record, and so caches nothing.
+    /// Scores one version of a document's embeddings. On a cache miss it does not read the record, and so caches
+    /// nothing.
     pub(super) fn score(&self, doc: DocId, version: Version, query: &[f32]) -> Result<Option<Score>, StateError> {
         match self.cache.get((self.collection.uid, self.field, version)) {
             Some(cached) => Ok(best_part(query, &cached.embeddings)),

@@ -1,7 +1,7 @@
 //! Measures search recall by repeating a query as an exact search, and counting the hits that the index missed.
 //!
-//! For a quantized index, the ground truth comes from an exhaustive search of its codes instead. Reading all of its full
-//! embeddings would take too long, and would evict the page cache.
+//! For a quantized index, the ground truth comes from an exhaustive search of its codes instead. Reading all of its
+//! full embeddings would take too long, and would evict the page cache.
 
 use omma_common::ids::FieldId;
 use omma_common::topk::TopK;
@@ -47,8 +47,8 @@ const RECORDS_PER_CHECK: usize = 256;
 impl ImageState {
     /// Measures the recall of one query. Images that were written or deleted after the query are ignored.
     ///
-    /// `may_continue` is called periodically, and may block to throttle the work. If it returns `false`, the measurement is
-    /// abandoned and the result is `None`.
+    /// `may_continue` is called periodically, and may block to throttle the work. If it returns `false`, the
+    /// measurement is abandoned and the result is `None`.
     ///
     /// # Errors
     /// Fails if the collection or the field is dropped, or if the table cannot be read.
@@ -107,7 +107,8 @@ impl ImageState {
 
 /// Scans all embeddings that are older than the query, and returns the top `k` scores in descending order.
 ///
-/// No iterator is open while `may_continue` blocks, because it would retain old data in the store (see [`Table::view`]).
+/// No iterator is open while `may_continue` blocks, because it would retain old data in the store (see
+/// [`Table::view`]).
 fn exact_scores(
     table: &Table,
     answered: &AnsweredQuery,
@@ -135,7 +136,8 @@ fn exact_scores(
     Ok(None)
 }
 
-/// Computes the recall of the `returned` scores against the best `k` of the `exact` scores, which are in descending order.
+/// Computes the recall of the `returned` scores against the best `k` of the `exact` scores, which are in descending
+/// order.
 fn compare(exact: &[f32], returned: &[f32], k: usize) -> Recall {
     let exact = &exact[..exact.len().min(k)];
     let Some(kth_score) = exact.last() else {

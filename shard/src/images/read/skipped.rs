@@ -25,7 +25,8 @@ const MAX_SCANNED: usize = 5_000;
 impl ImageState {
     /// Lists images like [`ImageState::list`], but only those that the job for `field` has skipped up to its `cursor`.
     ///
-    /// If the scan limit ends the page, the last entry has no image, and only carries the sort key at which to continue.
+    /// If the scan limit ends the page, the last entry has no image, and only carries the sort key at which to
+    /// continue.
     pub(crate) fn list_skipped(
         &self,
         uid: u64,

@@ -87,7 +87,8 @@ impl ImageState {
         Ok((snapshot, selected))
     }
 
-    /// Takes a snapshot that is not restricted to any slots. Reads by id use it, and check the slot of each id themselves.
+    /// Takes a snapshot that is not restricted to any slots. Reads by id use it, and check the slot of each id
+    /// themselves.
     pub(crate) fn snapshot_of(&self, uid: u64) -> Result<Snapshot, StateError> {
         let data = self.data();
         Ok(Snapshot {
@@ -200,8 +201,8 @@ impl Snapshot {
         self.images().attributes(doc)
     }
 
-    /// Returns up to `limit` documents from `selection` with the lowest image ids. Skips documents that `is_wanted` rejects,
-    /// and those outside the requested slots.
+    /// Returns up to `limit` documents from `selection` with the lowest image ids. Skips documents that `is_wanted`
+    /// rejects, and those outside the requested slots.
     pub(crate) fn first_by_id(
         &self,
         selection: &Selection,

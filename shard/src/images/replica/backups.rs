@@ -45,11 +45,12 @@ impl Backups {
 
     /// Registers a snapshot, and returns its id.
     ///
-    /// A tenant can use up to half of the capacity that other tenants are not using. Each snapshot may pin a memtable, so a
-    /// tenant gets only one if `memory` is low.
+    /// A tenant can use up to half of the capacity that other tenants are not using. Each snapshot may pin a memtable,
+    /// so a tenant gets only one if `memory` is low.
     ///
     /// # Errors
-    /// Returns [`StateError::TooManyBackups`] if the tenant has reached its limit, even after finished snapshots are dropped.
+    /// Returns [`StateError::TooManyBackups`] if the tenant has reached its limit, even after finished snapshots are
+    /// dropped.
     pub(in crate::images) fn open(
         &self,
         snapshot: BackupSnapshot,

@@ -21,8 +21,8 @@ struct Entry {
 #[derive(Default)]
 struct CollectionTable {
     entries: BTreeMap<u64, Entry>,
-    /// Uids of the dropped collections. They are kept forever, so that a delayed write cannot recreate its collection. Such
-    /// a write can arrive at any time, for example from a coordinator that was paused.
+    /// Uids of the dropped collections. They are kept forever, so that a delayed write cannot recreate its collection.
+    /// Such a write can arrive at any time, for example from a coordinator that was paused.
     dropped: BTreeSet<u64>,
     /// Dropped collections whose records may still be stored.
     awaiting_cleanup: BTreeSet<u64>,
@@ -90,8 +90,8 @@ impl Collections {
 
     /// Returns the indexes of a live collection, creating them if needed.
     ///
-    /// This does not change the counts or the digest. These are updated only after the records are stored, so that a failed
-    /// write does not look like divergence.
+    /// This does not change the counts or the digest. These are updated only after the records are stored, so that a
+    /// failed write does not look like divergence.
     pub(in crate::images) fn live_or_new(&self, uid: u64) -> Arc<Indexes> {
         if let Some(indexes) = self.live(uid) {
             return indexes;
@@ -129,7 +129,8 @@ impl Collections {
 
     /// Replaces the schemas, counts and digests of the `changed` collections.
     ///
-    /// Returns the indexes of dropped collections and fields. Freeing them is slow, so drop the result outside of any lock.
+    /// Returns the indexes of dropped collections and fields. Freeing them is slow, so drop the result outside of any
+    /// lock.
     #[must_use]
     pub(in crate::images) fn update(&self, changed: impl IntoIterator<Item = StoredCollection>) -> impl Sized {
         let mut table = self.0.write();

@@ -68,7 +68,8 @@ pub(super) struct Retired {
 }
 
 impl ReplicaData {
-    /// Opens or creates a generation, and recovers the indexes of its collections. Uses `preloaded` checkpoints if possible.
+    /// Opens or creates a generation, and recovers the indexes of its collections. Uses `preloaded` checkpoints if
+    /// possible.
     pub(super) fn open(
         store: &Store,
         group: GroupId,
@@ -126,7 +127,8 @@ impl ReplicaData {
         Ok(data)
     }
 
-    /// Writes a batch, and adds `bytes` to the count of removed data that triggers compaction. The caller holds the apply lock.
+    /// Writes a batch, and adds `bytes` to the count of removed data that triggers compaction. The caller holds the
+    /// apply lock.
     pub(in crate::images) fn apply_removing(&self, mut batch: Batch, bytes: u64) -> Result<(), StateError> {
         if bytes > 0 {
             let total = self.removed_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;

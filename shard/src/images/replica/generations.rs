@@ -11,8 +11,8 @@ use crate::group::state_machine::StateError;
 use crate::images::indexes::checkpoint;
 use crate::store::{Store, Table};
 
-/// How many earlier generations a restart looks for and removes. One is left behind if a reader outlasts the wait at the
-/// end of a snapshot installation.
+/// How many earlier generations a restart looks for and removes. One is left behind if a reader outlasts the wait at
+/// the end of a snapshot installation.
 const MAX_STALE_GENERATIONS: u64 = 16;
 
 /// Name of the table that maps each group to its current generation.
@@ -35,7 +35,8 @@ pub(in crate::images) fn current_generation(store: &Store, group: GroupId) -> Re
     value.map_or(Ok(0), |value| open_u64("catalog entry", &value))
 }
 
-/// Durably makes `generation` the current one. Its data is flushed first, so the catalog never points to incomplete data.
+/// Durably makes `generation` the current one. Its data is flushed first, so the catalog never points to incomplete
+/// data.
 pub(in crate::images) fn switch_generation(store: &Store, group: GroupId, generation: u64) -> Result<(), StateError> {
     store.flush()?;
     store

@@ -1,4 +1,5 @@
-//! Recovers the indexes of a collection at startup: loads the latest checkpoint, and replays later changes from the table.
+//! Recovers the indexes of a collection at startup: loads the latest checkpoint, and replays later changes from the
+//! table.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -24,8 +25,8 @@ use crate::store::TableView;
 const UPDATED_ONE_IN: u64 = 8;
 
 impl ReplicaData {
-    /// Builds indexes that match the collection's data in the table. If the checkpoint is corrupt, they are rebuilt from
-    /// scratch.
+    /// Builds indexes that match the collection's data in the table. If the checkpoint is corrupt, they are rebuilt
+    /// from scratch.
     pub(super) fn open_indexes(
         &self,
         stored: &StoredCollection,
@@ -63,8 +64,8 @@ impl ReplicaData {
         Ok(indexes)
     }
 
-    /// Returns the indexes in the latest checkpoint, or empty indexes if there is none. Uses `preloaded` instead of reading
-    /// the checkpoint if its configuration is still current.
+    /// Returns the indexes in the latest checkpoint, or empty indexes if there is none. Uses `preloaded` instead of
+    /// reading the checkpoint if its configuration is still current.
     fn load_checkpoint(&self, stored: &StoredCollection, preloaded: Option<Indexes>) -> Result<Indexes, StateError> {
         let has_current_config = |indexes: &Indexes| {
             let vectors = indexes.vectors.read();
@@ -84,8 +85,8 @@ impl ReplicaData {
 
     /// Replays into a vector index all removals, and all embeddings from version `watermark` on.
     ///
-    /// The index requires ascending versions. Embeddings written with their document are stored in version order, but those
-    /// written later are not, so the two sequences are merged.
+    /// The index requires ascending versions. Embeddings written with their document are stored in version order, but
+    /// those written later are not, so the two sequences are merged.
     fn catch_up_vector(
         &self,
         images: &Images<TableView>,
@@ -139,7 +140,8 @@ impl ReplicaData {
     }
 }
 
-/// Brings an attribute index from a checkpoint up to date. Returns the number of updates and removals logged in the table.
+/// Brings an attribute index from a checkpoint up to date. Returns the number of updates and removals logged in the
+/// table.
 fn catch_up_attributes(images: &Images<TableView>, index: &mut AttributeIndex) -> Result<u64, StateError> {
     let uid = images.collection.uid;
     let schema = images.schema();

@@ -35,7 +35,8 @@ impl Preloads {
         Self(Mutex::new(tasks))
     }
 
-    /// Waits for the preload of `group`, if there is one. Call this before anything else touches the group's checkpoints.
+    /// Waits for the preload of `group`, if there is one. Call this before anything else touches the group's
+    /// checkpoints.
     pub(crate) async fn take(&self, group: GroupId) -> Preloaded {
         let Some(preload) = self.0.lock().remove(&group) else {
             return Preloaded::new();
@@ -50,7 +51,8 @@ impl Preloads {
     }
 }
 
-/// Loads the checkpoints in `folder`. Unusable checkpoints are skipped silently; the replica reports them when it opens.
+/// Loads the checkpoints in `folder`. Unusable checkpoints are skipped silently; the replica reports them when it
+/// opens.
 pub(in crate::images) fn read(folder: &Path, generation: u64, config: &ImagesConfig) -> Preloaded {
     let mut uids = numbered_folders(folder, 16).unwrap_or_default();
     uids.dedup_by_key(|(uid, _)| *uid);

@@ -1,4 +1,5 @@
-//! Snapshot isolation: a read sees the table and the indexes at one applied index, while later entries are being applied.
+//! Snapshot isolation: a read sees the table and the indexes at one applied index, while later entries are being
+//! applied.
 //!
 //! A batch becomes visible when it is *published*. Each of the three structures provides isolation differently:
 //!
@@ -71,7 +72,8 @@ impl ReplicaData {
     /// Returns a view of a collection at the last published index.
     ///
     /// # Errors
-    /// Returns [`StateError::Dropped`] if the collection is dropped. A caller with a stale cluster map may not know that.
+    /// Returns [`StateError::Dropped`] if the collection is dropped. A caller with a stale cluster map may not know
+    /// that.
     pub(in crate::images) fn view(&self, uid: u64) -> Result<CollectionView, StateError> {
         let published = self.published.lock();
         let collection = self.collections.stored(uid).unwrap_or_else(|| {
@@ -197,7 +199,8 @@ impl ReplicaData {
         Ok(())
     }
 
-    /// Inserts new embeddings into the vector indexes. Marks removed embeddings as retired, and appends them to `retired`.
+    /// Inserts new embeddings into the vector indexes. Marks removed embeddings as retired, and appends them to
+    /// `retired`.
     fn change_vectors(
         &self,
         indexes: &Indexes,

@@ -25,7 +25,8 @@ impl RecentEvents {
         }
     }
 
-    /// Records that `subscriptions` received events in the batch that ends at log `index`. Call this before publishing it.
+    /// Records that `subscriptions` received events in the batch that ends at log `index`. Call this before publishing
+    /// it.
     pub(in crate::images) fn note(&mut self, index: u64, subscriptions: impl IntoIterator<Item = SubscriptionKey>) {
         self.last.extend(subscriptions.into_iter().map(|key| (key, index)));
         if self.last.len() > MAX_SUBSCRIPTIONS {

@@ -1,8 +1,9 @@
 //! An order-independent, incremental digest of a set of records. Replicas compare digests to detect divergence.
 //!
-//! Each record and each value is hashed to 128 bits with truncated BLAKE3. The digest of a set is the sum of these hashes
-//! modulo 2^128, so adding or removing an element takes one addition. This is the additive multiset hash "MSet-Add-Hash"
-//! of Clarke, Devadas, van Dijk, Gassend and Suh (2003). As used here it detects corruption, but not forgery.
+//! Each record and each value is hashed to 128 bits with truncated BLAKE3. The digest of a set is the sum of these
+//! hashes modulo 2^128, so adding or removing an element takes one addition. This is the additive multiset hash
+//! "MSet-Add-Hash" of Clarke, Devadas, van Dijk, Gassend and Suh (2003). As used here it detects corruption, but not
+//! forgery.
 
 use std::num::Wrapping;
 

@@ -29,7 +29,8 @@ fn stored_size(event: &StoredEvent) -> u64 {
     (size_of::<(u64, EventPlace)>() + event.encoded_len()) as u64
 }
 
-/// Adds an event or a log head to `batch`, and updates the size and digest of `collection`. The position must be unused.
+/// Adds an event or a log head to `batch`, and updates the size and digest of `collection`. The position must be
+/// unused.
 pub(in crate::images) fn write_event(batch: &mut Batch, collection: &mut StoredCollection, event: &StoredEvent) {
     batch.insert(
         keys::event(collection.uid, place_of(event)),

@@ -128,7 +128,8 @@ impl Slots {
         !self.held_slots.is_subset(requested)
     }
 
-    /// Whether a retried request may contain a new image in `slot`, even though its other images already have an outcome.
+    /// Whether a retried request may contain a new image in `slot`, even though its other images already have an
+    /// outcome.
     ///
     /// This holds in two cases. The slot came from another group, to which that part of the request may have been sent
     /// first. Or the slot is not writable here, in which case a later check rejects the write.
@@ -205,7 +206,8 @@ impl Slots {
         Some(())
     }
 
-    /// Advances the import cursor from `from` to `to` for a batch of `record_count` records, and returns the arriving slots.
+    /// Advances the import cursor from `from` to `to` for a batch of `record_count` records, and returns the arriving
+    /// slots.
     ///
     /// Returns `None`, and changes nothing, unless this is the next batch of the current move.
     pub(in crate::images) fn import(

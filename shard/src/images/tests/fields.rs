@@ -1,4 +1,5 @@
-//! Tests collections with several embedding fields: backfilling a field, which values an upsert keeps, and dropping a field.
+//! Tests collections with several embedding fields: backfilling a field, which values an upsert keeps, and dropping a
+//! field.
 
 use omma_common::ids::FieldId;
 use omma_common::schema::built_in::ATTRIBUTES;
@@ -24,7 +25,8 @@ fn embed(field: FieldId, content: u64) -> Vec<f32> {
     unit(&mut StdRng::seed_from_u64(content * 32 + u64::from(field)))
 }
 
-/// A write of an image with embeddings in `fields`. Its thumbnail encodes `content`, and its attribute `odd` is the parity.
+/// A write of an image with embeddings in `fields`. Its thumbnail encodes `content`, and its attribute `odd` is the
+/// parity.
 fn put_record(id: &str, content: u64, fields: &[FieldId]) -> PutRecord {
     let bytes = Bytes::from(content.to_le_bytes().to_vec());
     let embeddings = fields
@@ -40,7 +42,8 @@ fn put_record(id: &str, content: u64, fields: &[FieldId]) -> PutRecord {
     with_attributes(record, [("odd".to_owned(), float((content % 2) as f64))].into())
 }
 
-/// Simulates the backfill job: computes [`SECOND`] for up to `most` images that lack it. Returns the image ids and values.
+/// Simulates the backfill job: computes [`SECOND`] for up to `most` images that lack it. Returns the image ids and
+/// values.
 fn computed(state: &ImageState, most: usize) -> Vec<(String, ComputedValue)> {
     let compute = |document: Document| {
         let Document {
@@ -93,8 +96,8 @@ fn image(state: &ImageState, id: &str) -> GroupImage {
     state.get(UID, id, &[FIRST, SECOND, SUPPLIED]).unwrap().unwrap()
 }
 
-/// Asserts that each of `fields` indexes exactly the images in `contents`, and finds each image by its current content, with
-/// and without a filter.
+/// Asserts that each of `fields` indexes exactly the images in `contents`, and finds each image by its current content,
+/// with and without a filter.
 fn check(state: &ImageState, contents: &BTreeMap<String, u64>, fields: &[FieldId]) {
     for &field in fields {
         assert_eq!(

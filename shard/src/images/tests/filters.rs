@@ -256,7 +256,8 @@ fn filters_work_after_restarting_from_an_intact_or_corrupt_checkpoint() {
     check_after_restart("from a damaged one");
 }
 
-/// While an image is rewritten, a filter that it always matches must always find it, and one that it never matches must not.
+/// While an image is rewritten, a filter that it always matches must always find it, and one that it never matches must
+/// not.
 #[test]
 fn searches_never_miss_an_image_that_is_being_replaced() {
     let dir = tempfile::tempdir().unwrap();

@@ -49,7 +49,7 @@ fn list_all_ids(state: &ImageState, options: &ListOptions<'_>) -> Vec<String> {
             return ids;
         }
         let last = page.images.last().unwrap().sort_key.to_vec();
-        assert!(last > after, "a page excluded progress");
+        assert!(last > after, "a page without progress");
         after = last;
     }
 }

@@ -12,8 +12,8 @@ use crate::images::{Nearest, Scope, Snapshot};
 const IMAGES: usize = 200;
 const K: usize = 10;
 
-/// A write whose content digest is derived from its embedding, so that a new embedding creates a new document. In contrast,
-/// an [`update`] of the embedding keeps the content, and therefore the document.
+/// A write whose content digest is derived from its embedding, so that a new embedding creates a new document. In
+/// contrast, an [`update`] of the embedding keeps the content, and therefore the document.
 fn image(id: &str, embedding: &[f32]) -> PutRecord {
     let record = PutRecord {
         id: id.to_owned(),

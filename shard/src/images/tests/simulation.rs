@@ -43,7 +43,8 @@ pub(super) fn vector(rng: &mut StdRng) -> Vec<f32> {
 }
 
 impl Log {
-    /// Generates upserts and deletes of a few images. One entry in five retries an earlier request, and must have no effect.
+    /// Generates upserts and deletes of a few images. One entry in five retries an earlier request, and must have no
+    /// effect.
     fn generate(rng: &mut StdRng) -> Self {
         let mut log = Self {
             commands: Vec::new(),
@@ -226,7 +227,8 @@ impl Simulation {
         });
     }
 
-    /// Starts a transfer or reads its next chunk. After the last chunk, installs the snapshot unless the receiver has caught up.
+    /// Starts a transfer or reads its next chunk. After the last chunk, installs the snapshot unless the receiver has
+    /// caught up.
     fn advance_transfer(&mut self) {
         let Some(mut transfer) = self.transfer.take() else {
             return self.begin_transfer();

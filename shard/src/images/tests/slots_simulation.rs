@@ -7,8 +7,8 @@
 //! - Each image is readable in exactly one group.
 //! - The replicas of a group end in the same state, and both groups together match a plain map.
 //!
-//! Meanwhile a client deletes another collection, using a map that may predate the second group. No data of that collection
-//! may remain.
+//! Meanwhile a client deletes another collection, using a map that may predate the second group. No data of that
+//! collection may remain.
 //!
 //! Set `OMMA_SEED` to repeat one seed, or `OMMA_SIMULATIONS` to choose the number of seeds.
 
@@ -57,7 +57,7 @@ struct Simulation {
     moving: SlotMove,
     /// The slots that move.
     slots: SlotSet,
-    /// The collection uid and document id request which the purge of the source continues.
+    /// The collection uid and document id at which the purge of the source continues.
     purge_cursor: (u64, u64),
     purged: bool,
     move_finished: bool,
@@ -210,7 +210,8 @@ impl Simulation {
         }
     }
 
-    /// Checks the outcome for some `items` of a request against the model or their first outcome, and updates the model.
+    /// Checks the outcome for some `items` of a request against the model or their first outcome, and updates the
+    /// model.
     fn check_outcome(&mut self, request: usize, items: &[(String, Option<Vec<f32>>)], outcome: &ImageOutcome) {
         let actual: Vec<i32> = match items[0].1 {
             Some(_) => outcome.effects.clone(),

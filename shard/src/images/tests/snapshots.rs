@@ -176,8 +176,8 @@ fn a_state_serves_status_reads_while_it_installs_a_snapshot() {
         (1, 1)
     );
 
-    // Next, the follower opens the new generation, which looks for a checkpoint and reads every embedding. A named pipe in
-    // place of the checkpoint's manifest blocks it at that point.
+    // Next, the follower opens the new generation, which looks for a checkpoint and reads every embedding. A named pipe
+    // in place of the checkpoint's manifest blocks it at that point.
     let checkpoint = to.path().join(format!("checkpoints/1.1/{UID:016x}.1"));
     std::fs::create_dir_all(&checkpoint).unwrap();
     let pipe = checkpoint.join("manifest");

@@ -1,4 +1,4 @@
-//! Tests partial updates: changing stats value writes only that value, touches only its index, and survives a restart.
+//! Tests partial updates: changing one value writes only that value, touches only its index, and survives a restart.
 
 use std::ops::Range;
 

@@ -38,7 +38,8 @@ impl ImageState {
     /// If there are no changes, the batch has only its cursors, and `until` is 0 in the end cursor.
     ///
     /// # Errors
-    /// Returns [`StateError::SlotsMoved`] if this group is not exporting slots in that move. Fails if the table cannot be read.
+    /// Returns [`StateError::SlotsMoved`] if this group is not exporting slots in that move. Fails if the table cannot
+    /// be read.
     pub fn export(&self, move_id: u64, cursor: SlotCursor) -> Result<ExportSlotsResponse, StateError> {
         let data = self.data();
         let leaving = moving_slots(&data, move_id, &[SlotState::Leaving, SlotState::Frozen])?;
@@ -72,7 +73,8 @@ impl ImageState {
     /// `None` if no collection is left. Released slots get no new images, so a single pass finds them all.
     ///
     /// # Errors
-    /// Returns [`StateError::SlotsMoved`] if the slots of that move are not released. Fails if the table cannot be read.
+    /// Returns [`StateError::SlotsMoved`] if the slots of that move are not released. Fails if the table cannot be
+    /// read.
     pub fn next_purge(&self, move_id: u64, uid: u64, key: DocId) -> Result<Option<Purge>, StateError> {
         let data = self.data();
         let released = moving_slots(&data, move_id, &[SlotState::Gone])?;
@@ -293,7 +295,8 @@ impl ChangeReader<'_> {
         self.batch.records.push(record);
     }
 
-    /// Reads the request outcomes, and returns whether they were read to the end. A batch never splits those of one log entry.
+    /// Reads the request outcomes, and returns whether they were read to the end. A batch never splits those of one log
+    /// entry.
     fn read_outcomes(&mut self) -> Result<bool, StateError> {
         for (scanned, stored) in outcomes::between(&self.data.table, self.cursor.key, self.cursor.until).enumerate() {
             let stored = stored?;

@@ -44,8 +44,8 @@ fn state_in_move(id: u64, report: &StepSlotsResponse, finished: SlotState) -> Op
 /// `caught_up` says that the target has copied nearly everything, and `purged` that the source has deleted the moved
 /// images. `paused` is ignored while writes to the slots are blocked, so a pause never prolongs that period.
 ///
-/// Reads are available throughout. The target serves them before the cluster map assigns the slots to it, and the source
-/// serves them until after that.
+/// Reads are available throughout. The target serves them before the cluster map assigns the slots to it, and the
+/// source serves them until after that.
 pub(crate) fn next_action(
     moving: &SlotMove,
     paused: bool,

@@ -29,7 +29,8 @@ use crate::store::{Batch, Table, TableView};
 
 /// Version of the snapshot format.
 const FORMAT: u32 = 5;
-/// Approximate size of a chunk, which always holds whole items. Tests use a small size to get many chunks from little data.
+/// Approximate size of a chunk, which always holds whole items. Tests use a small size to get many chunks from little
+/// data.
 const CHUNK_BYTES: usize = if cfg!(test) { 512 } else { 512 << 10 };
 /// Number of table entries that the receiver writes at once. A record takes two entries, plus one for each value.
 const ENTRIES_PER_BATCH: usize = 768;
