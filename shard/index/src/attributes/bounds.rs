@@ -1,4 +1,4 @@
-//! The order of values of different types, and ranges of them.
+//! Comparisons between integers, floats and timestamps, and range checks on them.
 
 use std::cmp::Ordering;
 
@@ -23,12 +23,12 @@ impl PartialOrd for Float {
 
 impl Ord for Float {
     fn cmp(&self, other: &Self) -> Ordering {
-        // Adding 0 makes -0 a 0.
+        // Adding 0.0 turns -0.0 into 0.0.
         (self.0 + 0.0).total_cmp(&(other.0 + 0.0))
     }
 }
 
-/// A value that can be compared: a number or a time.
+/// An attribute value that has an order: a number or a timestamp.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Scalar {
     Integer(i64),
@@ -37,8 +37,8 @@ pub(super) enum Scalar {
 }
 
 impl Scalar {
-    /// `None` for strings, lists and bools.
-    pub(super) fn of(value: &AttributeValue) -> Option<Self> {
+    /// Returns `None` for strings, lists and booleans.
+    pub(super) fn from_value(value: &AttributeValue) -> Option<Self> {
         match &value.kind {
             Some(Kind::IntegerValue(n)) => Some(Self::Integer(*n)),
             Some(Kind::FloatValue(x)) => Some(Self::Float(Float(*x))),
@@ -47,34 +47,36 @@ impl Scalar {
         }
     }
 
-    /// `None` for a number and a time.
+    /// Returns `None` if one value is a number and the other is a timestamp.
     pub(super) fn compare(self, other: Self) -> Option<Ordering> {
         match (self, other) {
             (Self::Integer(a), Self::Integer(b)) => Some(a.cmp(&b)),
             (Self::Float(a), Self::Float(b)) => Some(a.cmp(&b)),
             (Self::Time(a), Self::Time(b)) => Some(a.cmp(&b)),
-            (Self::Integer(n), Self::Float(x)) => Some(integer_with_float(n, x)),
-            (Self::Float(x), Self::Integer(n)) => Some(integer_with_float(n, x).reverse()),
+            (Self::Integer(n), Self::Float(x)) => Some(compare_integer_with_float(n, x)),
+            (Self::Float(x), Self::Integer(n)) => Some(compare_integer_with_float(n, x).reverse()),
             _ => None,
         }
     }
 }
 
 /// Compares exactly, without rounding either value.
-fn integer_with_float(n: i64, Float(x): Float) -> Ordering {
-    const BEYOND: f64 = 9_223_372_036_854_775_808.0;
-    if x >= BEYOND {
+fn compare_integer_with_float(n: i64, Float(x): Float) -> Ordering {
+    // 2^63, the smallest float that is greater than every `i64`.
+    const I64_LIMIT: f64 = 9_223_372_036_854_775_808.0;
+    if x >= I64_LIMIT {
         return Ordering::Less;
     }
-    if x < -BEYOND {
+    if x < -I64_LIMIT {
         return Ordering::Greater;
     }
-    let whole = x.floor();
-    let fraction = if x > whole { Ordering::Less } else { Ordering::Equal };
-    n.cmp(&(whole as i64)).then(fraction)
+
+    let floor = x.floor();
+    let fraction = if x > floor { Ordering::Less } else { Ordering::Equal };
+    n.cmp(&(floor as i64)).then(fraction)
 }
 
-/// A range of values, unlimited where there is no bound.
+/// A range of values, which may be open at either end.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Bounds {
     /// The lower bound, and whether a value equal to it is inside (`Equal`) or below (`Less`).
@@ -84,22 +86,22 @@ pub(super) struct Bounds {
 }
 
 impl Bounds {
-    /// `None` without a bound, or if one is neither a number nor a time.
-    pub(super) fn of(range: &RangeCondition) -> Option<Self> {
+    /// Returns `None` if the range has no bounds, or if a bound is neither a number nor a timestamp.
+    pub(super) fn from_condition(range: &RangeCondition) -> Option<Self> {
         let lower = match &range.lower {
             None => None,
-            Some(Lower::GreaterThan(value)) => Some((Scalar::of(value)?, Ordering::Less)),
-            Some(Lower::AtLeast(value)) => Some((Scalar::of(value)?, Ordering::Equal)),
+            Some(Lower::GreaterThan(value)) => Some((Scalar::from_value(value)?, Ordering::Less)),
+            Some(Lower::AtLeast(value)) => Some((Scalar::from_value(value)?, Ordering::Equal)),
         };
         let upper = match &range.upper {
             None => None,
-            Some(Upper::LessThan(value)) => Some((Scalar::of(value)?, Ordering::Greater)),
-            Some(Upper::AtMost(value)) => Some((Scalar::of(value)?, Ordering::Equal)),
+            Some(Upper::LessThan(value)) => Some((Scalar::from_value(value)?, Ordering::Greater)),
+            Some(Upper::AtMost(value)) => Some((Scalar::from_value(value)?, Ordering::Equal)),
         };
         (lower.is_some() || upper.is_some()).then_some(Self { lower, upper })
     }
 
-    /// The range with only this value.
+    /// Returns the range that contains only `value`.
     pub(super) fn equal_to(value: Scalar) -> Self {
         Self {
             lower: Some((value, Ordering::Equal)),
@@ -107,17 +109,19 @@ impl Bounds {
         }
     }
 
-    /// Whether a value is below, inside or above the range; `None` if they cannot be compared.
+    /// Returns `Less` if `value` is below the range, `Equal` if it is inside, and `Greater` if it is above.
+    /// Returns `None` if it is not comparable with the bounds.
     pub(super) fn compare(&self, value: Scalar) -> Option<Ordering> {
-        let side = |bound: Option<(Scalar, Ordering)>, outside: Ordering| match bound {
+        let check_bound = |bound: Option<(Scalar, Ordering)>, outside: Ordering| match bound {
             None => Some(Ordering::Equal),
-            Some((bound, equal)) => Some(match value.compare(bound)? {
-                Ordering::Equal => equal,
+            Some((bound, if_equal)) => Some(match value.compare(bound)? {
+                Ordering::Equal => if_equal,
                 order if order == outside => outside,
                 _ => Ordering::Equal,
             }),
         };
-        let (lower, upper) = (side(self.lower, Ordering::Less)?, side(self.upper, Ordering::Greater)?);
+        let lower = check_bound(self.lower, Ordering::Less)?;
+        let upper = check_bound(self.upper, Ordering::Greater)?;
         Some(lower.then(upper))
     }
 }
@@ -129,7 +133,7 @@ mod tests {
     #[test]
     fn integers_and_floats_compare_exactly() {
         let big = 1i64 << 53;
-        for (n, x, want) in [
+        for (n, x, expected) in [
             (3, 3.0, Ordering::Equal),
             (3, 3.5, Ordering::Less),
             (-3, -3.5, Ordering::Greater),
@@ -141,10 +145,11 @@ mod tests {
             (i64::MIN, -9_223_372_036_854_777_856.0, Ordering::Greater),
             (0, f64::MIN_POSITIVE, Ordering::Less),
         ] {
-            let (a, b) = (Scalar::Integer(n), Scalar::Float(Float(x)));
+            let a = Scalar::Integer(n);
+            let b = Scalar::Float(Float(x));
             assert_eq!(
                 (a.compare(b), b.compare(a)),
-                (Some(want), Some(want.reverse())),
+                (Some(expected), Some(expected.reverse())),
                 "{n} {x}"
             );
         }

@@ -1,4 +1,4 @@
-//! The values of one attribute, with their rows.
+//! The index of one attribute, with a separate structure for each type of value.
 
 use std::cmp::Ordering;
 
@@ -7,11 +7,11 @@ use omma_proto::v1::{AttributeValue, RangeCondition};
 use roaring::RoaringBitmap;
 
 use super::bounds::{Bounds, Float, Scalar, Time};
-use super::ordered::Ordered;
 use super::posting::Posting;
+use super::sorted_values::SortedValues;
 use super::texts::Texts;
 
-/// All values of one attribute.
+/// Maps the values of one attribute to their rows. Different records may have values of different types.
 #[derive(Clone, Default)]
 pub(super) struct Column {
     /// Rows that have the attribute, of any type.
@@ -19,9 +19,9 @@ pub(super) struct Column {
     pub(super) falses: Posting,
     pub(super) trues: Posting,
     pub(super) texts: Texts,
-    pub(super) integers: Ordered<i64>,
-    pub(super) floats: Ordered<Float>,
-    pub(super) times: Ordered<Time>,
+    pub(super) integers: SortedValues<i64>,
+    pub(super) floats: SortedValues<Float>,
+    pub(super) times: SortedValues<Time>,
 }
 
 impl Column {
@@ -38,25 +38,27 @@ impl Column {
         }
     }
 
-    /// Undoes [`Column::insert`]. A row without this value may lose some of its words, or another number or time.
+    /// Undoes [`Column::insert`].
+    ///
+    /// The row must have this `value`. Otherwise, it may lose some of its words, or a different number or timestamp.
     pub(super) fn remove(&mut self, row: u32, value: &AttributeValue) {
         self.present.remove(row);
         match &value.kind {
             None => {}
             Some(Kind::StringValue(_) | Kind::StringListValue(_)) => self.texts.remove(row, value),
-            Some(Kind::BoolValue(false)) => drop(self.falses.remove(row)),
-            Some(Kind::BoolValue(true)) => drop(self.trues.remove(row)),
+            Some(Kind::BoolValue(false)) => self.falses.remove(row),
+            Some(Kind::BoolValue(true)) => self.trues.remove(row),
             Some(Kind::IntegerValue(n)) => self.integers.remove(*n, row),
             Some(Kind::FloatValue(x)) => self.floats.remove(Float(*x), row),
             Some(Kind::TimestampValue(t)) => self.times.remove((t.seconds, t.nanos), row),
         }
     }
 
-    /// Removes the values of `rows`, whatever they are. Visits all values. Returns `false` if no row is left.
+    /// Removes all values of `rows` by scanning the whole column. Returns whether any row is left.
     pub(super) fn remove_all(&mut self, rows: &RoaringBitmap) -> bool {
         self.falses.remove_all(rows);
         self.trues.remove_all(rows);
-        self.texts.map_rows(|row| Some(row).filter(|row| !rows.contains(*row)));
+        self.texts.map_rows(|row| (!rows.contains(row)).then_some(row));
         self.integers.remove_all(rows);
         self.floats.remove_all(rows);
         self.times.remove_all(rows);
@@ -67,48 +69,50 @@ impl Column {
         self.present.to_rows()
     }
 
-    /// The rows with an equal value. `rows`: greater than any row, also below.
-    pub(super) fn equal_to(&self, value: &AttributeValue, rows: usize) -> RoaringBitmap {
+    /// Returns the rows whose value equals `value`. `row_count` must be greater than every row.
+    pub(super) fn equal_to(&self, value: &AttributeValue, row_count: usize) -> RoaringBitmap {
         match &value.kind {
             Some(Kind::StringValue(text)) => self.texts.equal_to(text),
             Some(Kind::BoolValue(false)) => self.falses.to_rows(),
             Some(Kind::BoolValue(true)) => self.trues.to_rows(),
-            _ => Scalar::of(value)
-                .map(|s| self.between(&Bounds::equal_to(s), rows))
+            _ => Scalar::from_value(value)
+                .map(|scalar| self.in_bounds(&Bounds::equal_to(scalar), row_count))
                 .unwrap_or_default(),
         }
     }
 
-    pub(super) fn within(&self, range: &RangeCondition, rows: usize) -> RoaringBitmap {
-        Bounds::of(range)
-            .map(|bounds| self.between(&bounds, rows))
+    /// Returns the rows whose value is in `range`. `row_count` must be greater than every row.
+    pub(super) fn in_range(&self, range: &RangeCondition, row_count: usize) -> RoaringBitmap {
+        Bounds::from_condition(range)
+            .map(|bounds| self.in_bounds(&bounds, row_count))
             .unwrap_or_default()
     }
 
-    fn between(&self, bounds: &Bounds, rows: usize) -> RoaringBitmap {
-        // Values that cannot be compared are outside.
+    fn in_bounds(&self, bounds: &Bounds, row_count: usize) -> RoaringBitmap {
+        // A value that is not comparable with the bounds is outside of them.
         let compare = |value: Scalar| bounds.compare(value).unwrap_or(Ordering::Greater);
-        self.integers.within(rows, |n| compare(Scalar::Integer(n)))
-            | self.floats.within(rows, |x| compare(Scalar::Float(x)))
-            | self.times.within(rows, |t| compare(Scalar::Time(t)))
+        self.integers
+            .in_range(row_count, |integer| compare(Scalar::Integer(integer)))
+            | self.floats.in_range(row_count, |float| compare(Scalar::Float(float)))
+            | self.times.in_range(row_count, |time| compare(Scalar::Time(time)))
     }
 
-    /// Applies [`super::posting::renumbered`]; returns `false` if no row is left.
-    pub(super) fn renumber(&mut self, new_rows: &[Option<u32>]) -> bool {
-        self.falses.renumber(new_rows);
-        self.trues.renumber(new_rows);
-        self.texts.map_rows(|row| *new_rows.get(row as usize)?);
-        self.integers.renumber(new_rows);
-        self.floats.renumber(new_rows);
-        self.times.renumber(new_rows);
-        self.present.renumber(new_rows)
+    /// Renumbers the rows as [`super::posting::renumbered`] does. Returns whether any row is left.
+    pub(super) fn renumber(&mut self, row_map: &[Option<u32>]) -> bool {
+        self.falses.renumber(row_map);
+        self.trues.renumber(row_map);
+        self.texts.map_rows(|row| *row_map.get(row as usize)?);
+        self.integers.renumber(row_map);
+        self.floats.renumber(row_map);
+        self.times.renumber(row_map);
+        self.present.renumber(row_map)
     }
 
-    /// Allocated bytes.
+    /// Estimates the allocated memory.
     pub(super) fn memory_bytes(&self) -> usize {
-        let sets = [&self.present, &self.falses, &self.trues].into_iter();
+        let postings = [&self.present, &self.falses, &self.trues].into_iter();
         self.texts.memory_bytes()
-            + sets.map(Posting::memory_bytes).sum::<usize>()
+            + postings.map(Posting::memory_bytes).sum::<usize>()
             + self.integers.memory_bytes()
             + self.floats.memory_bytes()
             + self.times.memory_bytes()

@@ -1,4 +1,7 @@
 //! Drops removed records from the index while searches and writes continue.
+//!
+//! A compaction builds a renumbered copy of the index, one column at a time. Meanwhile, the index logs its changes. At
+//! the end, the log is replayed on the copy, which then replaces the index.
 
 use std::collections::BTreeMap;
 
@@ -6,12 +9,12 @@ use omma_proto::v1::AttributeValue;
 use parking_lot::RwLock;
 use roaring::RoaringBitmap;
 
-use super::{AttributeIndex, Inserted};
+use super::{AttributeIndex, Inserted, dense_row_map};
 
-/// Fewer removed records never trigger a compaction.
+/// The minimum number of removed records that triggers a compaction.
 const MIN_REMOVED: usize = 4096;
 
-/// What has happened during a compaction.
+/// A change that was made during a compaction. Removals are not logged, because `live_rows` reveals them.
 pub(super) enum Change {
     Added {
         key: u64,
@@ -24,67 +27,76 @@ pub(super) enum Change {
         old: BTreeMap<String, AttributeValue>,
         new: BTreeMap<String, AttributeValue>,
     },
-    /// All records have lost this attribute.
+    /// The attribute with this name was removed from all records.
     Dropped(String),
 }
 
-/// Renumbers the rows without the removed ones, once these are at least half of all. For a background thread: takes about half a second
-/// for a million records with five attributes. Searches and writes wait at most for the copy of one attribute.
+/// Drops the rows of removed records and renumbers the others, if at least half of all rows are removed.
+///
+/// Call this on a background thread: it takes about half a second for a million records with five attributes. Searches
+/// and writes are blocked for at most the time it takes to copy one column.
 pub fn compact(index: &RwLock<AttributeIndex>) {
     if !index.read().is_mostly_removed() {
         return;
     }
-    let (living, keys, numbering, names) = {
-        let mut index = index.write();
-        index.changes = Some(Vec::new());
-        (
-            index.living.clone(),
-            index.keys.clone(),
-            index.numbering,
-            index.columns.keys().cloned().collect::<Vec<_>>(),
-        )
-    };
-    let mut new_rows = vec![None; keys.len()];
-    (0..)
-        .zip(&living)
-        .for_each(|(new, old)| new_rows[old as usize] = Some(new));
+
+    let mut guard = index.write();
+    guard.compaction_log = Some(Vec::new());
+    let live_rows = guard.live_rows.clone();
+    let keys = guard.keys.clone();
+    let generation = guard.generation;
+    let names: Vec<String> = guard.columns.keys().cloned().collect();
+    drop(guard);
+
+    let row_map = dense_row_map(&live_rows, keys.len());
     let mut compacted = AttributeIndex {
-        keys: living.iter().map(|row| keys.key(row)).collect(),
-        ids: index.read().ids.renumbered(&new_rows, living.len() as usize, b""),
-        living: (0..living.len() as u32).collect(),
-        numbering: numbering + 1,
+        keys: live_rows.iter().map(|row| keys.key(row)).collect(),
+        ids: index.read().ids.renumbered(&row_map, live_rows.len() as usize, b""),
+        live_rows: (0..live_rows.len() as u32).collect(),
+        generation: generation + 1,
         ..AttributeIndex::default()
     };
     for name in names {
         let copy = index.read().columns.get(&name).cloned();
-        // Records that were inserted meanwhile have no new number yet.
+        // Rows that were inserted in the meantime are not in the map, and are dropped here. The replay adds them again.
         if let Some(mut column) = copy
-            && column.renumber(&new_rows)
+            && column.renumber(&row_map)
         {
             compacted.columns.insert(name, column);
         }
     }
-    let mut index = index.write();
-    let changes = index.changes.take().unwrap_or_default();
-    if index.numbering == numbering {
-        compacted.catch_up(&index, &living, changes);
-        std::mem::swap(&mut *index, &mut compacted);
+
+    let mut guard = index.write();
+    let changes = guard.compaction_log.take().unwrap_or_default();
+    // If the rows were renumbered in the meantime, the copy is invalid and is discarded.
+    if guard.generation == generation {
+        compacted.catch_up(&guard, &live_rows, changes);
+        std::mem::swap(&mut *guard, &mut compacted);
     }
-    // Drops the old index after the lock was released.
-    drop(index);
+    // Release the lock before the old index, which is now in `compacted`, is freed.
+    drop(guard);
 }
 
 impl AttributeIndex {
     fn is_mostly_removed(&self) -> bool {
-        let (rows, living) = (self.keys.len(), self.living.len() as usize);
-        rows - living >= MIN_REMOVED.max(living)
+        let live_count = self.len();
+        let removed_count = self.keys.len() - live_count;
+        removed_count >= MIN_REMOVED.max(live_count)
     }
 
-    /// Repeats the `changes` of `index` since its rows `living` were read, and removes what was removed.
-    fn catch_up(&mut self, index: &Self, living: &RoaringBitmap, changes: Vec<Change>) {
-        let removed = living - &index.living;
-        removed.iter().for_each(|row| self.remove(index.keys.key(row)));
-        let lives = |key| index.keys.row_of(key).is_some_and(|row| index.living.contains(row));
+    /// Applies to this copy all removals and `changes` that `source` has seen since its live rows were `initial_rows`.
+    fn catch_up(&mut self, source: &Self, initial_rows: &RoaringBitmap, changes: Vec<Change>) {
+        let removed_rows = initial_rows - &source.live_rows;
+        for row in &removed_rows {
+            self.remove(source.keys.key(row));
+        }
+
+        let is_live = |key| {
+            source
+                .keys
+                .row_of(key)
+                .is_some_and(|row| source.live_rows.contains(row))
+        };
         for change in changes {
             match change {
                 Change::Added {
@@ -92,9 +104,9 @@ impl AttributeIndex {
                     id,
                     inserted,
                     attributes,
-                } if lives(key) => self.add(key, &id, inserted, &attributes),
+                } if is_live(key) => self.add(key, &id, inserted, &attributes),
                 Change::Added { .. } => {}
-                Change::Updated { key, old, new } => self.update_again(key, old, new),
+                Change::Updated { key, old, new } => self.replay_update(key, old, new),
                 Change::Dropped(name) => self.remove_attribute(&name),
             }
         }

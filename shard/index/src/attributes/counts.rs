@@ -1,4 +1,4 @@
-//! Counts the records with each value of an attribute (facets).
+//! Computes facets: the number of selected records for each value of an attribute.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -11,20 +11,22 @@ use prost_types::Timestamp;
 
 use super::bounds::Time;
 use super::column::Column;
-use super::ordered::Ordered;
+use super::keys::Keys;
+use super::sorted_values::SortedValues;
 use super::{AttributeIndex, Selection};
 
-/// A value of an attribute.
+/// The value of a facet.
 #[derive(Debug, Clone, PartialEq)]
 pub enum CountedValue {
-    /// This one.
+    /// A value that the index stores in full.
     Known(AttributeValue),
-    /// A string, which the index may not store whole: the record of this key has it. See [`CountedValue::text_in`].
+    /// A string, identified by the key of a record that has it, and by its digest. The index truncates long strings, so
+    /// the caller loads that record and calls [`CountedValue::text_in`].
     StringOf(u64, StringDigest),
 }
 
 impl CountedValue {
-    /// The string, from the attribute's value in that record.
+    /// Finds the string of a [`CountedValue::StringOf`] in `value`, which is the attribute's value in the referenced record.
     pub fn text_in<'a>(&self, value: &'a AttributeValue) -> Option<&'a str> {
         let Self::StringOf(_, wanted) = self else { return None };
         omma_common::words::strings(value)
@@ -42,102 +44,119 @@ impl CountedValue {
 }
 
 impl AttributeIndex {
-    /// The `most` most frequent values of an attribute among the selected records, with their counts, and whether there are more values.
-    /// A time counts as the beginning of its `period`. The selection must be current.
+    /// Returns the `limit` most frequent values of `attribute` with their counts, and whether more values exist.
+    ///
+    /// Timestamps are rounded down to the start of their `period`. The selection must be current.
     pub fn counts(
         &self,
         attribute: &str,
         selection: &Selection,
         period: Period,
-        most: usize,
+        limit: usize,
     ) -> (Vec<(CountedValue, u64)>, bool) {
         let Some(column) = self.columns.get(attribute) else {
             return (Vec::new(), false);
         };
-        let keep_best = |counts: &mut Vec<(CountedValue, u64)>| {
-            if counts.len() > most {
-                counts.select_nth_unstable_by_key(most, |(value, count)| (Reverse(*count), value.tie_break()));
-                counts.truncate(most);
+        let keep_most_frequent = |counts: &mut Vec<(CountedValue, u64)>| {
+            if counts.len() > limit {
+                counts.select_nth_unstable_by_key(limit, |(value, count)| (Reverse(*count), value.tie_break()));
+                counts.truncate(limit);
             }
         };
-        let (mut counts, mut values) = (Vec::new(), 0);
+
+        let mut counts = Vec::new();
+        let mut distinct_count = 0;
         for counted in column_counts(column, selection, period, &self.keys) {
             counts.push(counted);
-            values += 1;
-            if counts.len() / 8 > most {
-                keep_best(&mut counts);
+            distinct_count += 1;
+            // Pruning from time to time bounds the memory for attributes with many distinct strings.
+            if counts.len() / 8 > limit {
+                keep_most_frequent(&mut counts);
             }
         }
-        keep_best(&mut counts);
+
+        keep_most_frequent(&mut counts);
         counts.sort_by_key(|(_, count)| Reverse(*count));
-        (counts, values > most)
+        (counts, distinct_count > limit)
     }
 }
 
+/// Iterates over each distinct value of the selected records, with its count.
 fn column_counts(
     column: &Column,
     selection: &Selection,
     period: Period,
-    keys: &super::keys::Keys,
+    keys: &Keys,
 ) -> impl Iterator<Item = (CountedValue, u64)> {
-    let rows = &selection.rows;
-    let strings = column.texts.strings.from(&[]).filter_map(|(key, own)| {
-        let (count, first) = own.among(rows);
-        first.map(|row| (CountedValue::StringOf(keys.key(row), super::texts::digest(key)), count))
-    });
-    let count = |row: u32| rows.contains(row);
+    let selected = &selection.rows;
+    let is_selected = |row: u32| selected.contains(row);
+
     let booleans = [(false, &column.falses), (true, &column.trues)]
-        .map(|(value, posting)| (Kind::BoolValue(value), posting.among(rows).0));
-    let integers = scalars(&column.integers, count, |n| n)
+        .map(|(value, posting)| (Kind::BoolValue(value), posting.intersection_len(selected)))
         .into_iter()
-        .map(|(n, c)| (Kind::IntegerValue(n), c));
-    let floats = scalars(&column.floats, count, |x| (x.0 + 0.0).to_bits()).into_iter();
-    let floats = floats.map(|(bits, c)| (Kind::FloatValue(f64::from_bits(bits)), c));
-    let times = by_period(&column.times, count, period).into_iter();
-    let times = times.map(|((seconds, nanos), c)| (Kind::TimestampValue(Timestamp { seconds, nanos }), c));
-    let known = booleans
+        .filter(|(_, count)| *count > 0);
+    let integers = count_by(&column.integers, is_selected, |integer| integer)
         .into_iter()
-        .filter(|(_, count)| *count > 0)
+        .map(|(integer, count)| (Kind::IntegerValue(integer), count));
+    // Adding 0.0 turns -0.0 into 0.0.
+    let floats = count_by(&column.floats, is_selected, |float| (float.0 + 0.0).to_bits())
+        .into_iter()
+        .map(|(bits, count)| (Kind::FloatValue(f64::from_bits(bits)), count));
+    let times = count_by_period(&column.times, is_selected, period)
+        .into_iter()
+        .map(|((seconds, nanos), count)| (Kind::TimestampValue(Timestamp { seconds, nanos }), count));
+
+    let strings = column.texts.strings.iter_from(&[]).filter_map(|(key, rows)| {
+        let (count, first_row) = rows.intersect(selected);
+        first_row.map(|row| (CountedValue::StringOf(keys.key(row), super::texts::digest(key)), count))
+    });
+
+    booleans
         .chain(integers)
         .chain(floats)
-        .chain(times);
-    known
+        .chain(times)
         .map(|(kind, count)| (CountedValue::Known(AttributeValue { kind: Some(kind) }), count))
         .chain(strings)
 }
 
-fn by_period(times: &Ordered<Time>, is_selected: impl Fn(u32) -> bool, period: Period) -> HashMap<Time, u64> {
-    const DAY: i64 = 24 * 60 * 60;
+fn count_by_period(
+    times: &SortedValues<Time>,
+    is_selected: impl Fn(u32) -> bool,
+    period: Period,
+) -> HashMap<Time, u64> {
+    const SECONDS_PER_DAY: i64 = 24 * 60 * 60;
     if period == Period::Unspecified {
-        return scalars(times, is_selected, |time| time);
+        return count_by(times, is_selected, |time| time);
     }
+
+    // Calendar conversions are slow, so the timestamps are grouped by day first.
+    let start_of_day = |(seconds, _): Time| seconds.saturating_sub(seconds.rem_euclid(SECONDS_PER_DAY));
+    let counts_by_day = count_by(times, is_selected, start_of_day);
+
     let mut counts = HashMap::new();
-    // By days first, since the calendar is slow.
-    for (seconds, count) in scalars(times, is_selected, |(seconds, _)| {
-        seconds.saturating_sub(seconds.rem_euclid(DAY))
-    }) {
-        let text = Timestamp { seconds, nanos: 0 }.to_string();
+    for (seconds, count) in counts_by_day {
+        let rfc3339 = Timestamp { seconds, nanos: 0 }.to_string();
         let first_day = match period {
-            Period::Month => format!("{text:.7}-01"),
-            Period::Year => format!("{text:.4}-01-01"),
-            _ => text,
+            Period::Month => format!("{rfc3339:.7}-01"),
+            Period::Year => format!("{rfc3339:.4}-01-01"),
+            _ => rfc3339,
         };
-        *counts
-            .entry((first_day.parse().map_or(seconds, |first: Timestamp| first.seconds), 0))
-            .or_default() += count;
+        let period_start = first_day.parse().map_or(seconds, |start: Timestamp| start.seconds);
+        *counts.entry((period_start, 0)).or_default() += count;
     }
     counts
 }
 
-fn scalars<T: Ord + Copy, K: Hash + Eq>(
-    values: &Ordered<T>,
+/// Counts the selected rows for each bucket that `bucket_of` assigns their values to.
+fn count_by<T: Ord + Copy, K: Hash + Eq>(
+    values: &SortedValues<T>,
     is_selected: impl Fn(u32) -> bool,
-    name: impl Fn(T) -> K,
+    bucket_of: impl Fn(T) -> K,
 ) -> HashMap<K, u64> {
     let mut counts = HashMap::new();
-    for (value, row) in values.all() {
+    for (value, row) in values.iter() {
         if is_selected(row) {
-            *counts.entry(name(value)).or_default() += 1;
+            *counts.entry(bucket_of(value)).or_default() += 1;
         }
     }
     counts
@@ -154,7 +173,8 @@ mod tests {
 
     #[test]
     fn times_are_counted_by_their_periods() {
-        let (mut index, time) = (AttributeIndex::default(), |text: &str| timestamp(text.parse().unwrap()));
+        let mut index = AttributeIndex::default();
+        let time = |text: &str| timestamp(text.parse().unwrap());
         for (key, text) in (1..).zip([
             "1969-12-31T23:59:59.5Z",
             "1969-12-31T00:00:00Z",
@@ -186,9 +206,9 @@ mod tests {
             boolean(true),
             string("gone"),
         ];
-        (1..)
-            .zip(values)
-            .for_each(|(key, value)| index.insert(key, &BTreeMap::from([("a".to_owned(), value)])));
+        for (key, value) in (1..).zip(values) {
+            index.insert(key, &BTreeMap::from([("a".to_owned(), value)]));
+        }
         index.remove(7);
         let selection = index.select(&Filter::default());
         let (counts, truncated) = index.counts("a", &selection, Period::Unspecified, 9);

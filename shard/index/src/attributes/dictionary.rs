@@ -1,7 +1,8 @@
-//! Sets of rows by ordered keys: the strings of an attribute, or its words.
+//! A term dictionary: a sorted map from byte strings to sets of rows. It holds the strings or the words of an attribute.
 //!
-//! Most keys have a single row, so their entries lie one after the other in blocks, and take six bytes more than the key. An entry is the
-//! length of its key, the key, the number of its rows, and these as ascending little-endian numbers. A key with many has a bitmap instead.
+//! Most keys have a single row, so entries are packed into blocks, where such an entry takes only six bytes more than its
+//! key. An entry consists of the key's length (one byte), the key, the number of rows (one byte), and the rows as
+//! ascending little-endian `u32`s. A key with many rows has an entry without rows, and a bitmap in a separate table.
 
 use std::collections::HashMap;
 
@@ -10,234 +11,287 @@ use roaring::RoaringBitmap;
 use super::posting::bitmap_bytes;
 use super::{ALLOCATION_BYTES, table_bytes};
 
-/// Longest key, in bytes.
+/// The maximum length of a key, which must fit into one byte.
 pub(super) const MAX_KEY_BYTES: usize = u8::MAX as usize;
-/// A larger block is split.
+/// A block that grows beyond this size is split.
 const BLOCK_BYTES: usize = if cfg!(test) { 64 } else { 1024 };
-/// Most rows in an entry.
-const MAX_FEW: usize = if cfg!(test) { 5 } else { 128 };
-/// Blocks grow by so much.
+/// The maximum number of rows that are stored in an entry. A key with more rows gets a bitmap.
+const MAX_INLINE_ROWS: usize = if cfg!(test) { 5 } else { 128 };
+/// The spare capacity that a block gets when it grows. Doubling the capacity would waste too much memory.
 const GROWTH_BYTES: usize = 64;
 
 /// The rows of a key.
 #[derive(Clone, Copy)]
 pub(super) enum Rows<'a> {
-    Few(&'a [[u8; 4]]),
-    Many(&'a RoaringBitmap),
+    Inline(&'a [[u8; 4]]),
+    Bitmap(&'a RoaringBitmap),
 }
 
 impl<'a> Rows<'a> {
-    /// Ascending.
+    /// Iterates over the rows in ascending order.
     pub(super) fn iter(self) -> impl Iterator<Item = u32> + 'a {
-        let (few, many) = match self {
-            Self::Few(few) => (few, None),
-            Self::Many(many) => (&[][..], Some(many)),
+        let (inline, bitmap) = match self {
+            Self::Inline(inline) => (inline, None),
+            Self::Bitmap(bitmap) => (&[][..], Some(bitmap)),
         };
-        few.iter()
-            .map(|row| u32::from_le_bytes(*row))
-            .chain(many.into_iter().flatten())
+        let inline_rows = inline.iter().map(|row| u32::from_le_bytes(*row));
+        inline_rows.chain(bitmap.into_iter().flatten())
     }
 
-    /// Number of rows that are also in `others`, and the first of them.
-    pub(super) fn among(self, others: &RoaringBitmap) -> (u64, Option<u32>) {
-        let common = || self.iter().filter(|row| others.contains(*row));
-        let count = if let Self::Many(many) = self {
-            many.intersection_len(others)
-        } else {
-            common().count() as u64
+    /// Returns the number of rows that are also in `other`, and the first of these rows.
+    pub(super) fn intersect(self, other: &RoaringBitmap) -> (u64, Option<u32>) {
+        let common_rows = || self.iter().filter(|row| other.contains(*row));
+        let count = match self {
+            Self::Bitmap(bitmap) => bitmap.intersection_len(other),
+            Self::Inline(_) => common_rows().count() as u64,
         };
-        (count, (count > 0).then(|| common().next()).flatten())
+        let first = if count > 0 { common_rows().next() } else { None };
+        (count, first)
     }
 }
 
-/// The rows of all.
-pub(super) fn union<'a>(all: impl IntoIterator<Item = Rows<'a>>) -> RoaringBitmap {
-    let (mut union, mut few) = (RoaringBitmap::new(), Vec::new());
-    for rows in all {
+/// Returns the union of several sets of rows.
+pub(super) fn union<'a>(sets: impl IntoIterator<Item = Rows<'a>>) -> RoaringBitmap {
+    let mut bitmap_rows = RoaringBitmap::new();
+    let mut inline_rows = Vec::new();
+    for rows in sets {
         match rows {
-            Rows::Many(many) => union |= many,
-            Rows::Few(_) => few.extend(rows.iter()),
+            Rows::Bitmap(bitmap) => bitmap_rows |= bitmap,
+            Rows::Inline(_) => inline_rows.extend(rows.iter()),
         }
     }
-    few.sort_unstable();
-    union | RoaringBitmap::from_iter(few)
+
+    inline_rows.sort_unstable();
+    bitmap_rows | inline_rows.into_iter().collect::<RoaringBitmap>()
 }
 
+/// A parsed entry of a block.
 struct Entry<'a> {
     key: &'a [u8],
     rows: &'a [[u8; 4]],
-    /// Where it begins and ends in its block.
+    /// The offset in the block at which the entry begins.
     start: usize,
+    /// The offset in the block at which the next entry begins.
     end: usize,
 }
 
-fn entries(block: &[u8], mut start: usize) -> impl Iterator<Item = Entry<'_>> {
+/// Iterates over the entries of `block`, beginning with the one at `offset`.
+fn entries(block: &[u8], mut offset: usize) -> impl Iterator<Item = Entry<'_>> {
     std::iter::from_fn(move || {
-        let count_at = start + 1 + usize::from(*block.get(start)?);
-        let end = count_at + 1 + 4 * usize::from(block[count_at]);
-        let (key, rows) = (&block[start + 1..count_at], block[count_at + 1..end].as_chunks().0);
+        let start = offset;
+        let key_end = start + 1 + usize::from(*block.get(start)?);
+        let row_count = usize::from(block[key_end]);
+        let end = key_end + 1 + 4 * row_count;
+        offset = end;
+
         Some(Entry {
-            key,
-            rows,
-            start: std::mem::replace(&mut start, end),
+            key: &block[start + 1..key_end],
+            rows: block[key_end + 1..end].as_chunks().0,
+            start,
             end,
         })
     })
 }
 
-/// No key has more than [`MAX_KEY_BYTES`].
+/// The position at which a key is stored, or would have to be inserted.
+struct Slot<'a> {
+    block_index: usize,
+    /// The offset within the block.
+    offset: usize,
+    /// The key's entry, if it exists.
+    entry: Option<Entry<'a>>,
+}
+
+/// A sorted map from keys of at most [`MAX_KEY_BYTES`] to non-empty sets of rows.
 #[derive(Clone, Default)]
 pub(super) struct Dictionary {
-    /// None is empty.
+    /// The entries, sorted by key. No block is empty.
     blocks: Vec<Vec<u8>>,
-    /// Their entries have no rows.
-    frequent: HashMap<Box<[u8]>, RoaringBitmap>,
+    /// The rows of the keys that had more than [`MAX_INLINE_ROWS`]. The entries of these keys have no inline rows.
+    bitmaps: HashMap<Box<[u8]>, RoaringBitmap>,
 }
 
 impl Dictionary {
-    /// The block in which a key belongs, the offset there, and its entry if it has one.
-    fn find(&self, key: &[u8]) -> (usize, usize, Option<Entry<'_>>) {
-        let at = self
-            .blocks
-            .partition_point(|block| &block[1..][..usize::from(block[0])] <= key)
-            .saturating_sub(1);
-        let block = self.blocks.get(at).map_or(&[][..], Vec::as_slice);
-        match entries(block, 0).find(|entry| entry.key >= key) {
-            Some(entry) => (at, entry.start, Some(entry).filter(|entry| entry.key == key)),
-            None => (at, block.len(), None),
+    fn find(&self, key: &[u8]) -> Slot<'_> {
+        let starts_at_or_before_key = |block: &Vec<u8>| {
+            let first_key = &block[1..][..usize::from(block[0])];
+            first_key <= key
+        };
+        let block_index = self.blocks.partition_point(starts_at_or_before_key).saturating_sub(1);
+        let block = self.blocks.get(block_index).map_or(&[][..], Vec::as_slice);
+
+        let next_entry = entries(block, 0).find(|entry| entry.key >= key);
+        Slot {
+            block_index,
+            offset: next_entry.as_ref().map_or(block.len(), |entry| entry.start),
+            entry: next_entry.filter(|entry| entry.key == key),
         }
     }
 
     fn rows<'a>(&'a self, entry: &Entry<'a>) -> Rows<'a> {
-        let many = entry.rows.is_empty().then(|| self.frequent.get(entry.key)).flatten();
-        many.map_or(Rows::Few(entry.rows), Rows::Many)
+        if entry.rows.is_empty()
+            && let Some(bitmap) = self.bitmaps.get(entry.key)
+        {
+            return Rows::Bitmap(bitmap);
+        }
+        Rows::Inline(entry.rows)
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<Rows<'_>> {
-        self.find(key).2.map(|entry| self.rows(&entry))
+        self.find(key).entry.map(|entry| self.rows(&entry))
     }
 
-    /// The keys from `first` on, in order, with their rows.
-    pub(super) fn from<'a>(&'a self, first: &[u8]) -> impl Iterator<Item = (&'a [u8], Rows<'a>)> + use<'a> {
-        let (at, offset, _) = self.find(first);
-        let starts = std::iter::once(offset).chain(std::iter::repeat(0));
-        let all = self.blocks[at..]
+    /// Iterates in order over the keys that are greater than or equal to `first`, with their rows.
+    pub(super) fn iter_from<'a>(&'a self, first: &[u8]) -> impl Iterator<Item = (&'a [u8], Rows<'a>)> + use<'a> {
+        let slot = self.find(first);
+        let offsets = std::iter::once(slot.offset).chain(std::iter::repeat(0));
+        self.blocks[slot.block_index..]
             .iter()
-            .zip(starts)
-            .flat_map(|(block, start)| entries(block, start));
-        all.map(|entry| (entry.key, self.rows(&entry)))
+            .zip(offsets)
+            .flat_map(|(block, offset)| entries(block, offset))
+            .map(|entry| (entry.key, self.rows(&entry)))
     }
 
-    /// The rows of the keys that begin with `prefix`.
+    /// Iterates over the rows of each key that begins with `prefix`.
     pub(super) fn beginning_with<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = Rows<'a>> {
-        self.from(prefix)
+        self.iter_from(prefix)
             .take_while(move |(key, _)| key.starts_with(prefix))
             .map(|(_, rows)| rows)
     }
 
     pub(super) fn insert(&mut self, key: &[u8], row: u32) {
-        match self.frequent.get_mut(key) {
-            Some(many) => drop(many.insert(row)),
-            None => self.change(key, |rows| {
-                rows.binary_search(&row)
-                    .err()
-                    .into_iter()
-                    .for_each(|at| rows.insert(at, row))
-            }),
+        if let Some(bitmap) = self.bitmaps.get_mut(key) {
+            bitmap.insert(row);
+            return;
         }
+
+        self.update_inline_rows(key, |rows| {
+            if let Err(position) = rows.binary_search(&row) {
+                rows.insert(position, row);
+            }
+        });
     }
 
     pub(super) fn remove(&mut self, key: &[u8], row: u32) {
-        if self
-            .frequent
-            .get_mut(key)
-            .is_none_or(|many| many.remove(row) && many.is_empty())
-        {
-            self.frequent.remove(key);
-            self.change(key, |rows| rows.retain(|own| *own != row));
+        if let Some(bitmap) = self.bitmaps.get_mut(key) {
+            let was_present = bitmap.remove(row);
+            if !was_present || !bitmap.is_empty() {
+                return;
+            }
+            // The key has lost its last row. The update below deletes its entry.
+            self.bitmaps.remove(key);
         }
+
+        self.update_inline_rows(key, |rows| rows.retain(|existing| *existing != row));
     }
 
-    /// Changes the rows of a key that has no bitmap.
-    fn change(&mut self, key: &[u8], change: impl FnOnce(&mut Vec<u32>)) {
-        let (at, start, entry) = self.find(key);
-        let end = entry.as_ref().map_or(start, |entry| entry.end);
-        let mut rows = Vec::from_iter(Rows::Few(entry.map_or(&[], |entry| entry.rows)).iter());
-        change(&mut rows);
-        self.write(at, start..end, key, &rows);
+    /// Applies `update` to the rows of a key that has no bitmap.
+    fn update_inline_rows(&mut self, key: &[u8], update: impl FnOnce(&mut Vec<u32>)) {
+        let Slot {
+            block_index,
+            offset,
+            entry,
+        } = self.find(key);
+        let end = entry.as_ref().map_or(offset, |entry| entry.end);
+        let mut rows: Vec<u32> = Rows::Inline(entry.map_or(&[], |entry| entry.rows)).iter().collect();
+
+        update(&mut rows);
+        self.write(block_index, offset..end, key, &rows);
     }
 
-    /// Appends a key with its ascending `rows`. Returns `false` unless it is greater than all others, and not too long.
+    /// Appends a key with its ascending `rows`.
+    ///
+    /// Returns `false`, and changes nothing, if the key is too long or is not greater than all existing keys.
     pub(super) fn push(&mut self, key: &[u8], rows: &[u32]) -> bool {
-        let (at, start, entry) = self.find(key);
-        let is_last = entry.is_none() && at + 1 >= self.blocks.len() && start == self.blocks.last().map_or(0, Vec::len);
-        let fits = is_last && key.len() <= MAX_KEY_BYTES;
-        if fits {
-            self.write(at, start..start, key, rows);
+        let Slot {
+            block_index,
+            offset,
+            entry,
+        } = self.find(key);
+        let is_last_block = block_index + 1 >= self.blocks.len();
+        let is_last = entry.is_none() && is_last_block && offset == self.blocks.last().map_or(0, Vec::len);
+        if !is_last || key.len() > MAX_KEY_BYTES {
+            return false;
         }
-        fits
+
+        self.write(block_index, offset..offset, key, rows);
+        true
     }
 
-    /// Replaces a part of the block `at` with the entry of a key; with nothing if that has no rows.
-    fn write(&mut self, at: usize, part: std::ops::Range<usize>, key: &[u8], rows: &[u32]) {
-        let few = if rows.len() > MAX_FEW { &[] } else { rows };
-        if few.len() < rows.len() {
-            self.frequent.insert(key.into(), rows.iter().collect());
+    /// Replaces the bytes `range` of a block with an entry for `key`, or with nothing if `rows` is empty.
+    fn write(&mut self, block_index: usize, range: std::ops::Range<usize>, key: &[u8], rows: &[u32]) {
+        let mut inline_rows = rows;
+        if rows.len() > MAX_INLINE_ROWS {
+            self.bitmaps.insert(key.into(), rows.iter().collect());
+            inline_rows = &[];
         }
-        let mut entry = Vec::with_capacity(2 + key.len() + 4 * few.len());
+
+        let mut entry = Vec::with_capacity(2 + key.len() + 4 * inline_rows.len());
         if !rows.is_empty() {
             entry.push(key.len() as u8);
             entry.extend_from_slice(key);
-            entry.push(few.len() as u8);
-            few.iter().for_each(|row| entry.extend(row.to_le_bytes()));
+            entry.push(inline_rows.len() as u8);
+            for row in inline_rows {
+                entry.extend(row.to_le_bytes());
+            }
         }
+
         if self.blocks.is_empty() {
             self.blocks = vec![Vec::new()];
         }
-        let block = &mut self.blocks[at];
-        let length = block.len() - part.len() + entry.len();
-        if length > block.capacity() {
-            block.reserve_exact(length + GROWTH_BYTES.min(block.len()) - block.len());
+        let block = &mut self.blocks[block_index];
+        let new_length = block.len() - range.len() + entry.len();
+        if new_length > block.capacity() {
+            block.reserve_exact(new_length + GROWTH_BYTES.min(block.len()) - block.len());
         }
-        block.splice(part, entry);
-        let middle = || {
-            entries(block, 0)
-                .map(|entry| entry.start)
-                .skip(1)
-                .min_by_key(|start| start.abs_diff(length / 2))
-        };
-        if length == 0 {
-            self.blocks.remove(at);
-        } else if let Some(middle) = (length > BLOCK_BYTES).then(middle).flatten() {
-            let second = block.split_off(middle);
-            block.shrink_to_fit();
-            self.blocks.insert(at + 1, second);
+        block.splice(range, entry);
+
+        if new_length == 0 {
+            self.blocks.remove(block_index);
+        } else if new_length > BLOCK_BYTES {
+            self.split_block(block_index);
         }
     }
 
-    /// Gives each row a new number, or drops it. Their order must stay.
+    /// Splits a block at the entry boundary that is closest to its middle. A block with a single entry is left alone.
+    fn split_block(&mut self, block_index: usize) {
+        let block = &mut self.blocks[block_index];
+        let middle = block.len() / 2;
+        let boundaries = entries(block, 0).map(|entry| entry.start).skip(1);
+        let Some(boundary) = boundaries.min_by_key(|start| start.abs_diff(middle)) else {
+            return;
+        };
+
+        let second_half = block.split_off(boundary);
+        block.shrink_to_fit();
+        self.blocks.insert(block_index + 1, second_half);
+    }
+
+    /// Replaces each row with `new_row(row)`, or drops it if that is `None`. The mapping must preserve the order of rows.
     pub(super) fn map_rows(&mut self, new_row: impl Fn(u32) -> Option<u32>) {
-        let (mut mapped, mut own) = (Self::default(), Vec::new());
-        for (key, rows) in self.from(&[]) {
-            own.clear();
-            own.extend(rows.iter().filter_map(&new_row));
-            let at = mapped.blocks.len().saturating_sub(1);
+        let mut mapped = Self::default();
+        let mut mapped_rows = Vec::new();
+        for (key, rows) in self.iter_from(&[]) {
+            mapped_rows.clear();
+            mapped_rows.extend(rows.iter().filter_map(&new_row));
+
+            let last_block = mapped.blocks.len().saturating_sub(1);
             let end = mapped.blocks.last().map_or(0, Vec::len);
-            mapped.write(at, end..end, key, &own);
+            mapped.write(last_block, end..end, key, &mapped_rows);
         }
         *self = mapped;
     }
 
-    /// Allocated bytes.
+    /// Estimates the allocated memory.
     pub(super) fn memory_bytes(&self) -> usize {
         let allocation = |bytes: usize| if bytes == 0 { 0 } else { bytes + ALLOCATION_BYTES };
         let blocks: usize = self.blocks.iter().map(|block| allocation(block.capacity())).sum();
-        let frequent: usize = self
-            .frequent
+        let bitmaps: usize = self
+            .bitmaps
             .iter()
-            .map(|(key, many)| allocation(key.len()) + bitmap_bytes(many))
+            .map(|(key, bitmap)| allocation(key.len()) + bitmap_bytes(bitmap))
             .sum();
-        allocation(self.blocks.capacity() * size_of::<Vec<u8>>()) + blocks + table_bytes(&self.frequent) + frequent
+        allocation(self.blocks.capacity() * size_of::<Vec<u8>>()) + blocks + table_bytes(&self.bitmaps) + bitmaps
     }
 }
 
@@ -251,28 +305,33 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_an_ordered_map_of_sets(steps in prop::collection::vec(("[ab]{0,3}|c{255}", 0u32..9, 0..40), 0..400)) {
-            let (mut own, mut model) = (Dictionary::default(), BTreeSet::new());
-            for (key, row, kind) in steps {
-                match kind {
+        fn a_dictionary_behaves_like_an_ordered_map_of_sets(steps in prop::collection::vec(("[ab]{0,3}|c{255}", 0u32..9, 0..40), 0..400)) {
+            let mut dictionary = Dictionary::default();
+            let mut model = BTreeSet::new();
+            for (key, row, operation) in steps {
+                match operation {
                     0 => {
-                        own.map_rows(|old| old.checked_sub(1));
+                        dictionary.map_rows(|old| old.checked_sub(1));
                         model = model.into_iter().filter_map(|(key, row): (String, u32)| Some((key, row.checked_sub(1)?))).collect();
                     }
                     1..15 => {
-                        own.remove(key.as_bytes(), row);
+                        dictionary.remove(key.as_bytes(), row);
                         model.remove(&(key.clone(), row));
                     }
                     _ => {
-                        own.insert(key.as_bytes(), row);
+                        dictionary.insert(key.as_bytes(), row);
                         model.insert((key.clone(), row));
                     }
                 }
+
                 let mut expected = BTreeMap::<_, Vec<_>>::new();
-                model.range((key.clone(), 0)..).for_each(|(key, row)| expected.entry(key.as_bytes()).or_default().push(*row));
-                prop_assert_eq!(own.get(key.as_bytes()).map(|rows| Vec::from_iter(rows.iter())), expected.get(key.as_bytes()).cloned());
-                let found = Vec::from_iter(own.from(key.as_bytes()).map(|(key, rows)| (key, Vec::from_iter(rows.iter()))));
-                prop_assert_eq!(found, Vec::from_iter(expected));
+                for (key, row) in model.range((key.clone(), 0)..) {
+                    expected.entry(key.as_bytes()).or_default().push(*row);
+                }
+                let to_vec = |rows: Rows<'_>| rows.iter().collect::<Vec<u32>>();
+                prop_assert_eq!(dictionary.get(key.as_bytes()).map(to_vec), expected.get(key.as_bytes()).cloned());
+                let found: Vec<_> = dictionary.iter_from(key.as_bytes()).map(|(key, rows)| (key, to_vec(rows))).collect();
+                prop_assert_eq!(found, expected.into_iter().collect::<Vec<_>>());
             }
         }
     }

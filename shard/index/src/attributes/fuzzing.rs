@@ -1,33 +1,38 @@
-//! Fuzzing of attribute indexes in checkpoints.
+//! Entry points for fuzzing the serialized attribute index in a checkpoint.
 
 use parking_lot::RwLock;
 
 use super::{AttributeIndex, export};
 
-/// If `bytes` are a valid index, exports and reads it again, then inserts and removes a record.
+/// If `bytes` are a valid index, exports and restores it, then inserts and removes a record.
 ///
 /// # Panics
-/// If the index changes when it is exported and read again.
+/// If the index changes when it is exported and restored.
 pub fn attributes(bytes: &[u8]) {
     let Ok(mut index) = AttributeIndex::restore(bytes) else {
         return;
     };
     index.remove(4096);
+
     let index = RwLock::new(index);
-    let first = exported(&index);
-    let again = AttributeIndex::restore(&first[..]).unwrap_or_else(|e| panic!("{e}"));
-    assert!(exported(&RwLock::new(again)).len() == first.len(), "another length");
+    let first_export = exported(&index);
+    let restored = AttributeIndex::restore(&first_export[..]).unwrap_or_else(|e| panic!("{e}"));
+    assert!(
+        exported(&RwLock::new(restored)).len() == first_export.len(),
+        "the length of the export changed"
+    );
+
     let mut index = index.into_inner();
-    if let Some(next) = index.last_key().map_or(Some(1), |last| last.checked_add(1)) {
-        index.insert(next, &Default::default());
-        index.remove(next);
+    if let Some(next_key) = index.last_key().map_or(Some(1), |last| last.checked_add(1)) {
+        index.insert(next_key, &Default::default());
+        index.remove(next_key);
     }
 }
 
-/// What [`export`] writes.
+/// Returns the bytes that [`export`] writes.
 ///
 /// # Panics
-/// If the index is compacted meanwhile.
+/// If the index is compacted during the export.
 pub fn exported(index: &RwLock<AttributeIndex>) -> Vec<u8> {
     let mut bytes = Vec::new();
     export(index, &mut bytes).unwrap_or_else(|e| panic!("{e}"));

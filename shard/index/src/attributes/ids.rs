@@ -1,16 +1,17 @@
-//! The id of each row's image.
+//! Maps rows to image IDs.
 
-/// Rows per chunk.
-const CHUNK: usize = 4096;
+/// The number of rows per chunk.
+const CHUNK_ROWS: usize = 4096;
 
-/// The id of each row. Growing never moves full chunks.
+/// The image ID of each row. The IDs are stored in chunks, so that appending never copies more than one chunk.
 #[derive(Debug, Default)]
 pub(super) struct Ids(Vec<Chunk>);
 
 #[derive(Debug, Default)]
 struct Chunk {
+    /// The concatenated IDs.
     text: Vec<u8>,
-    /// End of each id in the text.
+    /// The offset in `text` at which each ID ends.
     ends: Vec<u32>,
 }
 
@@ -18,12 +19,12 @@ impl Ids {
     pub(super) fn len(&self) -> usize {
         self.0
             .last()
-            .map_or(0, |last| (self.0.len() - 1) * CHUNK + last.ends.len())
+            .map_or(0, |last| (self.0.len() - 1) * CHUNK_ROWS + last.ends.len())
     }
 
-    /// Appends the id of the next row.
+    /// Appends the ID of the next row.
     pub(super) fn push(&mut self, id: &[u8]) {
-        if self.len().is_multiple_of(CHUNK) {
+        if self.len().is_multiple_of(CHUNK_ROWS) {
             if let Some(full) = self.0.last_mut() {
                 full.text.shrink_to_fit();
             }
@@ -35,27 +36,29 @@ impl Ids {
         }
     }
 
-    /// The id of an existing row.
+    /// Returns the ID of `row`, which must exist.
     pub(super) fn get(&self, row: u32) -> &[u8] {
-        let (chunk, at) = (&self.0[row as usize / CHUNK], row as usize % CHUNK);
-        let begin = at.checked_sub(1).map_or(0, |before| chunk.ends[before]);
-        &chunk.text[begin as usize..chunk.ends[at] as usize]
+        let chunk = &self.0[row as usize / CHUNK_ROWS];
+        let index = row as usize % CHUNK_ROWS;
+        let start = index.checked_sub(1).map_or(0, |previous| chunk.ends[previous]);
+        &chunk.text[start as usize..chunk.ends[index] as usize]
     }
 
-    /// The ids after rows were renumbered; their order stays. A number that no row gets has the id `new`.
-    pub(super) fn renumbered(&self, new_rows: &[Option<u32>], rows: usize, new: &[u8]) -> Self {
+    /// Returns the IDs of `row_count` rows after applying `row_map`, which must preserve their order.
+    ///
+    /// A new row that no old row maps to gets the ID `new_id`.
+    pub(super) fn renumbered(&self, row_map: &[Option<u32>], row_count: usize, new_id: &[u8]) -> Self {
         let mut ids = Self::default();
-        for (old, row) in (0..)
-            .zip(new_rows)
-            .filter_map(|(old, row)| Some((old, (*row)? as usize)))
-        {
-            while ids.len() < row {
-                ids.push(new);
+        for (old_row, new_row) in (0..).zip(row_map) {
+            let Some(new_row) = *new_row else { continue };
+            while ids.len() < new_row as usize {
+                ids.push(new_id);
             }
-            ids.push(self.get(old));
+            ids.push(self.get(old_row));
         }
-        while ids.len() < rows {
-            ids.push(new);
+
+        while ids.len() < row_count {
+            ids.push(new_id);
         }
         ids
     }
@@ -76,12 +79,15 @@ mod tests {
     fn each_row_keeps_its_id() {
         let id = |i: u32| format!("{:x}", i * i);
         let mut ids = Ids::default();
-        (0..9_000).for_each(|i| ids.push(id(i).as_bytes()));
+        for i in 0..9_000 {
+            ids.push(id(i).as_bytes());
+        }
         assert_eq!(ids.len(), 9_000);
         assert!((0..9_000).all(|i| ids.get(i) == id(i).as_bytes()));
-        // Row 1 goes, and there is a new one before row 3.
-        let new_rows = [Some(0), None, Some(1), Some(3)];
-        let renumbered = ids.renumbered(&new_rows, 5, b"new");
+
+        // Row 1 is dropped, and a new row is inserted before row 3.
+        let row_map = [Some(0), None, Some(1), Some(3)];
+        let renumbered = ids.renumbered(&row_map, 5, b"new");
         let all: Vec<_> = (0..5).map(|row| renumbered.get(row).to_vec()).collect();
         assert_eq!(all, [&b"0"[..], b"4", b"new", b"9", b"new"]);
     }

@@ -1,96 +1,104 @@
-//! Rows and their keys.
+//! Maps rows to record keys, and keys to rows.
 
 use std::sync::Arc;
 
-/// Keys per chunk.
-const CHUNK: usize = 4096;
+/// The number of keys per chunk.
+const CHUNK_KEYS: usize = 4096;
 
-/// Keys per run.
-const RUN: usize = 32;
+/// The number of keys per block. A lookup finds the chunk, then the block within it, and then the key.
+const BLOCK_KEYS: usize = 32;
 
-/// The key of each row, ascending. Cheap to clone: full chunks are shared.
+/// The key of each row, in ascending order. Cloning is cheap, because full chunks are shared.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Keys {
-    full: Vec<Arc<[u64]>>,
-    /// The first key of each full chunk, and of each run in these. They stay in the processor's cache, and the keys do not.
-    heads: Vec<u64>,
-    run_heads: Vec<Arc<[u64]>>,
-    growing: Vec<u64>,
+    full_chunks: Vec<Arc<[u64]>>,
+    /// The first key of each full chunk. Unlike the keys themselves, this and `block_starts` fit into the CPU cache.
+    chunk_starts: Vec<u64>,
+    /// For each full chunk, the first key of each of its blocks.
+    block_starts: Vec<Arc<[u64]>>,
+    /// The keys after the last full chunk.
+    tail: Vec<u64>,
 }
 
 impl Keys {
     pub(super) fn len(&self) -> usize {
-        self.full.len() * CHUNK + self.growing.len()
+        self.full_chunks.len() * CHUNK_KEYS + self.tail.len()
     }
 
     pub(super) fn last(&self) -> Option<u64> {
-        self.growing
+        self.tail
             .last()
-            .or_else(|| self.full.last().and_then(|chunk| chunk.last()))
+            .or_else(|| self.full_chunks.last().and_then(|chunk| chunk.last()))
             .copied()
     }
 
     /// Appends a key, which must be greater than all others.
     pub(super) fn push(&mut self, key: u64) {
-        self.growing.push(key);
-        if self.growing.len() == CHUNK {
-            self.heads.push(self.growing[0]);
-            self.run_heads.push(self.growing.iter().step_by(RUN).copied().collect());
-            self.full.push(self.growing.as_slice().into());
-            self.growing.clear();
+        self.tail.push(key);
+        if self.tail.len() == CHUNK_KEYS {
+            self.chunk_starts.push(self.tail[0]);
+            self.block_starts
+                .push(self.tail.iter().step_by(BLOCK_KEYS).copied().collect());
+            self.full_chunks.push(self.tail.as_slice().into());
+            self.tail.clear();
         }
     }
 
-    /// The key of an existing row.
+    /// Returns the key of `row`, which must exist.
     pub(super) fn key(&self, row: u32) -> u64 {
         let row = row as usize;
-        self.full
-            .get(row / CHUNK)
-            .map_or_else(|| self.growing[row % CHUNK], |chunk| chunk[row % CHUNK])
+        self.full_chunks
+            .get(row / CHUNK_KEYS)
+            .map_or_else(|| self.tail[row % CHUNK_KEYS], |chunk| chunk[row % CHUNK_KEYS])
     }
 
-    /// Number of rows with keys up to `key`.
-    pub(super) fn rows_until(&self, key: u64) -> u32 {
-        let chunk = self.full.partition_point(|chunk| chunk[CHUNK - 1] <= key);
-        let keys = self.full.get(chunk).map_or(self.growing.as_slice(), |chunk| chunk);
-        (chunk * CHUNK + keys.partition_point(|&own| own <= key)) as u32
+    /// Counts the rows whose keys are less than or equal to `key`. This is also the first row with a greater key.
+    pub(super) fn count_at_most(&self, key: u64) -> u32 {
+        let chunk = self.full_chunks.partition_point(|chunk| chunk[CHUNK_KEYS - 1] <= key);
+        let keys = self.full_chunks.get(chunk).map_or(self.tail.as_slice(), |chunk| chunk);
+        (chunk * CHUNK_KEYS + keys.partition_point(|&existing| existing <= key)) as u32
     }
 
     pub(super) fn row_of(&self, key: u64) -> Option<u32> {
-        let last_until = |heads: &[u64]| heads.partition_point(|&head| head <= key).checked_sub(1);
-        let (first, keys) = match self.growing.first() {
-            Some(&first) if first <= key => (self.full.len() * CHUNK, self.growing.as_slice()),
+        let last_at_most = |starts: &[u64]| starts.partition_point(|&start| start <= key).checked_sub(1);
+        let (first_row, keys) = match self.tail.first() {
+            Some(&first) if first <= key => (self.full_chunks.len() * CHUNK_KEYS, self.tail.as_slice()),
             _ => {
-                let chunk = last_until(&self.heads)?;
-                let at = last_until(&self.run_heads[chunk])? * RUN;
-                let run = &self.full[chunk][at..at + RUN];
-                crate::codec::int8::prefetch(run);
-                (chunk * CHUNK + at, run)
+                let chunk = last_at_most(&self.chunk_starts)?;
+                let offset = last_at_most(&self.block_starts[chunk])? * BLOCK_KEYS;
+                let block = &self.full_chunks[chunk][offset..offset + BLOCK_KEYS];
+                crate::codec::int8::prefetch(block);
+                (chunk * CHUNK_KEYS + offset, block)
             }
         };
-        keys.binary_search(&key).ok().map(|at| (first + at) as u32)
+        keys.binary_search(&key).ok().map(|index| (first_row + index) as u32)
     }
 
-    /// All of them, by row.
-    pub(super) fn all(&self) -> Vec<u64> {
-        self.full
+    /// Returns all keys, indexed by row.
+    pub(super) fn to_vec(&self) -> Vec<u64> {
+        self.full_chunks
             .iter()
             .flat_map(|chunk| chunk.iter())
-            .chain(&self.growing)
+            .chain(&self.tail)
             .copied()
             .collect()
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        (self.full.len() * (CHUNK + CHUNK / RUN) + self.growing.capacity() + self.heads.capacity()) * size_of::<u64>()
+        (self.full_chunks.len() * (CHUNK_KEYS + CHUNK_KEYS / BLOCK_KEYS)
+            + self.tail.capacity()
+            + self.chunk_starts.capacity())
+            * size_of::<u64>()
     }
 }
 
 impl FromIterator<u64> for Keys {
     fn from_iter<I: IntoIterator<Item = u64>>(keys: I) -> Self {
-        let mut all = Self::default();
-        keys.into_iter().for_each(|key| all.push(key));
-        all
+        let mut result = Self::default();
+        for key in keys {
+            result.push(key);
+        }
+        result
     }
 }
 
@@ -111,7 +119,7 @@ mod tests {
                 assert_eq!(keys.row_of(keys.key(row) + 1), None);
             }
             assert_eq!((keys.row_of(0), keys.row_of(u64::MAX)), (None, None));
-            assert_eq!(keys.all(), (1..=count).map(|i| i * 3).collect::<Vec<_>>());
+            assert_eq!(keys.to_vec(), (1..=count).map(|i| i * 3).collect::<Vec<_>>());
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Evaluates a filter for one record. This defines what filters mean.
+//! Evaluates a filter for one record. This is the reference for the semantics of filters.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -14,47 +14,49 @@ use super::bounds::{Bounds, Scalar};
 pub fn matches(filter: &Filter, id: &str, attributes: &BTreeMap<String, AttributeValue>) -> bool {
     match &filter.condition {
         None => true,
-        // The coordinator parses texts.
+        // The coordinator parses a text filter into other conditions before it reaches a shard.
         Some(Condition::Text(_)) => false,
-        Some(Condition::Equals(c)) => attributes
-            .get(&c.attribute)
-            .zip(c.value.as_ref())
-            .is_some_and(|(stored, wanted)| equal(stored, wanted)),
-        Some(Condition::In(c)) => attributes
-            .get(&c.attribute)
-            .is_some_and(|stored| c.values.iter().any(|wanted| equal(stored, wanted))),
-        Some(Condition::Range(c)) => {
-            let value = attributes.get(&c.attribute).and_then(Scalar::of);
+        Some(Condition::Equals(condition)) => attributes
+            .get(&condition.attribute)
+            .zip(condition.value.as_ref())
+            .is_some_and(|(stored, wanted)| values_equal(stored, wanted)),
+        Some(Condition::In(condition)) => attributes
+            .get(&condition.attribute)
+            .is_some_and(|stored| condition.values.iter().any(|wanted| values_equal(stored, wanted))),
+        Some(Condition::Range(condition)) => {
+            let value = attributes.get(&condition.attribute).and_then(Scalar::from_value);
             value
-                .zip(Bounds::of(c))
+                .zip(Bounds::from_condition(condition))
                 .is_some_and(|(value, bounds)| bounds.compare(value) == Some(Ordering::Equal))
         }
-        Some(Condition::Ids(c)) => c.ids.iter().any(|wanted| wanted == id),
-        Some(Condition::Exists(c)) => attributes.contains_key(&c.attribute),
-        Some(Condition::Within(circle)) => super::places::matches(circle, attributes),
-        Some(Condition::HasWords(c)) if c.attribute == ID => words::has_all([id].into_iter(), &c.text),
-        Some(Condition::HasWords(c)) => attributes
-            .get(&c.attribute)
-            .is_some_and(|value| words::has_all(words::strings(value).iter().map(String::as_str), &c.text)),
-        Some(Condition::BeginsWith(c)) if c.attribute == ID => id.starts_with(&c.text),
-        Some(Condition::BeginsWith(c)) => attributes
-            .get(&c.attribute)
+        Some(Condition::Ids(condition)) => condition.ids.iter().any(|wanted| wanted == id),
+        Some(Condition::Exists(condition)) => attributes.contains_key(&condition.attribute),
+        Some(Condition::Within(circle)) => super::geo::matches(circle, attributes),
+        Some(Condition::HasWords(condition)) if condition.attribute == ID => {
+            words::has_all([id].into_iter(), &condition.text)
+        }
+        Some(Condition::HasWords(condition)) => attributes
+            .get(&condition.attribute)
+            .is_some_and(|value| words::has_all(words::strings(value).iter().map(String::as_str), &condition.text)),
+        Some(Condition::BeginsWith(condition)) if condition.attribute == ID => id.starts_with(&condition.text),
+        Some(Condition::BeginsWith(condition)) => attributes
+            .get(&condition.attribute)
             .into_iter()
             .flat_map(words::strings)
-            .any(|own| own.starts_with(&c.text)),
-        Some(Condition::AllOf(list)) => list.filters.iter().all(|part| matches(part, id, attributes)),
-        Some(Condition::AnyOf(list)) => list.filters.iter().any(|part| matches(part, id, attributes)),
-        Some(Condition::Not(part)) => !matches(part, id, attributes),
+            .any(|text| text.starts_with(&condition.text)),
+        Some(Condition::AllOf(list)) => list.filters.iter().all(|clause| matches(clause, id, attributes)),
+        Some(Condition::AnyOf(list)) => list.filters.iter().any(|clause| matches(clause, id, attributes)),
+        Some(Condition::Not(clause)) => !matches(clause, id, attributes),
     }
 }
 
-fn equal(stored: &AttributeValue, wanted: &AttributeValue) -> bool {
+fn values_equal(stored: &AttributeValue, wanted: &AttributeValue) -> bool {
     match (&stored.kind, &wanted.kind) {
         (Some(Kind::StringValue(a)), Some(Kind::StringValue(b))) => a == b,
         (Some(Kind::StringListValue(list)), Some(Kind::StringValue(b))) => list.values.contains(b),
         (Some(Kind::BoolValue(a)), Some(Kind::BoolValue(b))) => a == b,
-        _ => Scalar::of(stored)
-            .zip(Scalar::of(wanted))
+        _ => Scalar::from_value(stored)
+            .zip(Scalar::from_value(wanted))
             .is_some_and(|(a, b)| a.compare(b) == Some(Ordering::Equal)),
     }
 }

@@ -1,8 +1,14 @@
-//! The attribute index of one collection in one replica: finds the records that satisfy a filter, or have some words.
+//! The attribute index of one collection in one replica. It finds the records that match a filter or contain keywords.
 //!
-//! Each record is a row, numbered in the order of insertion, and keeps it when its attributes change. Each attribute is a [`column::Column`]: the rows of each string, word
-//! and bool, and sorted lists of numbers and timestamps with their rows. Removed rows stay in these until [`compact()`] runs; results only
-//! have rows that are in the bitmap `living`. The index knows keys, ids and attributes only: no stores, vectors or Raft.
+//! Each record has a *row*, a dense number like a document ID in Lucene. Rows ascend with the records' keys, and a record
+//! keeps its row when its attributes change. Each attribute has a [`column::Column`], which holds posting lists for
+//! strings, words and booleans, and sorted lists for numbers and timestamps.
+//!
+//! Removing a record only clears its bit in `live_rows`, with which every result is intersected. [`compact()`] later
+//! drops the removed rows and renumbers the others. A [`Selection`] is called *current* if the index has not changed
+//! since it was made. Most methods that take a selection require that, because they compare row numbers.
+//!
+//! The index knows only keys, IDs and attributes, and nothing about storage, vectors or Raft.
 //!
 //! [`matches()`] evaluates a filter for a single record, and must agree with the index.
 
@@ -13,14 +19,14 @@ mod counts;
 mod dictionary;
 #[doc(hidden)]
 pub mod fuzzing;
+mod geo;
 mod ids;
 mod keys;
 mod matches;
 mod order;
-mod ordered;
-mod places;
 mod posting;
 mod selection;
+mod sorted_values;
 mod stored;
 mod texts;
 mod tiers;
@@ -50,27 +56,31 @@ use roaring::{MultiOps, RoaringBitmap};
 pub use selection::Selection;
 pub use stored::export;
 
-/// What a small allocation takes besides its content.
+/// The allocator's approximate overhead for a small allocation.
 const ALLOCATION_BYTES: usize = 24;
 
-/// Finds the key of the record with an id.
+/// A function that returns the key of the record with a given image ID.
 pub type KeyOf<'a> = &'a dyn Fn(&str) -> Option<u64>;
 
-/// The index. Insert keys in ascending order, as the log does: other orders work, but are slow.
+/// An in-memory index over the attributes of a collection's records.
+///
+/// Keys should be inserted in ascending order, as the log assigns them. Inserting a smaller key works, but renumbers all
+/// rows.
 #[derive(Default)]
 pub struct AttributeIndex {
     keys: Keys,
     ids: Ids,
-    living: RoaringBitmap,
+    /// The rows of the records that have not been removed.
+    live_rows: RoaringBitmap,
     columns: HashMap<String, Column>,
-    /// Changes when rows are renumbered.
-    numbering: u64,
-    /// What has changed during the running compaction, but for removals.
-    changes: Option<Vec<Change>>,
+    /// Incremented whenever the rows are renumbered.
+    generation: u64,
+    /// The changes made since the running compaction began, except for removals. `None` if no compaction is running.
+    compaction_log: Option<Vec<Change>>,
 }
 
 impl AttributeIndex {
-    /// Inserts the record of an image; a known key stays as it is.
+    /// Inserts the record of an image. Does nothing if the key already has a row.
     pub fn insert_image(
         &mut self,
         key: u64,
@@ -81,7 +91,7 @@ impl AttributeIndex {
         self.add(key, id, Some(inserted), attributes);
     }
 
-    /// [`AttributeIndex::insert_image`] without an id and a position in the order of insertion.
+    /// Like [`AttributeIndex::insert_image`], but for a record without an image ID or an insertion time.
     pub fn insert(&mut self, key: u64, attributes: &BTreeMap<String, AttributeValue>) {
         self.add(key, "", None, attributes);
     }
@@ -90,15 +100,17 @@ impl AttributeIndex {
         if self.keys.row_of(key).is_some() {
             return;
         }
+
         if self.keys.last().is_some_and(|last| last > key) {
-            self.open_gap(key, id);
+            self.insert_out_of_order(key, id);
         } else {
             self.keys.push(key);
             self.ids.push(id.as_bytes());
         }
         let Some(row) = self.keys.row_of(key) else { return };
-        self.living.insert(row);
-        if let Some(changes) = &mut self.changes {
+        self.live_rows.insert(row);
+
+        if let Some(changes) = &mut self.compaction_log {
             changes.push(Change::Added {
                 key,
                 id: id.to_owned(),
@@ -106,12 +118,15 @@ impl AttributeIndex {
                 attributes: attributes.clone(),
             });
         }
+
         for (name, value) in attributes {
+            // Looking the column up first avoids cloning its name.
             match self.columns.get_mut(name) {
                 Some(column) => column.insert(row, value),
                 None => self.columns.entry(name.clone()).or_default().insert(row, value),
             }
         }
+
         if !id.is_empty() {
             let column = self.columns.entry(ID.to_owned()).or_default();
             column.texts.insert_id(row, id);
@@ -127,180 +142,198 @@ impl AttributeIndex {
     /// Removes a record; unknown keys are ignored.
     pub fn remove(&mut self, key: u64) {
         if let Some(row) = self.keys.row_of(key) {
-            self.living.remove(row);
+            self.live_rows.remove(row);
         }
     }
 
-    /// The greatest inserted key.
+    /// Returns the greatest key that has a row. Its record may have been removed.
     pub fn last_key(&self) -> Option<u64> {
         self.keys.last()
     }
 
-    /// Number of records.
+    /// Returns the number of live records.
     pub fn len(&self) -> usize {
-        self.living.len() as usize
+        self.live_rows.len() as usize
     }
 
-    /// Whether there is no record.
+    /// Whether the index has no live records.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The records that satisfy a filter now. A condition on ids visits all records.
+    /// Returns the records that match `filter`. A condition on IDs scans all records.
     pub fn select(&self, filter: &Filter) -> Selection {
-        Selection {
-            rows: self.rows(filter, None) & &self.living,
-            keys: self.keys.clone(),
-            numbering: self.numbering,
-        }
+        self.to_selection(self.evaluate(filter, None) & &self.live_rows)
     }
 
-    /// As [`AttributeIndex::select`], but looks ids up.
+    /// Like [`AttributeIndex::select`], but resolves IDs with `key_of` instead of scanning.
     pub fn select_with(&self, filter: &Filter, key_of: KeyOf) -> Selection {
-        Selection {
-            rows: self.rows(filter, Some(key_of)) & &self.living,
-            keys: self.keys.clone(),
-            numbering: self.numbering,
-        }
+        self.to_selection(self.evaluate(filter, Some(key_of)) & &self.live_rows)
     }
 
-    /// As [`AttributeIndex::select`]; `None` if no record satisfies the filter. Then it is quicker.
+    /// Like [`AttributeIndex::select`], but returns `None` if nothing matches, which avoids cloning the key table.
     pub fn select_any(&self, filter: &Filter) -> Option<Selection> {
-        let rows = Some(self.rows(filter, None) & &self.living).filter(|rows| !rows.is_empty())?;
-        Some(Selection {
+        let rows = self.evaluate(filter, None) & &self.live_rows;
+        (!rows.is_empty()).then(|| self.to_selection(rows))
+    }
+
+    fn to_selection(&self, rows: RoaringBitmap) -> Selection {
+        Selection {
             rows,
             keys: self.keys.clone(),
-            numbering: self.numbering,
-        })
+            generation: self.generation,
+        }
     }
 
-    /// Keeps in a current `selection` only the records whose ids are wanted. Visits each of them.
+    /// Keeps only the records whose IDs `is_wanted` accepts. The selection must be current, and is scanned in full.
     pub fn retain_ids(&self, selection: &mut Selection, is_wanted: impl Fn(&str) -> bool) {
-        let is_wanted = |row: &u32| std::str::from_utf8(self.ids.get(*row)).is_ok_and(&is_wanted);
-        selection.rows = selection.rows.iter().filter(is_wanted).collect();
+        let has_wanted_id = |row: &u32| std::str::from_utf8(self.ids.get(*row)).is_ok_and(&is_wanted);
+        selection.rows = selection.rows.iter().filter(has_wanted_id).collect();
     }
 
-    /// The different integers that the records of a current `selection` have in an attribute, ascending.
+    /// Returns the distinct integer values of `attribute` in a current `selection`, in ascending order.
     pub fn integers(&self, attribute: &str, selection: &Selection) -> Vec<i64> {
-        let all = self
-            .columns
-            .get(attribute)
-            .into_iter()
-            .flat_map(|column| column.integers.all());
-        let mut found: Vec<i64> = all
+        let Some(column) = self.columns.get(attribute) else {
+            return Vec::new();
+        };
+        let mut values: Vec<i64> = column
+            .integers
+            .iter()
             .filter(|(_, row)| selection.rows.contains(*row))
             .map(|(value, _)| value)
             .collect();
-        // The standard sort detects two sorted runs and merges them.
-        found.sort();
-        found.dedup();
-        found
+
+        // The values form two sorted runs, which the stable sort detects and merges in linear time.
+        values.sort();
+        values.dedup();
+        values
     }
 
-    /// Whether a record has a time up to `until` in an attribute. Takes microseconds.
+    /// Whether any live record has a timestamp at or before `until` in `attribute`. This takes microseconds.
     pub fn has_time_until(&self, attribute: &str, until: &Timestamp) -> bool {
-        let lives = |row| self.living.contains(row);
+        let is_live = |row| self.live_rows.contains(row);
         self.columns
             .get(attribute)
-            .is_some_and(|f| f.times.any_until((until.seconds, until.nanos), lives))
+            .is_some_and(|column| column.times.any_at_most((until.seconds, until.nanos), is_live))
     }
 
-    /// Number of records with keys above `after`, up to `last`. Takes microseconds.
+    /// Counts the live records whose keys are greater than `after` and at most `last`. This takes microseconds.
     pub fn count_between(&self, after: u64, last: u64) -> u64 {
-        self.living
-            .range_cardinality(self.keys.rows_until(after)..self.keys.rows_until(last.max(after)))
+        let start = self.keys.count_at_most(after);
+        let end = self.keys.count_at_most(last.max(after));
+        self.live_rows.range_cardinality(start..end)
     }
 
-    /// Approximate memory, in bytes.
+    /// Estimates the memory that the index has allocated, in bytes.
     pub fn memory_bytes(&self) -> usize {
-        let column = |(name, column): (&String, &Column)| name.capacity() + ALLOCATION_BYTES + column.memory_bytes();
-        let columns = table_bytes(&self.columns) + self.columns.iter().map(column).sum::<usize>();
-        self.keys.memory_bytes() + self.ids.memory_bytes() + self.living.serialized_size() + columns
+        let mut bytes = self.keys.memory_bytes() + self.ids.memory_bytes() + self.live_rows.serialized_size();
+        bytes += table_bytes(&self.columns);
+        for (name, column) in &self.columns {
+            bytes += name.capacity() + ALLOCATION_BYTES + column.memory_bytes();
+        }
+        bytes
     }
 
-    /// The rows that satisfy the filter, including removed ones.
-    fn rows(&self, filter: &Filter, key_of: Option<KeyOf>) -> RoaringBitmap {
-        let column = |name: &str| self.columns.get(name);
-        let count = self.keys.len();
+    /// Returns the rows that match `filter`. The result may include removed rows.
+    fn evaluate(&self, filter: &Filter, key_of: Option<KeyOf>) -> RoaringBitmap {
+        let row_count = self.keys.len();
         match &filter.condition {
-            None => self.living.clone(),
-            Some(Condition::Text(_)) => Default::default(),
-            Some(Condition::Equals(c)) => {
-                let equal = |f: &Column| c.value.as_ref().map(|value| f.equal_to(value, count));
-                column(&c.attribute).and_then(equal).unwrap_or_default()
-            }
-            Some(Condition::In(c)) => {
-                // A frequent value that is listed thousands of times must not cost more than once.
-                let mut known = HashSet::new();
-                let values = c.values.iter().filter(|value| known.insert(value_key(value)));
-                let any = |f: &Column| values.map(|value| f.equal_to(value, count)).union();
-                column(&c.attribute).map(any).unwrap_or_default()
-            }
-            Some(Condition::Ids(c)) => match key_of {
-                Some(key_of) => c.ids.iter().filter_map(|id| self.keys.row_of(key_of(id)?)).collect(),
+            None => self.live_rows.clone(),
+            // The coordinator parses a text filter into other conditions before it reaches a shard.
+            Some(Condition::Text(_)) => RoaringBitmap::new(),
+            Some(Condition::Equals(equals)) => match &equals.value {
+                Some(value) => self.query_column(&equals.attribute, |column| column.equal_to(value, row_count)),
+                None => RoaringBitmap::new(),
+            },
+            Some(Condition::In(list)) => self.query_column(&list.attribute, |column| {
+                // Duplicates are skipped, so that listing a frequent value thousands of times costs no more than once.
+                let mut seen = HashSet::new();
+                let distinct = list.values.iter().filter(|value| seen.insert(value_key(value)));
+                distinct.map(|value| column.equal_to(value, row_count)).union()
+            }),
+            Some(Condition::Ids(list)) => match key_of {
+                Some(key_of) => list.ids.iter().filter_map(|id| self.keys.row_of(key_of(id)?)).collect(),
                 None => {
-                    let wanted: HashSet<_> = c.ids.iter().map(String::as_bytes).collect();
-                    self.living
-                        .iter()
-                        .filter(|row| wanted.contains(self.ids.get(*row)))
-                        .collect()
+                    let wanted: HashSet<&[u8]> = list.ids.iter().map(String::as_bytes).collect();
+                    self.scan_ids(|id| wanted.contains(id))
                 }
             },
-            Some(Condition::Range(c)) => column(&c.attribute).map(|f| f.within(c, count)).unwrap_or_default(),
-            Some(Condition::Exists(c)) => column(&c.attribute).map(Column::present).unwrap_or_default(),
-            Some(Condition::Within(circle)) => places::rows(circle, column),
-            Some(Condition::HasWords(c)) => column(&c.attribute)
-                .map(|f| f.texts.containing(&c.text))
-                .unwrap_or_default(),
-            Some(Condition::BeginsWith(c)) if c.attribute == ID => self
-                .living
-                .iter()
-                .filter(|row| self.ids.get(*row).starts_with(c.text.as_bytes()))
-                .collect(),
-            Some(Condition::BeginsWith(c)) => column(&c.attribute)
-                .map(|f| f.texts.beginning_with(&c.text))
-                .unwrap_or_default(),
+            Some(Condition::Range(range)) => {
+                self.query_column(&range.attribute, |column| column.in_range(range, row_count))
+            }
+            Some(Condition::Exists(exists)) => self.query_column(&exists.attribute, Column::present),
+            Some(Condition::Within(circle)) => geo::rows_within(circle, |name| self.columns.get(name)),
+            Some(Condition::HasWords(words)) => {
+                self.query_column(&words.attribute, |column| column.texts.containing(&words.text))
+            }
+            Some(Condition::BeginsWith(prefix)) if prefix.attribute == ID => {
+                self.scan_ids(|id| id.starts_with(prefix.text.as_bytes()))
+            }
+            Some(Condition::BeginsWith(prefix)) => {
+                self.query_column(&prefix.attribute, |column| column.texts.beginning_with(&prefix.text))
+            }
             Some(Condition::AllOf(list)) => {
-                let mut all = self.living.clone();
-                for part in &list.filters {
-                    if all.is_empty() {
+                let mut intersection = self.live_rows.clone();
+                for clause in &list.filters {
+                    if intersection.is_empty() {
                         break;
                     }
-                    all &= self.rows(part, key_of);
+                    intersection &= self.evaluate(clause, key_of);
                 }
-                all
+                intersection
             }
-            Some(Condition::AnyOf(list)) => list
-                .filters
-                .iter()
-                .fold(RoaringBitmap::new(), |any, part| any | self.rows(part, key_of)),
-            Some(Condition::Not(part)) => &self.living - self.rows(part, key_of),
+            Some(Condition::AnyOf(list)) => list.filters.iter().fold(RoaringBitmap::new(), |rows, clause| {
+                rows | self.evaluate(clause, key_of)
+            }),
+            Some(Condition::Not(clause)) => &self.live_rows - self.evaluate(clause, key_of),
         }
     }
 
-    /// Inserts a key before greater ones.
-    fn open_gap(&mut self, key: u64, id: &str) {
-        let mut keys = self.keys.all();
-        let at = keys.partition_point(|&k| k < key);
-        let new_rows: Vec<_> = (0..keys.len())
-            .map(|row| Some((row + usize::from(row >= at)) as u32))
-            .collect();
-        keys.insert(at, key);
-        self.renumber(keys, &new_rows, id);
+    /// Runs `query` on the column of `attribute`. An unknown attribute matches no rows.
+    fn query_column(&self, attribute: &str, query: impl FnOnce(&Column) -> RoaringBitmap) -> RoaringBitmap {
+        self.columns.get(attribute).map(query).unwrap_or_default()
     }
 
-    /// Renumbers all rows, keeping their order; rows without a new number are dropped. A number that no row gets is for the image
-    /// `new_id`.
-    fn renumber(&mut self, keys: Vec<u64>, new_rows: &[Option<u32>], new_id: &str) {
-        self.ids = self.ids.renumbered(new_rows, keys.len(), new_id.as_bytes());
+    /// Returns the live rows whose IDs satisfy `predicate`.
+    fn scan_ids(&self, predicate: impl Fn(&[u8]) -> bool) -> RoaringBitmap {
+        self.live_rows
+            .iter()
+            .filter(|row| predicate(self.ids.get(*row)))
+            .collect()
+    }
+
+    /// Creates a row for a key that is smaller than the last one, and shifts all later rows by one.
+    fn insert_out_of_order(&mut self, key: u64, id: &str) {
+        let mut keys = self.keys.to_vec();
+        let position = keys.partition_point(|&existing| existing < key);
+        let row_map: Vec<_> = (0..keys.len())
+            .map(|row| Some((row + usize::from(row >= position)) as u32))
+            .collect();
+        keys.insert(position, key);
+        self.renumber(keys, &row_map, id);
+    }
+
+    /// Renumbers all rows according to `row_map`, which must preserve their order. Rows that map to `None` are dropped.
+    /// A new row that no old row maps to gets the ID `new_id`.
+    fn renumber(&mut self, keys: Vec<u64>, row_map: &[Option<u32>], new_id: &str) {
+        self.ids = self.ids.renumbered(row_map, keys.len(), new_id.as_bytes());
         self.keys = keys.into_iter().collect();
-        self.living = posting::renumbered(&self.living, new_rows);
-        self.columns.retain(|_, column| column.renumber(new_rows));
-        self.numbering += 1;
+        self.live_rows = posting::renumbered(&self.live_rows, row_map);
+        self.columns.retain(|_, column| column.renumber(row_map));
+        self.generation += 1;
     }
 }
 
-/// The allocation of a hash table. Each place has a control byte, and one in eight stays empty.
+/// Builds the row map that keeps only `live_rows` out of `row_count` rows, and numbers them consecutively.
+fn dense_row_map(live_rows: &RoaringBitmap, row_count: usize) -> Vec<Option<u32>> {
+    let mut row_map = vec![None; row_count];
+    for (new_row, old_row) in (0..).zip(live_rows) {
+        row_map[old_row as usize] = Some(new_row);
+    }
+    row_map
+}
+
+/// Estimates the allocation of a hash table. Each bucket has a control byte, and one bucket in eight stays empty.
 fn table_bytes<K, V>(table: &HashMap<K, V>) -> usize {
     match table.capacity() {
         0 => 0,

@@ -1,4 +1,4 @@
-//! Pages of records, sorted by an attribute, by insertion or by id.
+//! Keyset pagination over records, sorted by an attribute, by insertion time, by ID, or in a fixed pseudorandom order.
 
 use std::collections::BinaryHeap;
 use std::ops::ControlFlow;
@@ -7,24 +7,26 @@ use roaring::RoaringBitmap;
 
 use super::AttributeIndex;
 use super::bounds::{Float, Scalar, Time};
-use super::ordered::Ordered;
+use super::sorted_values::SortedValues;
 
-/// Bytes of a value in a [`SortKey`].
+/// The length of an encoded attribute value in a [`SortKey`].
 const VALUE_BYTES: usize = 13;
 
-/// Position of an image in a list: its value, unless the list is by id, then its id. The bytes compare in the order of the list, and do
-/// not depend on the group or the record that holds the image.
+/// The position of an image in a sorted list: its encoded sort value, if any, followed by its ID.
+///
+/// Sort keys compare bytewise in list order. They do not depend on which group or record holds the image.
 pub type SortKey = Vec<u8>;
 
-/// Internal attribute for the order of insertion. Users' attributes cannot have this name: names have no control characters.
+/// The internal attribute that holds the insertion time. It cannot collide with a user's attribute, whose name may not
+/// contain control characters.
 pub const INSERTION: &str = "\0inserted";
 
-/// Position of an image in the order of insertion.
+/// The position of an image in insertion order.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Inserted {
-    /// A time, in any unit.
+    /// The insertion time, in any consistent unit.
     pub at: i64,
-    /// Orders images with the same time. Less than 2³¹.
+    /// Orders images with the same time. Must be less than 2³¹.
     pub tie_break: u32,
 }
 
@@ -34,36 +36,39 @@ impl Inserted {
     }
 }
 
-/// The order of a list.
+/// A sort order by attribute.
 #[derive(Debug, Clone, Copy)]
 pub struct Order<'a> {
-    /// Attribute to sort by. Records without a number or a time there are left out; numbers come before times. [`INSERTION`] sorts by
-    /// insertion: an image keeps its position when it is replaced or moves to another group.
+    /// The attribute to sort by. Numbers come before timestamps, and records with any other value are omitted.
+    ///
+    /// [`INSERTION`] sorts by insertion time, which an image keeps when it is replaced or moves to another group.
     pub attribute: &'a str,
-    /// Whether the greatest value comes first. Images with equal values are in the order of their ids either way.
+    /// Whether the greatest value comes first. Ties are always broken by ascending ID.
     pub descending: bool,
 }
 
 /// Which page of a list to return.
 #[derive(Clone, Copy)]
 pub struct PageOptions<'a> {
-    /// Only images of this current selection.
+    /// Restricts the list to a selection, which must be current.
     pub among: Option<&'a super::Selection>,
-    /// Only images whose ids this accepts.
+    /// Restricts the list to the images whose IDs this function accepts.
     pub is_wanted: &'a dyn Fn(&str) -> bool,
-    /// Only images with greater sort keys; empty for the first page.
+    /// The sort key of the last image on the previous page, or empty for the first page.
     pub after: &'a [u8],
-    /// Most images of the page.
+    /// The maximum number of images on the page.
     pub count: usize,
 }
 
 impl AttributeIndex {
-    /// A page in the order of an attribute, with the keys of its records. Visits all records that have one of the page's values.
+    /// Returns the sort keys and record keys of one page, sorted by an attribute.
+    ///
+    /// This visits every record that has one of the values on the page.
     pub fn page(&self, order: Order<'_>, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
         let Some(column) = self.columns.get(order.attribute) else {
             return Vec::new();
         };
-        let selected = options.among.map_or(&self.living, |selection| &selection.rows);
+        let selected = options.among.map_or(&self.live_rows, |selection| &selection.rows);
         let mut page = PageBuilder::new(self, options);
         page.offer_values(&column.integers, Scalar::Integer, order.descending, selected);
         page.offer_values(&column.floats, Scalar::Float, order.descending, selected);
@@ -71,33 +76,44 @@ impl AttributeIndex {
         page.finish()
     }
 
-    /// A page in the order of ids, with the keys of its records. Visits every record that is selected.
+    /// Returns the sort keys and record keys of one page, sorted by ID. This visits every selected record.
     pub fn page_by_id(&self, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
-        let selected = options.among.map_or(&self.living, |selection| &selection.rows);
+        let selected = options.among.map_or(&self.live_rows, |selection| &selection.rows);
         let mut page = PageBuilder::new(self, options);
-        selected.iter().for_each(|row| page.offer([], row));
+        for row in selected {
+            page.offer([], row);
+        }
         page.finish()
     }
 
-    /// The same in the order of the ids' hashes.
+    /// Returns the sort keys and record keys of one page, sorted by a hash of the ID. This visits every selected record.
     pub fn page_shuffled(&self, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
-        let selected = options.among.map_or(&self.living, |selection| &selection.rows);
+        let selected = options.among.map_or(&self.live_rows, |selection| &selection.rows);
         let mut page = PageBuilder::new(self, options);
-        selected
-            .iter()
-            .for_each(|row| page.offer(omma_common::slot::shuffled(self.ids.get(row)), row));
+        for row in selected {
+            page.offer(omma_common::slot::shuffled(self.ids.get(row)), row);
+        }
         page.finish()
     }
 }
 
-/// Keeps those of the offered rows that belong on a page. Their sort keys begin with a value of `N` bytes.
+/// An image that may belong on a page. The fields are declared in sort order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Candidate<'a, const N: usize> {
+    value: [u8; N],
+    id: &'a [u8],
+    row: u32,
+}
+
+/// Collects the first images after the previous page, from rows that are offered in any order. `N` is the length of the
+/// sort value.
 struct PageBuilder<'a, const N: usize> {
     index: &'a AttributeIndex,
     options: PageOptions<'a>,
-    /// Value and id at which the previous page ended.
+    /// The sort value and the ID of the last image on the previous page.
     after: (&'a [u8], &'a [u8]),
-    /// Value, id and row of each image so far. The last one is at the top.
-    first: BinaryHeap<([u8; N], &'a [u8], u32)>,
+    /// A max-heap of the best candidates so far, so the top is the last image on the page.
+    heap: BinaryHeap<Candidate<'a, N>>,
 }
 
 impl<'a, const N: usize> PageBuilder<'a, N> {
@@ -107,13 +123,14 @@ impl<'a, const N: usize> PageBuilder<'a, N> {
             index,
             options,
             after,
-            first: BinaryHeap::new(),
+            heap: BinaryHeap::new(),
         }
     }
 
     /// Whether the page is full, and ends before this position.
     fn ends_before(&self, value: &[u8; N], id: &[u8]) -> bool {
-        self.first.len() >= self.options.count && self.first.peek().is_none_or(|last| (&last.0, last.1) < (value, id))
+        let is_full = self.heap.len() >= self.options.count;
+        is_full && self.heap.peek().is_none_or(|last| (&last.value, last.id) < (value, id))
     }
 
     fn offer(&mut self, value: [u8; N], row: u32) {
@@ -122,36 +139,40 @@ impl<'a, const N: usize> PageBuilder<'a, N> {
         if is_outside || !std::str::from_utf8(id).is_ok_and(self.options.is_wanted) {
             return;
         }
-        self.first.push((value, id, row));
-        if self.first.len() > self.options.count {
-            self.first.pop();
+
+        self.heap.push(Candidate { value, id, row });
+        if self.heap.len() > self.options.count {
+            self.heap.pop();
         }
     }
 
     fn finish(self) -> Vec<(SortKey, u64)> {
-        let first = self.first.into_sorted_vec().into_iter();
-        first
-            .map(|(value, id, row)| ([&value[..], id].concat(), self.index.keys.key(row)))
+        self.heap
+            .into_sorted_vec()
+            .into_iter()
+            .map(|Candidate { value, id, row }| ([&value[..], id].concat(), self.index.keys.key(row)))
             .collect()
     }
 }
 
 impl PageBuilder<'_, VALUE_BYTES> {
-    /// Offers the `selected` rows from the previous page's last value to this page's. Rows with equal values are not sorted by id, so all
-    /// of them are offered.
+    /// Offers the `selected` rows, from the previous page's last value up to this page's last value.
+    ///
+    /// Rows with equal values are not sorted by ID, so all of them have to be offered.
     fn offer_values<T: Ord + Copy>(
         &mut self,
-        values: &Ordered<T>,
+        values: &SortedValues<T>,
         scalar: impl Fn(T) -> Scalar,
         descending: bool,
         selected: &RoaringBitmap,
     ) {
-        let (bytes, from) = (|value| value_bytes(scalar(value), descending), self.after.0);
+        let encode = |value| encode_sort_value(scalar(value), descending);
+        let start = self.after.0;
         values.visit(
             descending,
-            |value| bytes(value)[..] < *from,
+            |value| encode(value)[..] < *start,
             |value, row| {
-                let value = bytes(value);
+                let value = encode(value);
                 if self.ends_before(&value, b"") {
                     return ControlFlow::Break(());
                 }
@@ -164,7 +185,8 @@ impl PageBuilder<'_, VALUE_BYTES> {
     }
 }
 
-fn value_bytes(value: Scalar, descending: bool) -> [u8; VALUE_BYTES] {
+/// Encodes a value so that the bytes compare in list order.
+fn encode_sort_value(value: Scalar, descending: bool) -> [u8; VALUE_BYTES] {
     let mut bytes = [0; VALUE_BYTES];
     let (kind, major, minor) = sortable(value);
     bytes[0] = kind;
@@ -173,26 +195,28 @@ fn value_bytes(value: Scalar, descending: bool) -> [u8; VALUE_BYTES] {
     if descending { bytes.map(|byte| !byte) } else { bytes }
 }
 
-/// Three numbers that compare like the values.
+/// Maps a value to a type tag and two integers, which compare lexicographically in the same order as the values.
 fn sortable(value: Scalar) -> (u8, u64, u32) {
     match value {
-        // The greatest float that is not greater, and the difference.
+        // To sort among floats without losing precision, an integer is split into the greatest float that does not
+        // exceed it, and the remainder.
         Scalar::Integer(n) => {
-            let near = n as f64;
-            let below = if near as i128 > i128::from(n) {
-                near.next_down()
+            let nearest = n as f64;
+            let floor = if nearest as i128 > i128::from(n) {
+                nearest.next_down()
             } else {
-                near
+                nearest
             };
-            (0, sortable_float(below), (i128::from(n) - below as i128) as u32)
+            (0, sortable_float(floor), (i128::from(n) - floor as i128) as u32)
         }
         Scalar::Float(Float(x)) => (0, sortable_float(x), 0),
         Scalar::Time((seconds, nanos)) => (1, (seconds as u64) ^ (1 << 63), nanos as u32),
     }
 }
 
+/// Maps a float to an integer with the same order.
 fn sortable_float(x: f64) -> u64 {
-    // Adding 0 makes -0 a 0.
+    // Adding 0.0 turns -0.0 into 0.0.
     let bits = (x + 0.0).to_bits();
     if bits >> 63 == 0 { bits | (1 << 63) } else { !bits }
 }

@@ -1,4 +1,4 @@
-//! A set of rows that have the same value. Many values have a single row, so a set of one needs no allocation.
+//! A posting list: the set of rows that have a certain value. A list with a single row is common, and needs no allocation.
 
 use roaring::RoaringBitmap;
 
@@ -23,28 +23,30 @@ impl Posting {
     pub(super) fn insert(&mut self, row: u32) {
         match self {
             Self::Many(rows) if rows.is_empty() => *self = Self::One(row),
-            Self::Many(rows) => drop(rows.insert(row)),
-            Self::One(first) if *first == row => {}
-            Self::One(first) => *self = Self::Many([*first, row].into_iter().collect()),
+            Self::Many(rows) => {
+                rows.insert(row);
+            }
+            Self::One(only) if *only == row => {}
+            Self::One(only) => *self = Self::Many([*only, row].into_iter().collect()),
         }
     }
 
-    /// Returns `false` if no row is left.
-    pub(super) fn remove(&mut self, row: u32) -> bool {
+    pub(super) fn remove(&mut self, row: u32) {
         match self {
-            Self::One(own) if *own == row => *self = Self::default(),
+            Self::One(only) if *only == row => *self = Self::default(),
             Self::One(_) => {}
-            // An empty bitmap would keep its allocation.
+            // An emptied bitmap would keep its allocation.
             Self::Many(rows) if rows.len() == 1 && rows.contains(row) => *self = Self::default(),
-            Self::Many(rows) => drop(rows.remove(row)),
+            Self::Many(rows) => {
+                rows.remove(row);
+            }
         }
-        !self.is_empty()
     }
 
-    /// Returns `false` if no row is left.
+    /// Removes all rows in `removed`, and returns whether any row is left.
     pub(super) fn remove_all(&mut self, removed: &RoaringBitmap) -> bool {
         match self {
-            Self::One(own) if removed.contains(*own) => *self = Self::default(),
+            Self::One(only) if removed.contains(*only) => *self = Self::default(),
             Self::One(_) => {}
             Self::Many(rows) => *rows -= removed,
         }
@@ -62,23 +64,17 @@ impl Posting {
         }
     }
 
-    /// Number of rows that are also in `others`, and the first of them.
-    pub(super) fn among(&self, others: &RoaringBitmap) -> (u64, Option<u32>) {
+    /// Counts the rows that are also in `other`.
+    pub(super) fn intersection_len(&self, other: &RoaringBitmap) -> u64 {
         match self {
-            Self::One(row) => match others.contains(*row) {
-                true => (1, Some(*row)),
-                false => (0, None),
-            },
-            Self::Many(rows) => match rows.intersection_len(others) {
-                0 => (0, None),
-                count => (count, rows.iter().find(|row| others.contains(*row))),
-            },
+            Self::One(row) => u64::from(other.contains(*row)),
+            Self::Many(rows) => rows.intersection_len(other),
         }
     }
 
-    /// Applies [`renumbered`]; returns `false` if no row is left.
-    pub(super) fn renumber(&mut self, new_rows: &[Option<u32>]) -> bool {
-        let rows = renumbered(&self.to_rows(), new_rows);
+    /// Applies [`renumbered`] in place, and returns whether any row is left.
+    pub(super) fn renumber(&mut self, row_map: &[Option<u32>]) -> bool {
+        let rows = renumbered(&self.to_rows(), row_map);
         *self = match (rows.len(), rows.min()) {
             (1, Some(row)) => Self::One(row),
             _ => Self::Many(rows),
@@ -86,7 +82,7 @@ impl Posting {
         *self != Self::default()
     }
 
-    /// Allocated bytes.
+    /// Estimates the allocated memory.
     pub(super) fn memory_bytes(&self) -> usize {
         match self {
             Self::One(_) => 0,
@@ -96,16 +92,16 @@ impl Posting {
     }
 }
 
-/// The bytes that a bitmap with some rows has allocated.
+/// Estimates the memory that a non-empty bitmap has allocated.
 pub(super) fn bitmap_bytes(rows: &RoaringBitmap) -> usize {
-    // A list has room for at least four containers of 40 bytes, and each is an allocation of its own.
+    // The vector of containers has at least four slots of 40 bytes, and each container has its own allocation.
     let containers = rows.statistics().n_containers as usize;
     containers.next_power_of_two().max(4) * 40 + containers * ALLOCATION_BYTES + rows.serialized_size()
 }
 
-/// Replaces rows by their new numbers, and drops rows without one. The order stays.
-pub(super) fn renumbered(rows: &RoaringBitmap, new_rows: &[Option<u32>]) -> RoaringBitmap {
+/// Replaces each row with `row_map[row]`, and drops the rows that map to `None` or are beyond the end of the map.
+pub(super) fn renumbered(rows: &RoaringBitmap, row_map: &[Option<u32>]) -> RoaringBitmap {
     rows.iter()
-        .filter_map(|row| new_rows.get(row as usize).copied().flatten())
+        .filter_map(|row| row_map.get(row as usize).copied().flatten())
         .collect()
 }

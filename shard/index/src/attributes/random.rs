@@ -1,4 +1,4 @@
-//! Random attributes and filters, for tests here and in the shard crate.
+//! Generates random attributes and filters for tests.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
-/// Few names and few values, near each other, so that filters hit.
+/// Draws from a small set of similar values, so that random filters often match.
 fn value(rng: &mut StdRng) -> AttributeValue {
     let kind = match rng.random_range(0..8) {
         0 | 1 => Kind::StringValue(text(rng)),
@@ -56,12 +56,12 @@ pub(crate) fn attributes(rng: &mut StdRng) -> BTreeMap<String, AttributeValue> {
 }
 
 pub(crate) fn filter(rng: &mut StdRng, depth: usize) -> Filter {
-    let kinds = if depth == 0 { 6 } else { 9 };
-    let parts = |rng: &mut StdRng| FilterList {
+    let kind_count = if depth == 0 { 6 } else { 9 };
+    let clauses = |rng: &mut StdRng| FilterList {
         filters: (0..rng.random_range(1..4)).map(|_| filter(rng, depth - 1)).collect(),
     };
     let attribute = name(rng);
-    let condition = match rng.random_range(0..kinds) {
+    let condition = match rng.random_range(0..kind_count) {
         0 => Condition::Equals(EqualsCondition {
             attribute,
             value: Some(value(rng)),
@@ -89,18 +89,18 @@ pub(crate) fn filter(rng: &mut StdRng, depth: usize) -> Filter {
             })
         }
         5 => {
-            let own = TextCondition {
+            let condition = TextCondition {
                 attribute,
                 text: ["re", "red", "green red"].choose(rng).unwrap().to_string(),
             };
             if rng.random() {
-                Condition::HasWords(own)
+                Condition::HasWords(condition)
             } else {
-                Condition::BeginsWith(own)
+                Condition::BeginsWith(condition)
             }
         }
-        6 => Condition::AllOf(parts(rng)),
-        7 => Condition::AnyOf(parts(rng)),
+        6 => Condition::AllOf(clauses(rng)),
+        7 => Condition::AnyOf(clauses(rng)),
         _ => Condition::Not(Box::new(filter(rng, depth - 1))),
     };
     Filter::from(condition)

@@ -7,69 +7,76 @@ use roaring::RoaringBitmap;
 use super::keys::Keys;
 use crate::AllowList;
 
-/// The records that satisfied a filter at one moment. Holds no lock.
+/// A snapshot of the records that matched a filter. It holds no lock, and later changes of the index do not affect it.
 #[derive(Clone)]
 pub struct Selection {
     pub(super) rows: RoaringBitmap,
     pub(super) keys: Keys,
-    pub(super) numbering: u64,
+    pub(super) generation: u64,
 }
 
 impl Selection {
-    /// Number of records.
+    /// Returns the number of selected records.
     pub fn len(&self) -> usize {
         self.rows.len() as usize
     }
 
-    /// Whether it has no record.
+    /// Whether no record is selected.
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
 
-    /// Its share of all records, 0 to 1. Removed records may still count among these.
+    /// Returns the selectivity, from 0 to 1. The denominator includes removed records that have not been compacted away.
     pub fn share(&self) -> f64 {
         self.len() as f64 / self.keys.len().max(1) as f64
     }
 
+    /// Converts a range of keys to the corresponding range of rows.
     fn rows_of(&self, keys: RangeInclusive<u64>) -> Range<u32> {
-        keys.start()
+        let start = keys
+            .start()
             .checked_sub(1)
-            .map_or(0, |before| self.keys.rows_until(before))..self.keys.rows_until(*keys.end())
+            .map_or(0, |previous| self.keys.count_at_most(previous));
+        let end = self.keys.count_at_most(*keys.end());
+        start..end
     }
 
-    /// The records' keys, ascending.
+    /// Iterates over the selected keys in ascending order.
     pub fn keys(&self) -> impl Iterator<Item = u64> {
         self.rows.iter().map(|row| self.keys.key(row))
     }
 
-    /// Those that are greater than `key`.
+    /// Iterates in ascending order over the selected keys that are greater than `key`.
     pub fn keys_after(&self, key: u64) -> impl Iterator<Item = u64> {
         self.rows
-            .range(self.keys.rows_until(key)..)
+            .range(self.keys.count_at_most(key)..)
             .map(|row| self.keys.key(row))
     }
 
-    /// Leaves out the records with these keys.
+    /// Deselects the records with these keys.
     pub fn remove_keys(&mut self, keys: impl Iterator<Item = u64>) {
-        keys.filter_map(|key| self.keys.row_of(key))
-            .for_each(|row| _ = self.rows.remove(row));
+        for key in keys {
+            if let Some(row) = self.keys.row_of(key) {
+                self.rows.remove(row);
+            }
+        }
     }
 
-    /// Leaves out the records of another selection of the same index, which may be from another moment.
+    /// Deselects the records in `other`, which must come from the same index, but may have been made at a different time.
     pub fn remove_all(&mut self, other: &Self) {
-        if self.numbering == other.numbering {
+        if self.generation == other.generation {
             self.rows -= &other.rows
         } else {
             self.remove_keys(other.keys())
         }
     }
 
-    /// The records that are also in `other`, which is from the same moment.
+    /// Returns the records that are also in `other`. The index must not have changed between the two selections.
     pub fn intersection(&self, other: &Self) -> Self {
         Self {
             rows: &self.rows & &other.rows,
             keys: self.keys.clone(),
-            numbering: self.numbering,
+            generation: self.generation,
         }
     }
 }
@@ -83,9 +90,9 @@ impl AllowList for Selection {
         self.rows.range_cardinality(self.rows_of(within)) as usize
     }
 
-    fn for_each(&self, within: RangeInclusive<u64>, each: &mut dyn FnMut(usize, u64)) {
+    fn for_each(&self, within: RangeInclusive<u64>, visit: &mut dyn FnMut(usize, u64)) {
         self.rows
             .range(self.rows_of(within))
-            .for_each(|row| each(row as usize, self.keys.key(row)));
+            .for_each(|row| visit(row as usize, self.keys.key(row)));
     }
 }

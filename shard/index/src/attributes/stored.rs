@@ -1,5 +1,8 @@
-//! Serialises the index for a checkpoint, in pieces: a sequence of [`StoredAttributes`], each after its length (u32, little-endian).
-//! Each piece adds to those before it: first the keys and ids, then the attributes. The last one is empty.
+//! Serializes the index for a checkpoint.
+//!
+//! The format is a sequence of [`StoredAttributes`] messages, each prefixed with its length as a little-endian `u32`.
+//! Each message is a chunk that adds to the previous ones: first come the keys and IDs, and then the columns. An empty
+//! chunk marks the end. Removed records are left out, so the stored rows are consecutive.
 
 use std::io::{Read, Write};
 
@@ -9,249 +12,274 @@ use parking_lot::RwLock;
 use prost::Message;
 use roaring::RoaringBitmap;
 
-use super::AttributeIndex;
 use super::bounds::Float;
 use super::column::Column;
 use super::dictionary::{Dictionary, Rows};
 use super::posting::Posting;
+use super::{AttributeIndex, dense_row_map};
 
-/// An index of another format is built again from the records.
+/// The format version. An index with a different version is rebuilt from the records.
 const FORMAT: u32 = 5;
-/// Most rows or values in a piece.
-const PIECE: usize = if cfg!(test) { 50 } else { 1 << 16 };
+/// The maximum number of rows, or of values of one type, in a chunk.
+const CHUNK_ITEMS: usize = if cfg!(test) { 50 } else { 1 << 16 };
 
-/// The bytes are not a valid index.
+/// The error for bytes that are not a valid serialized index.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the attribute index is damaged or of another version: {0}")]
 pub struct StoredError(String);
 
-fn damaged(why: impl std::fmt::Display) -> StoredError {
-    StoredError(why.to_string())
+fn damaged(reason: impl std::fmt::Display) -> StoredError {
+    StoredError(reason.to_string())
 }
 
-/// Serialises the records for [`AttributeIndex::restore`], without a checksum. Searches and writes wait at most for the copy of one
-/// attribute, so a record that is updated meanwhile may have old and new values. Fails if [`compact()`](super::compact()) renumbers the rows meanwhile.
+/// Serializes the index for [`AttributeIndex::restore`]. The output has no checksum.
+///
+/// Searches and writes are blocked for at most the time it takes to copy one column. A record that is updated during the
+/// export may therefore be written with a mix of old and new values.
+///
+/// # Errors
+/// Fails if `out` fails, or if [`compact()`](super::compact()) renumbers the rows during the export.
 pub fn export(index: &RwLock<AttributeIndex>, out: &mut dyn Write) -> std::io::Result<()> {
-    let (numbering, keys, living, names) = {
-        let index = index.read();
-        (
-            index.numbering,
-            index.keys.clone(),
-            index.living.clone(),
-            Vec::from_iter(index.columns.keys().cloned()),
-        )
-    };
-    let unchanged = || {
-        let index = Some(index.read()).filter(|index| index.numbering == numbering);
-        index.ok_or_else(|| std::io::Error::other("the attribute index was compacted during its export"))
-    };
-    let mut write = |piece: StoredAttributes| {
-        let bytes = StoredAttributes {
-            format: FORMAT,
-            ..piece
+    let guard = index.read();
+    let generation = guard.generation;
+    let keys = guard.keys.clone();
+    let live_rows = guard.live_rows.clone();
+    let names: Vec<String> = guard.columns.keys().cloned().collect();
+    drop(guard);
+
+    let lock_same_generation = || {
+        let guard = index.read();
+        if guard.generation != generation {
+            return Err(std::io::Error::other(
+                "the attribute index was compacted during its export",
+            ));
         }
-        .encode_to_vec();
-        out.write_all(&[&(bytes.len() as u32).to_le_bytes(), &bytes[..]].concat())
+        Ok(guard)
     };
-    let (mut rows, mut last) = (living.iter().peekable(), 0);
+
+    // Keys are delta-encoded.
+    let mut rows = live_rows.iter().peekable();
+    let mut previous_key = 0;
     while rows.peek().is_some() {
-        let (index, mut piece, mut ids) = (unchanged()?, StoredAttributes::default(), Vec::new());
-        for row in rows.by_ref().take(PIECE) {
-            piece
-                .key_steps
-                .push(keys.key(row) - std::mem::replace(&mut last, keys.key(row)));
-            piece.id_lengths.push(index.ids.get(row).len() as u32);
-            ids.extend(index.ids.get(row));
+        let guard = lock_same_generation()?;
+        let mut chunk = StoredAttributes::default();
+        let mut ids: Vec<u8> = Vec::new();
+        for row in rows.by_ref().take(CHUNK_ITEMS) {
+            let key = keys.key(row);
+            chunk.key_steps.push(key - previous_key);
+            previous_key = key;
+
+            let id = guard.ids.get(row);
+            chunk.id_lengths.push(id.len() as u32);
+            ids.extend_from_slice(id);
         }
-        drop(index);
-        write(StoredAttributes {
-            ids: ids.into(),
-            ..piece
-        })?;
+        drop(guard);
+
+        chunk.ids = ids.into();
+        write_chunk(out, chunk)?;
     }
-    let mut new_rows = vec![None; keys.len()];
-    (0..)
-        .zip(&living)
-        .for_each(|(new, old)| new_rows[old as usize] = Some(new));
+
+    let row_map = dense_row_map(&live_rows, keys.len());
     for name in names {
-        let Some(mut column) = unchanged()?.columns.get(&name).cloned() else {
-            continue;
+        let copy = lock_same_generation()?.columns.get(&name).cloned();
+        if let Some(mut column) = copy
+            && column.renumber(&row_map)
+        {
+            write_column(out, &name, &column)?;
+        }
+    }
+    write_chunk(out, StoredAttributes::default())
+}
+
+fn write_chunk(out: &mut dyn Write, mut chunk: StoredAttributes) -> std::io::Result<()> {
+    chunk.format = FORMAT;
+    let bytes = chunk.encode_to_vec();
+    out.write_all(&[&(bytes.len() as u32).to_le_bytes(), &bytes[..]].concat())
+}
+
+/// Writes a column as one chunk with its bitmaps, followed by as many chunks as its values need.
+fn write_column(out: &mut dyn Write, name: &str, column: &Column) -> std::io::Result<()> {
+    let mut write = |mut stored: StoredColumn| {
+        stored.name = name.to_owned();
+        let chunk = StoredAttributes {
+            columns: vec![stored],
+            ..StoredAttributes::default()
         };
-        if column.renumber(&new_rows) {
-            let named = |piece| StoredAttributes {
-                columns: vec![StoredColumn {
-                    name: name.clone(),
-                    ..piece
-                }],
-                ..Default::default()
-            };
-            pieces(&column).map(named).try_for_each(&mut write)?;
-        }
-    }
-    write(StoredAttributes::default())
-}
+        write_chunk(out, chunk)
+    };
+    write(StoredColumn {
+        present: serialize_bitmap(&column.present.to_rows()),
+        falses: serialize_bitmap(&column.falses.to_rows()),
+        trues: serialize_bitmap(&column.trues.to_rows()),
+        ..StoredColumn::default()
+    })?;
 
-impl AttributeIndex {
-    /// Restores what [`export`] wrote.
-    pub fn restore(mut export: impl Read) -> Result<Self, StoredError> {
-        let mut index = Self::default();
-        loop {
-            let piece = read_piece(&mut export)?;
-            if piece.key_steps.is_empty() && piece.columns.is_empty() {
-                index.living.insert_range(0..index.keys.len() as u32);
-                for column in index.columns.values_mut() {
-                    column.integers.merge();
-                    column.floats.merge();
-                    column.times.merge();
-                }
-                return Ok(index);
-            }
-            index.read_rows(&piece)?;
-            for stored in piece.columns {
-                read_column(
-                    index.columns.entry(stored.name.clone()).or_default(),
-                    stored,
-                    index.keys.len() as u32,
-                )?;
-            }
-        }
-    }
+    let mut strings = column.texts.strings.iter_from(&[]).map(serialize_posting);
+    let mut words = column.texts.words.iter_from(&[]).map(serialize_posting);
+    let mut integers = column.integers.iter();
+    let mut floats = column.floats.iter().map(|(value, row)| (value.0, row));
+    let mut times = column
+        .times
+        .iter()
+        .map(|((seconds, nanos), row)| (seconds, nanos as u32, row));
+    loop {
+        let mut stored = StoredColumn {
+            strings: strings.by_ref().take(CHUNK_ITEMS).collect(),
+            words: words.by_ref().take(CHUNK_ITEMS).collect(),
+            ..StoredColumn::default()
+        };
+        (stored.integers, stored.integer_rows) = integers.by_ref().take(CHUNK_ITEMS).unzip();
+        (stored.floats, stored.float_rows) = floats.by_ref().take(CHUNK_ITEMS).unzip();
+        (stored.seconds, stored.nanos, stored.time_rows) = times.by_ref().take(CHUNK_ITEMS).collect();
 
-    fn read_rows(&mut self, piece: &StoredAttributes) -> Result<(), StoredError> {
-        for step in &piece.key_steps {
-            let key = self.keys.last().unwrap_or(0).checked_add(*step).filter(|_| *step > 0);
-            self.keys.push(key.ok_or_else(|| damaged("the keys do not ascend"))?);
+        if stored == StoredColumn::default() {
+            return Ok(());
         }
-        let mut text = &piece.ids[..];
-        for length in &piece.id_lengths {
-            self.ids.push(
-                text.split_off(..*length as usize)
-                    .ok_or_else(|| damaged("an id is truncated"))?,
-            );
-        }
-        let agree = self.ids.len() == self.keys.len() && text.is_empty();
-        if agree {
-            Ok(())
-        } else {
-            Err(damaged("there are more ids than keys, or fewer"))
-        }
+        write(stored)?;
     }
 }
 
-fn read_piece(export: &mut impl Read) -> Result<StoredAttributes, StoredError> {
-    let (mut length, mut bytes) = ([0; 4], Vec::new());
-    export.read_exact(&mut length).map_err(damaged)?;
-    let length = u32::from_le_bytes(length) as usize;
-    export.take(length as u64).read_to_end(&mut bytes).map_err(damaged)?;
-    let piece = StoredAttributes::decode(&bytes[..]).map_err(damaged)?;
-    if (bytes.len(), piece.format) == (length, FORMAT) {
-        Ok(piece)
-    } else {
-        Err(damaged("a piece is truncated, or of another format"))
+fn serialize_posting((key, rows): (&[u8], Rows<'_>)) -> StoredPosting {
+    match rows {
+        Rows::Inline(_) => StoredPosting {
+            key: key.to_vec().into(),
+            rows: rows.iter().collect(),
+            bitmap: Bytes::new(),
+        },
+        Rows::Bitmap(bitmap) => StoredPosting {
+            key: key.to_vec().into(),
+            rows: Vec::new(),
+            bitmap: serialize_bitmap(bitmap),
+        },
     }
 }
 
-fn write_bitmap(rows: &RoaringBitmap) -> Bytes {
+fn serialize_bitmap(rows: &RoaringBitmap) -> Bytes {
     let mut bytes = Vec::with_capacity(rows.serialized_size());
     // Writing to memory does not fail.
     let _ = rows.serialize_into(&mut bytes);
     bytes.into()
 }
 
-/// The values of an attribute in pieces, without its name. The first one has its sets of rows.
-fn pieces(column: &Column) -> impl Iterator<Item = StoredColumn> {
-    let [present, falses, trues] =
-        [&column.present, &column.falses, &column.trues].map(|rows| write_bitmap(&rows.to_rows()));
-    let posting = |(key, rows): (&[u8], Rows)| match rows {
-        Rows::Few(_) => StoredPosting {
-            key: key.to_vec().into(),
-            rows: rows.iter().collect(),
-            bitmap: Bytes::new(),
-        },
-        Rows::Many(many) => StoredPosting {
-            key: key.to_vec().into(),
-            rows: Vec::new(),
-            bitmap: write_bitmap(many),
-        },
-    };
-    let [mut strings, mut words] = [&column.texts.strings, &column.texts.words].map(|own| own.from(&[]).map(posting));
-    let (mut integers, mut floats, mut times) = (column.integers.all(), column.floats.all(), column.times.all());
-    let values = std::iter::from_fn(move || {
-        let mut piece = StoredColumn {
-            strings: strings.by_ref().take(PIECE).collect(),
-            ..StoredColumn::default()
-        };
-        piece.words = words.by_ref().take(PIECE).collect();
-        (piece.integers, piece.integer_rows) = integers.by_ref().take(PIECE).unzip();
-        (piece.floats, piece.float_rows) = floats.by_ref().take(PIECE).map(|(value, row)| (value.0, row)).unzip();
-        let times = times
-            .by_ref()
-            .take(PIECE)
-            .map(|((seconds, nanos), row)| (seconds, nanos as u32, row));
-        (piece.seconds, piece.nanos, piece.time_rows) = times.collect();
-        (piece != StoredColumn::default()).then_some(piece)
-    });
-    std::iter::once(StoredColumn {
-        present,
-        falses,
-        trues,
-        ..StoredColumn::default()
-    })
-    .chain(values)
+impl AttributeIndex {
+    /// Reads an index that [`export`] wrote.
+    ///
+    /// # Errors
+    /// Fails if `input` cannot be read, is truncated or inconsistent, or has a different format version.
+    pub fn restore(mut input: impl Read) -> Result<Self, StoredError> {
+        let mut index = Self::default();
+        loop {
+            let chunk = read_chunk(&mut input)?;
+            if chunk.key_steps.is_empty() && chunk.columns.is_empty() {
+                break;
+            }
+
+            index.read_rows(&chunk)?;
+            let row_count = index.keys.len() as u32;
+            for stored in chunk.columns {
+                let column = index.columns.entry(stored.name.clone()).or_default();
+                read_column(column, stored, row_count)?;
+            }
+        }
+
+        index.live_rows.insert_range(0..index.keys.len() as u32);
+        for column in index.columns.values_mut() {
+            column.integers.merge();
+            column.floats.merge();
+            column.times.merge();
+        }
+        Ok(index)
+    }
+
+    /// Appends the keys and IDs in `chunk`.
+    fn read_rows(&mut self, chunk: &StoredAttributes) -> Result<(), StoredError> {
+        for step in &chunk.key_steps {
+            let key = self.keys.last().unwrap_or(0).checked_add(*step).filter(|_| *step > 0);
+            self.keys.push(key.ok_or_else(|| damaged("the keys do not ascend"))?);
+        }
+
+        let mut remaining = &chunk.ids[..];
+        for length in &chunk.id_lengths {
+            let id = remaining
+                .split_off(..*length as usize)
+                .ok_or_else(|| damaged("an id is truncated"))?;
+            self.ids.push(id);
+        }
+
+        if self.ids.len() != self.keys.len() || !remaining.is_empty() {
+            return Err(damaged("there are more ids than keys, or fewer"));
+        }
+        Ok(())
+    }
 }
 
-/// Adds a piece to `column`, whose sorted lists must then be merged.
-fn read_column(column: &mut Column, stored: StoredColumn, rows: u32) -> Result<(), StoredError> {
-    let bitmap = |bytes: &Bytes| -> Result<Posting, StoredError> {
-        let found = RoaringBitmap::deserialize_from(&bytes[..]).map_err(damaged)?;
-        if found.max().is_some_and(|row| row >= rows) {
-            return Err(damaged("a row does not exist"));
-        }
-        Ok(Posting::Many(found))
-    };
-    let known = |all: &[u32]| all.iter().all(|row| *row < rows);
+fn read_chunk(input: &mut impl Read) -> Result<StoredAttributes, StoredError> {
+    let mut length = [0; 4];
+    input.read_exact(&mut length).map_err(damaged)?;
+    let length = u32::from_le_bytes(length) as usize;
+
+    // The buffer grows as data arrives, so a damaged length cannot cause a huge allocation.
+    let mut bytes = Vec::new();
+    input.take(length as u64).read_to_end(&mut bytes).map_err(damaged)?;
+
+    let chunk = StoredAttributes::decode(&bytes[..]).map_err(damaged)?;
+    if bytes.len() != length || chunk.format != FORMAT {
+        return Err(damaged("a piece is truncated, or of another format"));
+    }
+    Ok(chunk)
+}
+
+/// Adds one chunk to `column`. After the last chunk, the caller must merge the column's sorted lists.
+fn read_column(column: &mut Column, stored: StoredColumn, row_count: u32) -> Result<(), StoredError> {
     let lengths_agree = stored.integers.len() == stored.integer_rows.len()
         && stored.floats.len() == stored.float_rows.len()
-        && [stored.nanos.len(), stored.time_rows.len()] == [stored.seconds.len(); 2];
-    if !lengths_agree
-        || ![&stored.integer_rows, &stored.float_rows, &stored.time_rows]
-            .iter()
-            .all(|r| known(r))
-    {
+        && stored.nanos.len() == stored.seconds.len()
+        && stored.time_rows.len() == stored.seconds.len();
+    let rows_exist = [&stored.integer_rows, &stored.float_rows, &stored.time_rows]
+        .into_iter()
+        .flatten()
+        .all(|row| *row < row_count);
+    if !lengths_agree || !rows_exist {
         return Err(damaged("values and rows do not agree"));
     }
+
+    // Only the first chunk of a column has the bitmaps.
     if !stored.present.is_empty() {
-        (column.present, column.falses, column.trues) = (
-            bitmap(&stored.present)?,
-            bitmap(&stored.falses)?,
-            bitmap(&stored.trues)?,
-        );
+        column.present = read_bitmap(&stored.present, row_count)?;
+        column.falses = read_bitmap(&stored.falses, row_count)?;
+        column.trues = read_bitmap(&stored.trues, row_count)?;
     }
+
+    let floats = stored.floats.into_iter().map(Float);
+    let nanos = stored.nanos.into_iter().map(|nanos| nanos as i32);
+    let times = stored.seconds.into_iter().zip(nanos);
     column
         .integers
         .append(stored.integers.into_iter().zip(stored.integer_rows));
-    column
-        .floats
-        .append(stored.floats.into_iter().map(Float).zip(stored.float_rows));
-    let times = stored
-        .seconds
-        .into_iter()
-        .zip(stored.nanos.into_iter().map(|nanos| nanos as i32));
+    column.floats.append(floats.zip(stored.float_rows));
     column.times.append(times.zip(stored.time_rows));
-    read_postings(&mut column.texts.strings, stored.strings, rows)?;
-    read_postings(&mut column.texts.words, stored.words, rows)
+
+    read_postings(&mut column.texts.strings, stored.strings, row_count)?;
+    read_postings(&mut column.texts.words, stored.words, row_count)
 }
 
-fn read_postings(dictionary: &mut Dictionary, postings: Vec<StoredPosting>, count: u32) -> Result<(), StoredError> {
+fn read_bitmap(bytes: &[u8], row_count: u32) -> Result<Posting, StoredError> {
+    let rows = RoaringBitmap::deserialize_from(bytes).map_err(damaged)?;
+    if rows.max().is_some_and(|row| row >= row_count) {
+        return Err(damaged("a row does not exist"));
+    }
+    Ok(Posting::Many(rows))
+}
+
+fn read_postings(dictionary: &mut Dictionary, postings: Vec<StoredPosting>, row_count: u32) -> Result<(), StoredError> {
     for StoredPosting { key, mut rows, bitmap } in postings {
         if !bitmap.is_empty() {
-            rows = RoaringBitmap::deserialize_from(&bitmap[..])
-                .map_err(damaged)?
-                .iter()
-                .take(count as usize + 1)
-                .collect();
+            // A damaged bitmap can have billions of rows. One too many is enough for the check below to fail.
+            let bitmap = RoaringBitmap::deserialize_from(&bitmap[..]).map_err(damaged)?;
+            rows = bitmap.iter().take(row_count as usize + 1).collect();
         }
-        let are_valid = rows.is_sorted_by(|a, b| a < b) && rows.last().is_some_and(|last| *last < count);
+
+        let are_valid = rows.is_sorted_by(|a, b| a < b) && rows.last().is_some_and(|last| *last < row_count);
         if !are_valid || !dictionary.push(&key, &rows) {
             return Err(damaged("a row does not exist, or keys are out of order"));
         }

@@ -1,4 +1,4 @@
-//! Compares the index with a check of every record, for random records, changes and filters.
+//! Compares the index with a linear scan, for random records, changes and filters.
 
 mod measure;
 #[allow(unsafe_code)]
@@ -26,13 +26,13 @@ fn selected(index: &AttributeIndex, filter: &Filter) -> Vec<u64> {
     index.select(filter).keys().collect()
 }
 
-fn agrees(index: &AttributeIndex, records: &Records, rng: &mut StdRng) -> Result<(), TestCaseError> {
+fn check_against_scan(index: &AttributeIndex, records: &Records, rng: &mut StdRng) -> Result<(), TestCaseError> {
     for filter in std::iter::once(Filter::default()).chain((0..12).map(|i| filter(rng, i % 3))) {
-        let want = records
+        let expected = records
             .iter()
             .filter(|(_, attributes)| matches(&filter, "", attributes))
             .map(|(key, _)| *key);
-        prop_assert_eq!(selected(index, &filter), want.collect::<Vec<_>>(), "{:?}", filter);
+        prop_assert_eq!(selected(index, &filter), expected.collect::<Vec<_>>(), "{:?}", filter);
     }
     Ok(())
 }
@@ -42,10 +42,12 @@ proptest! {
     /// After any changes, also after an export, an index selects the records that [`matches()`] accepts.
     #[test]
     fn selections_equal_matches(seed: u64, steps in prop::collection::vec((0u8..6, 1usize..2500), 1..10)) {
-        let (mut rng, mut index, mut records) = (StdRng::seed_from_u64(seed), AttributeIndex::default(), Records::new());
+        let mut rng = StdRng::seed_from_u64(seed);
+        let mut index = AttributeIndex::default();
+        let mut records = Records::new();
         let mut next = 1u64;
-        for (what, count) in steps {
-            match what {
+        for (operation, count) in steps {
+            match operation {
                 0..3 => for _ in 0..count {
                     next += rng.random_range(1..4) * 4096;
                     let new = attributes(&mut rng);
@@ -53,21 +55,24 @@ proptest! {
                     records.insert(next, new);
                 },
                 3 => {
-                    // A key between others, and keys that exist.
-                    let (key, new) = (rng.random_range(1..next + 2), attributes(&mut rng));
+                    // Insert a key out of order, and then some keys that already exist.
+                    let key = rng.random_range(1..next + 2);
+                    let new = attributes(&mut rng);
                     if !records.contains_key(&key) && index.keys.row_of(key).is_none() {
                         index.insert(key, &new);
                         records.insert(key, new);
                     }
-                    records.keys().take(3).for_each(|key| index.insert(*key, &BTreeMap::new()));
+                    for key in records.keys().take(3) {
+                        index.insert(*key, &BTreeMap::new());
+                    }
                 }
                 4 => {
-                    let gone: Vec<u64> = records.keys().copied().filter(|_| rng.random_bool(0.7)).collect();
-                    for key in gone {
+                    let removed: Vec<u64> = records.keys().copied().filter(|_| rng.random_bool(0.7)).collect();
+                    for key in removed {
                         index.remove(key);
                         records.remove(&key);
                     }
-                    // Greater than any that was drawn.
+                    // This key is greater than any that was inserted, so removing it has no effect.
                     index.remove(next + 2);
                     let compacted = RwLock::new(std::mem::take(&mut index));
                     compact(&compacted);
@@ -75,20 +80,29 @@ proptest! {
                 }
                 _ => {
                     let bytes = fuzzing::exported(&RwLock::new(std::mem::take(&mut index)));
-                    let gone: BTreeSet<u64> = records.keys().copied().filter(|_| rng.random_bool(0.1)).collect();
-                    records.retain(|key, _| !gone.contains(key));
+                    let removed: BTreeSet<u64> = records.keys().copied().filter(|_| rng.random_bool(0.1)).collect();
+                    records.retain(|key, _| !removed.contains(key));
                     index = AttributeIndex::restore(&bytes[..]).unwrap();
-                    gone.into_iter().for_each(|key| index.remove(key));
+                    remove_all(&mut index, removed);
                 }
             }
-            agrees(&index, &records, &mut rng)?;
+            check_against_scan(&index, &records, &mut rng)?;
         }
     }
 }
 
+fn remove_all(index: &mut AttributeIndex, keys: impl IntoIterator<Item = u64>) {
+    for key in keys {
+        index.remove(key);
+    }
+}
+
+/// Builds an index with the keys 1 to `count`, in which each record's attribute `n` equals its key.
 fn numbered(count: u64) -> AttributeIndex {
     let mut index = AttributeIndex::default();
-    (1..=count).for_each(|i| index.insert(i, &BTreeMap::from([("n".to_owned(), integer(i as i64))])));
+    for key in 1..=count {
+        index.insert(key, &BTreeMap::from([("n".to_owned(), integer(key as i64))]));
+    }
     index
 }
 
@@ -102,11 +116,11 @@ fn below(n: i64) -> Filter {
 }
 
 #[test]
-fn a_selection_stays_as_it_was() {
+fn a_selection_is_unaffected_by_later_changes() {
     let mut index = numbered(10_000);
     let mut selection = index.select(&below(11));
     index.insert(20_000, &BTreeMap::new());
-    (5_000..10_001).chain([3]).for_each(|key| index.remove(key));
+    remove_all(&mut index, (5_000..10_001).chain([3]));
     let index = RwLock::new(index);
     compact(&index);
     assert_eq!(
@@ -118,12 +132,12 @@ fn a_selection_stays_as_it_was() {
         ),
         (10, true, true, false)
     );
-    assert_ne!(selection.numbering, index.read().numbering);
+    assert_ne!(selection.generation, index.read().generation);
     selection.remove_all(&index.read().select(&below(6)));
     assert_eq!(
-        Vec::from_iter(selection.keys()),
+        selection.keys().collect::<Vec<_>>(),
         [3, 6, 7, 8, 9, 10],
-        "the rows have other numbers now"
+        "the rows were renumbered between the two selections"
     );
 }
 
@@ -131,7 +145,7 @@ fn a_selection_stays_as_it_was() {
 fn removed_records_take_no_memory() {
     let mut index = numbered(20_000);
     let full = index.memory_bytes();
-    (1..=19_999).for_each(|key| index.remove(key));
+    remove_all(&mut index, 1..=19_999);
     let index = RwLock::new(index);
     compact(&index);
     let index = index.into_inner();
@@ -139,16 +153,16 @@ fn removed_records_take_no_memory() {
     assert_eq!(selected(&index, &below(i64::MAX)), [20_000]);
 }
 
-/// Searches wait for a removal. Renumbering takes long, so it is left to a compaction, for which they do not wait.
+/// A removal blocks searches, so it must leave the slow renumbering to a compaction, which does not block them.
 #[test]
 fn removals_never_renumber_rows() {
     let mut index = numbered(10_000);
-    let numbering = index.numbering;
-    (1..=9_000).for_each(|key| index.remove(key));
-    assert_eq!((index.numbering, index.keys.len()), (numbering, 10_000));
+    let generation = index.generation;
+    remove_all(&mut index, 1..=9_000);
+    assert_eq!((index.generation, index.keys.len()), (generation, 10_000));
 }
 
-/// Records come, change and go while a compaction runs.
+/// Records are inserted, updated and removed while a compaction runs.
 #[test]
 fn a_compaction_keeps_concurrent_changes() {
     let seed: u64 = rand::random();
@@ -156,13 +170,14 @@ fn a_compaction_keeps_concurrent_changes() {
     let mut rng = StdRng::seed_from_u64(seed);
     let mut records: Records = (1..=9_000).map(|key| (key, attributes(&mut rng))).collect();
     let index = RwLock::new(AttributeIndex::default());
-    records
-        .iter()
-        .for_each(|(key, attributes)| index.write().insert(*key, attributes));
-    (1..=6_000).for_each(|key| {
+    for (key, attributes) in &records {
+        index.write().insert(*key, attributes);
+    }
+    for key in 1..=6_000 {
         index.write().remove(key);
         records.remove(&key);
-    });
+    }
+
     let running = AtomicBool::new(true);
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -173,14 +188,16 @@ fn a_compaction_keeps_concurrent_changes() {
             let new = attributes(&mut rng);
             index.write().insert(key, &new);
             records.insert(key, new);
-            let (changed, new) = (rng.random_range(6_001..=key), attributes(&mut rng));
+
+            let changed = rng.random_range(6_001..=key);
+            let new = attributes(&mut rng);
             if let Some(old) = records.get_mut(&changed) {
                 index.write().update(changed, old, &new);
                 *old = new;
             }
-            let gone = rng.random_range(6_001..=key);
-            index.write().remove(gone);
-            records.remove(&gone);
+            let removed = rng.random_range(6_001..=key);
+            index.write().remove(removed);
+            records.remove(&removed);
             if !running.load(Ordering::SeqCst) {
                 break;
             }
@@ -193,30 +210,30 @@ fn a_compaction_keeps_concurrent_changes() {
         index.keys.len(),
         records.len()
     );
-    agrees(&index, &records, &mut rng).unwrap();
+    check_against_scan(&index, &records, &mut rng).unwrap();
 }
 
 #[test]
-fn an_export_has_the_living_records() {
+fn an_export_contains_only_live_records() {
     let index = RwLock::new(numbered(100));
-    [7, 100].into_iter().for_each(|key| index.write().remove(key));
-    let mut back = AttributeIndex::restore(&fuzzing::exported(&index)[..]).unwrap();
-    back.remove(9);
+    remove_all(&mut index.write(), [7, 100]);
+    let mut restored = AttributeIndex::restore(&fuzzing::exported(&index)[..]).unwrap();
+    restored.remove(9);
     assert_eq!(
-        selected(&back, &Filter::default()),
+        selected(&restored, &Filter::default()),
         (1..100).filter(|k| ![7, 9].contains(k)).collect::<Vec<_>>()
     );
-    assert_eq!(selected(&back, &below(10)), [1, 2, 3, 4, 5, 6, 8]);
-    assert_eq!(back.last_key(), Some(99));
+    assert_eq!(selected(&restored, &below(10)), [1, 2, 3, 4, 5, 6, 8]);
+    assert_eq!(restored.last_key(), Some(99));
 }
 
 proptest! {
-    /// The store has checksums. Damage that they miss is an error, or harmless.
+    /// The store verifies checksums. Damage that they miss must cause an error or be harmless.
     #[test]
-    fn damaged_bytes_never_panic(at: prop::sample::Index, byte: u8, cut: prop::sample::Index) {
+    fn damaged_bytes_never_panic(position: prop::sample::Index, byte: u8, cut: prop::sample::Index) {
         let mut bytes = fuzzing::exported(&RwLock::new(numbered(300)));
-        let at = at.index(bytes.len());
-        bytes[at] = byte;
+        let position = position.index(bytes.len());
+        bytes[position] = byte;
         if let Ok(index) = AttributeIndex::restore(&bytes[..]) {
             selected(&index, &below(100));
         }
@@ -225,7 +242,7 @@ proptest! {
 }
 
 #[test]
-fn an_index_of_an_earlier_format_is_refused() {
+fn an_index_of_an_earlier_format_is_rejected() {
     use omma_proto::internal::v1::StoredAttributes;
     use prost::Message;
     let stored = StoredAttributes {
@@ -241,10 +258,12 @@ fn records_with_a_past_time_are_detected() {
     let mut index = AttributeIndex::default();
     let time = |seconds| prost_types::Timestamp { seconds, nanos: 0 };
     let until = |seconds| BTreeMap::from([("until".to_owned(), timestamp(time(seconds)))]);
-    (1..=20_000).for_each(|key| index.insert(key, &until(key as i64)));
+    for key in 1..=20_000 {
+        index.insert(key, &until(key as i64));
+    }
     let has = |index: &AttributeIndex, until| index.has_time_until("until", &time(until));
     assert!(!has(&index, 0) && has(&index, 1) && !index.has_time_until("other", &time(1)));
-    (1..=5_000).for_each(|key| index.remove(key));
+    remove_all(&mut index, 1..=5_000);
     assert!(!has(&index, 5_000) && has(&index, 5_001) && !has(&index, 4_000));
     index.insert(20_001, &until(7));
     assert!(has(&index, 7) && !has(&index, 6));

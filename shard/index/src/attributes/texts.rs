@@ -124,7 +124,7 @@ impl Texts {
     fn characters_after<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a str> {
         let mut first = [prefix.as_bytes(), &[0]].concat();
         std::iter::from_fn(move || {
-            let (key, _) = self.words.from(&first).next()?;
+            let (key, _) = self.words.iter_from(&first).next()?;
             let (next, _) = first_and_rest(str::from_utf8(key).ok()?.strip_prefix(prefix)?);
             first = [prefix.as_bytes(), next.as_bytes(), &[u8::MAX]].concat();
             Some(next).filter(|next| *next < "\u{2e80}")

@@ -57,7 +57,7 @@ impl AttributeIndex {
                     Selection {
                         rows,
                         keys: self.keys.clone(),
-                        numbering: self.numbering,
+                        generation: self.generation,
                     },
                 )),
             }
@@ -75,7 +75,7 @@ impl AttributeIndex {
         Selection {
             rows,
             keys: self.keys.clone(),
-            numbering: self.numbering,
+            generation: self.generation,
         }
     }
 
@@ -83,8 +83,12 @@ impl AttributeIndex {
     fn by_points(&self, word: &Word, attributes: &[String]) -> ByPoints {
         let mut found = ByPoints::new();
         for (name, column) in attributes.iter().filter_map(|name| self.columns.get_key_value(name)) {
-            let equal = integer(&word.text)
-                .map(|own| (TextFit::Exact, column.integers.within(self.keys.len(), |n| n.cmp(&own))));
+            let equal = integer(&word.text).map(|own| {
+                (
+                    TextFit::Exact,
+                    column.integers.in_range(self.keys.len(), |n| n.cmp(&own)),
+                )
+            });
             for (fit, rows) in column
                 .texts
                 .fitting(word)
@@ -104,7 +108,7 @@ impl AttributeIndex {
         let mut better = RoaringBitmap::new();
         for rows in found.values_mut().rev() {
             *rows -= &better;
-            *rows &= &self.living;
+            *rows &= &self.live_rows;
             better |= &*rows;
         }
         found.retain(|_, rows| !rows.is_empty());
@@ -116,7 +120,7 @@ impl AttributeIndex {
     pub fn first_by_id(&self, selection: &Selection, most: usize, is_wanted: impl Fn(u64, &str) -> bool) -> Vec<u64> {
         let mut least = BinaryHeap::new();
         for old in &selection.rows {
-            let is_current = selection.numbering == self.numbering;
+            let is_current = selection.generation == self.generation;
             let Some(row) = (if is_current {
                 Some(old)
             } else {
@@ -176,7 +180,7 @@ mod tests {
             records in prop::collection::vec((TEXT, attributes(), attributes(), 0..5), 0..30),
             queries in prop::collection::vec((TEXT, any::<u64>()), 8),
         ) {
-            let (mut index, mut living) = (AttributeIndex::default(), Vec::new());
+            let (mut index, mut live_rows) = (AttributeIndex::default(), Vec::new());
             for (key, (id, old, new, fate)) in (1..).zip(&records) {
                 index.insert_image(key, id, crate::attributes::Inserted { at: 0, tie_break: 0 }, old);
                 match fate {
@@ -184,7 +188,7 @@ mod tests {
                     1 | 2 => index.update(key, old, new),
                     _ => {}
                 }
-                living.extend((*fate > 0).then_some((key, id, if *fate > 2 { old } else { new })));
+                live_rows.extend((*fate > 0).then_some((key, id, if *fate > 2 { old } else { new })));
             }
             let index = RwLock::new(index);
             let restored = AttributeIndex::restore(&exported(&index)[..]).unwrap();
@@ -194,7 +198,7 @@ mod tests {
                 let mut words = Vec::from_iter(words::asked(&text).into_iter().enumerate().map(word));
                 words::add_compounds(&mut words);
                 let query = Words { words, attributes: words::SEARCHED.map(Into::into).into() };
-                let scored = living.iter().filter_map(|(key, id, own)| Some((*key, score::of_image(&query, id, own)?.0)));
+                let scored = live_rows.iter().filter_map(|(key, id, own)| Some((*key, score::of_image(&query, id, own)?.0)));
                 let expected = Vec::from_iter(scored);
                 for index in [&*index.read(), &restored] {
                     let tiers = index.tiers(&query);
@@ -204,7 +208,7 @@ mod tests {
                     prop_assert_eq!(&found, &expected, "{:?}", query);
                 }
             }
-            let mut by_id = Vec::from_iter(living.iter().filter(|(key, ..)| *key != 2).map(|(key, id, _)| (*id, *key)));
+            let mut by_id = Vec::from_iter(live_rows.iter().filter(|(key, ..)| *key != 2).map(|(key, id, _)| (*id, *key)));
             by_id.sort();
             let first = restored.first_by_id(&restored.select(&Default::default()), 3, |key, _| key != 2);
             prop_assert_eq!(first, Vec::from_iter(by_id.iter().take(3).map(|(_, key)| *key)));

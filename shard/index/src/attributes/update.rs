@@ -1,4 +1,4 @@
-//! Changes the attributes of records, which keep their rows.
+//! Updates the attributes of records in place, without changing their rows.
 
 use std::collections::BTreeMap;
 
@@ -12,32 +12,37 @@ use super::{AttributeIndex, INSERTION};
 type Attributes = BTreeMap<String, AttributeValue>;
 
 impl AttributeIndex {
-    /// Gives a record the attributes `new` in place of `old`, and touches only those that differ. Ignores an unknown key.
+    /// Replaces the attributes `old` of a record with `new`. Only the columns whose values differ are touched, and an
+    /// unknown key is ignored.
     pub fn update(&mut self, key: u64, old: &Attributes, new: &Attributes) {
         let Some(row) = self.keys.row_of(key) else { return };
-        if let Some(changes) = &mut self.changes {
+        if let Some(changes) = &mut self.compaction_log {
             changes.push(Change::Updated {
                 key,
                 old: old.clone(),
                 new: new.clone(),
             });
         }
+
         for (name, value) in old.iter().filter(|(name, value)| new.get(*name) != Some(value)) {
             let Some(column) = self.columns.get_mut(name) else {
                 continue;
             };
             column.remove(row, value);
-            // Otherwise updates with ever new names would fill the memory.
+            // Without this, updates that keep introducing new attribute names would leak memory.
             if column.present.is_empty() {
                 self.columns.remove(name);
             }
         }
+
         for (name, value) in new.iter().filter(|(name, value)| old.get(*name) != Some(value)) {
             self.columns.entry(name.clone()).or_default().insert(row, value);
         }
     }
 
-    /// Takes all attributes from some records, whatever they are. Visits all values of the index. Not during a compaction.
+    /// Removes all attributes from the records with these `keys`, without needing their values.
+    ///
+    /// This scans the whole index. It must not be called during a compaction, because it is not logged.
     pub fn clear(&mut self, keys: impl Iterator<Item = u64>) {
         let rows: RoaringBitmap = keys.filter_map(|key| self.keys.row_of(key)).collect();
         if !rows.is_empty() {
@@ -46,25 +51,31 @@ impl AttributeIndex {
         }
     }
 
-    /// Takes an attribute from all records.
+    /// Removes an attribute from all records.
     pub fn remove_attribute(&mut self, name: &str) {
-        if let Some(changes) = &mut self.changes {
+        if let Some(changes) = &mut self.compaction_log {
             changes.push(Change::Dropped(name.to_owned()));
         }
         self.columns.remove(name);
     }
 
-    /// Repeats an update that the index may have seen in part, or wholly together with later ones.
-    pub(super) fn update_again(&mut self, key: u64, mut old: Attributes, mut new: Attributes) {
-        let same: Vec<String> = old
+    /// Replays an update on a copy of the index that may already reflect it, in some columns or in all, and possibly later
+    /// updates as well.
+    pub(super) fn replay_update(&mut self, key: u64, mut old: Attributes, mut new: Attributes) {
+        let unchanged: Vec<String> = old
             .iter()
             .filter(|(name, value)| new.get(*name) == Some(value))
             .map(|(name, _)| name.clone())
             .collect();
-        same.iter().for_each(|name| drop((old.remove(name), new.remove(name))));
-        let none = Attributes::new();
-        self.update(key, &old, &none);
-        self.update(key, &new, &none);
-        self.update(key, &none, &new);
+        for name in &unchanged {
+            old.remove(name);
+            new.remove(name);
+        }
+
+        // Each column may hold the old or the new value, so both are removed before the new one is inserted.
+        let empty = Attributes::new();
+        self.update(key, &old, &empty);
+        self.update(key, &new, &empty);
+        self.update(key, &empty, &new);
     }
 }

@@ -26,10 +26,10 @@ fn options(after: &[u8], count: usize) -> PageOptions<'_> {
 }
 
 proptest! {
-    /// Each page comes from the other of two indexes, whose records are in opposite orders.
+    /// The pages alternate between two indexes that have the same records in opposite order.
     #[test]
     fn pages_together_are_the_list_sorted_by_value_and_id(
-        kinds in prop::collection::vec(values(), 0..60), gone in prop::collection::vec(0usize..60, 0..9),
+        kinds in prop::collection::vec(values(), 0..60), removed in prop::collection::vec(0usize..60, 0..9),
         descending: bool, count in 1usize..9,
     ) {
         let value = |i: usize| AttributeValue { kind: Some(kinds[i].clone()) };
@@ -38,17 +38,18 @@ proptest! {
             for (key, i) in (1..).zip(images) {
                 let attributes = BTreeMap::from([("a".to_owned(), value(i))]);
                 index.insert_image(key, &i.to_string(), Inserted::default(), &attributes);
-                if gone.contains(&i) {
+                if removed.contains(&i) {
                     index.remove(key);
                 }
             }
             index
         };
         let indexes = [index(&mut (0..kinds.len())), index(&mut (0..kinds.len()).rev())];
-        let living = (0..kinds.len()).filter(|i| !gone.contains(i));
-        let mut all: Vec<_> = living.filter_map(|i| Some((sortable(Scalar::of(&value(i))?), i.to_string()))).collect();
+        let live = (0..kinds.len()).filter(|i| !removed.contains(i));
+        let mut all: Vec<_> = live.filter_map(|i| Some((sortable(Scalar::from_value(&value(i))?), i.to_string()))).collect();
         all.sort_by(|a, b| if descending { b.0.cmp(&a.0) } else { a.0.cmp(&b.0) }.then(a.1.cmp(&b.1)));
-        let (mut listed, mut after) = (Vec::new(), Vec::new());
+        let mut listed = Vec::new();
+        let mut after = Vec::new();
         for index in indexes.iter().cycle() {
             let page = index.page(Order { attribute: "a", descending }, options(&after, count));
             prop_assert!(page.len() <= count);
@@ -61,38 +62,40 @@ proptest! {
 }
 
 proptest! {
-    /// Every image is replaced between two pages: it gets a greater key, and stays where it was.
+    /// Every image is replaced between two pages: it gets a greater key, but must keep its position.
     #[test]
     fn images_stay_in_the_order_of_insertion_when_they_are_replaced(
         times in prop::collection::vec(0i64..5, 1..50), descending: bool, count in 1usize..9,
     ) {
-        let nothing = BTreeMap::new();
+        let no_attributes = BTreeMap::new();
         let mut index = AttributeIndex::default();
         let inserted = |i: usize| Inserted { at: times[i], tie_break: (i as u32).wrapping_mul(0x9e37_79b9) >> 1 };
-        let (mut keys, mut next_key) = (Vec::new(), 1);
+        let mut keys = Vec::new();
+        let mut next_key = 1;
         for i in 0..times.len() {
-            index.insert_image(next_key, "", inserted(i), &nothing);
+            index.insert_image(next_key, "", inserted(i), &no_attributes);
             keys.push(next_key);
             next_key += 1;
         }
-        let mut want: Vec<usize> = (0..times.len()).collect();
-        want.sort_by_key(|i| inserted(*i).as_time());
+        let mut expected: Vec<usize> = (0..times.len()).collect();
+        expected.sort_by_key(|i| inserted(*i).as_time());
         if descending {
-            want.reverse();
+            expected.reverse();
         }
-        let (mut listed, mut after) = (Vec::new(), Vec::new());
+        let mut listed = Vec::new();
+        let mut after = Vec::new();
         loop {
             let page = index.page(Order { attribute: INSERTION, descending }, options(&after, count));
             let Some((last, _)) = page.last() else { break };
             after.clone_from(last);
             listed.extend(page.iter().filter_map(|(_, key)| keys.iter().position(|k| k == key)));
             for (i, key) in keys.iter_mut().enumerate() {
-                index.insert_image(next_key, "", inserted(i), &nothing);
+                index.insert_image(next_key, "", inserted(i), &no_attributes);
                 index.remove(std::mem::replace(key, next_key));
                 next_key += 1;
             }
         }
-        prop_assert_eq!(listed, want);
+        prop_assert_eq!(listed, expected);
     }
 
     #[test]
@@ -103,7 +106,8 @@ proptest! {
         for (key, id) in (1..).zip(&shuffled) {
             index.insert_image(key, id, Inserted::default(), &BTreeMap::new());
         }
-        let (mut listed, mut after) = (Vec::new(), Vec::new());
+        let mut listed = Vec::new();
+        let mut after = Vec::new();
         loop {
             let is_wanted = &|id: &str| id.starts_with('a') && !id.ends_with("bb");
             let page = index.page_by_id(PageOptions { is_wanted, ..options(&after, count) });
@@ -116,8 +120,8 @@ proptest! {
                 listed.push(id);
             }
         }
-        let want = ids.iter().filter(|id| id.starts_with('a') && !id.ends_with("bb")).cloned();
-        prop_assert_eq!(listed, want.collect::<Vec<_>>());
+        let expected = ids.iter().filter(|id| id.starts_with('a') && !id.ends_with("bb")).cloned();
+        prop_assert_eq!(listed, expected.collect::<Vec<_>>());
     }
 }
 

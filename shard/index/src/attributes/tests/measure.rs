@@ -14,17 +14,14 @@ use rand::{RngExt, SeedableRng};
 use crate::AllowList;
 use crate::attributes::*;
 
-/// Five attributes, like those of a shop's pictures.
+/// Five attributes, like those of the product images in a shop.
 fn record(rng: &mut StdRng) -> BTreeMap<String, AttributeValue> {
     let taken = prost_types::Timestamp {
         seconds: rng.random_range(0..1 << 30),
         nanos: 0,
     };
     BTreeMap::from([
-        (
-            "colour".to_owned(),
-            string(format!("colour-{}", rng.random_range(0..20))),
-        ),
+        ("color".to_owned(), string(format!("color-{}", rng.random_range(0..20)))),
         ("sku".to_owned(), string(format!("sku-{}", rng.random::<u64>()))),
         ("sold".to_owned(), boolean(rng.random())),
         ("price".to_owned(), float(rng.random_range(0.0..100.0))),
@@ -33,7 +30,8 @@ fn record(rng: &mut StdRng) -> BTreeMap<String, AttributeValue> {
 }
 
 fn price(from: f64, to: f64) -> Filter {
-    let (lower, upper) = (Lower::AtLeast(float(from)), Upper::LessThan(float(to)));
+    let lower = Lower::AtLeast(float(from));
+    let upper = Upper::LessThan(float(to));
     let range = RangeCondition {
         attribute: "price".into(),
         lower: Some(lower),
@@ -42,18 +40,21 @@ fn price(from: f64, to: f64) -> Filter {
     Filter::from(Condition::Range(range))
 }
 
-fn colour(name: &str) -> Filter {
+fn color(name: &str) -> Filter {
     Filter::from(Condition::Equals(EqualsCondition {
-        attribute: "colour".into(),
+        attribute: "color".into(),
         value: Some(string(name)),
     }))
 }
 
-fn timed<T>(what: &str, times: u32, mut work: impl FnMut() -> T) -> T {
+/// Runs `work` several times, prints its mean duration, and returns the last result.
+fn timed<T>(label: &str, repetitions: u32, mut work: impl FnMut() -> T) -> T {
     let started = Instant::now();
-    (1..times).for_each(|_| drop(black_box(work())));
+    for _ in 1..repetitions {
+        black_box(work());
+    }
     let last = work();
-    println!("  {what}: {:.1?}", started.elapsed() / times);
+    println!("  {label}: {:.1?}", started.elapsed() / repetitions);
     last
 }
 
@@ -61,50 +62,53 @@ fn timed<T>(what: &str, times: u32, mut work: impl FnMut() -> T) -> T {
 #[ignore = "nightly: benchmark"]
 fn nightly_measure_the_index() {
     for count in [100_000u64, 1_000_000] {
-        println!("{count} records with five attributes each, one to a command:");
+        println!("{count} records with five attributes each, one per log entry:");
         let mut rng = StdRng::seed_from_u64(1);
         let records: Vec<_> = (1..=count).map(|i| (i << 12, record(&mut rng))).collect();
         let mut index = timed("build", 1, || {
             let mut index = AttributeIndex::default();
-            records
-                .iter()
-                .for_each(|(key, attributes)| index.insert(*key, attributes));
+            for (key, attributes) in &records {
+                index.insert(*key, attributes);
+            }
             index
         });
         println!(
             "  memory: {:.0} bytes/record",
             index.memory_bytes() as f64 / count as f64
         );
-        for (what, filter) in [
+        for (label, filter) in [
             ("select price, 50 %", price(0.0, 50.0)),
             ("select price, 1 %", price(20.0, 21.0)),
             ("select price, 0.1 %", price(20.0, 20.1)),
-            ("select colour, 5 %", colour("colour-3")),
+            ("select color, 5 %", color("color-3")),
         ] {
-            let selection = timed(what, 20, || index.select(&filter));
-            let asked: Vec<u64> = (0..1000)
+            let selection = timed(label, 20, || index.select(&filter));
+            let probes: Vec<u64> = (0..1000)
                 .map(|_| records[rng.random_range(0..records.len())].0)
                 .collect();
-            timed("  1000 keys asked for", 20, || {
-                asked.iter().filter(|key| selection.contains(**key)).count()
+            timed("  1000 key lookups", 20, || {
+                probes.iter().filter(|key| selection.contains(**key)).count()
             });
         }
         let index_lock = RwLock::new(std::mem::take(&mut index));
         let bytes = timed("export", 1, || crate::attributes::fuzzing::exported(&index_lock));
         println!("  exported: {:.0} bytes/record", bytes.len() as f64 / count as f64);
         let mut index = timed("restore", 1, || AttributeIndex::restore(&bytes[..]).unwrap());
-        (0..=count / 2).for_each(|i| index.remove(i << 12));
+        for i in 0..=count / 2 {
+            index.remove(i << 12);
+        }
         let index = RwLock::new(index);
-        let (done, mut longest) = (AtomicBool::new(false), Duration::ZERO);
+        let done = AtomicBool::new(false);
+        let mut longest = Duration::ZERO;
         std::thread::scope(|scope| {
             scope.spawn(|| {
                 timed("compact with half of them removed", 1, || compact(&index));
                 done.store(true, Ordering::Relaxed);
             });
             while !done.load(Ordering::Relaxed) {
-                let begun = Instant::now();
+                let started = Instant::now();
                 index.write().remove(0);
-                longest = longest.max(begun.elapsed());
+                longest = longest.max(started.elapsed());
             }
         });
         println!("  a writer waited for {longest:.1?} at most");

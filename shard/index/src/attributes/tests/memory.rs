@@ -1,4 +1,4 @@
-//! Tenants are charged with [`AttributeIndex::memory_bytes`], so no shape of attributes may take much more than that.
+//! Tenant quotas are based on [`AttributeIndex::memory_bytes`], so it must be accurate for every pattern of attributes.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -10,34 +10,34 @@ use crate::attributes::*;
 thread_local!(static ALLOCATED: Cell<isize> = const { Cell::new(0) });
 
 /// Counts what each thread has allocated, with the header and the rounding of glibc's allocator.
-struct Counting;
+struct CountingAllocator;
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 fn count(size: usize, sign: isize) {
     ALLOCATED.set(ALLOCATED.get() + sign * (size + 8).next_multiple_of(16).max(32) as isize);
 }
 
 // SAFETY: all calls are passed on unchanged, and counting allocates nothing.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(layout.size(), 1);
-        // SAFETY: the caller's promises are those that `System` needs.
+        // SAFETY: the caller upholds the same contract that `System` requires.
         unsafe { System.alloc(layout) }
     }
 
-    unsafe fn dealloc(&self, at: *mut u8, layout: Layout) {
+    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
         count(layout.size(), -1);
-        // SAFETY: as above.
-        unsafe { System.dealloc(at, layout) }
+        // SAFETY: the caller upholds the same contract that `System` requires.
+        unsafe { System.dealloc(pointer, layout) }
     }
 }
 
 type Attributes = BTreeMap<String, AttributeValue>;
 
 #[test]
-fn the_account_is_near_what_is_allocated() {
+fn the_estimate_is_close_to_the_allocated_memory() {
     type Shape = fn(u64) -> (String, AttributeValue);
     let shapes: [(&str, Shape); 5] = [
         ("unique tags", |n| {
@@ -51,8 +51,11 @@ fn the_account_is_near_what_is_allocated() {
         ("names of two images", |n| (format!("n{}", n / 2), string("x"))),
     ];
     for (name, shape) in shapes {
-        let (before, mut index) = (ALLOCATED.get(), AttributeIndex::default());
-        (0..2000).for_each(|n| index.insert(n, &[shape(n)].into()));
+        let before = ALLOCATED.get();
+        let mut index = AttributeIndex::default();
+        for n in 0..2000 {
+            index.insert(n, &[shape(n)].into());
+        }
         let share = index.memory_bytes() as f64 / (ALLOCATED.get() - before) as f64;
         assert!(
             (0.85..1.3).contains(&share),
@@ -62,12 +65,13 @@ fn the_account_is_near_what_is_allocated() {
 }
 
 #[test]
-fn names_that_no_image_has_any_more_take_no_memory() {
-    let (mut index, named) = (AttributeIndex::default(), |n: u64| {
-        Attributes::from([(format!("n{n}"), integer(1))])
-    });
+fn attribute_names_that_are_no_longer_used_take_no_memory() {
+    let mut index = AttributeIndex::default();
+    let named = |n: u64| Attributes::from([(format!("n{n}"), integer(1))]);
     index.insert(1, &named(0));
     let before = index.memory_bytes();
-    (0..1000).for_each(|n| index.update(1, &named(n), &named(n + 1)));
+    for n in 0..1000 {
+        index.update(1, &named(n), &named(n + 1));
+    }
     assert!(index.memory_bytes() < 2 * before);
 }

@@ -1,0 +1,287 @@
+//! A range index for numbers and timestamps: a sorted list of values with their rows.
+//!
+//! Inserting into one long sorted list would be slow, so new values go to a short sorted buffer, which is merged into the
+//! main list from time to time. A range of values is one contiguous slice in each of the two lists.
+
+use std::cmp::Ordering;
+use std::ops::{ControlFlow, Range};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering as MemoryOrdering};
+
+use roaring::RoaringBitmap;
+
+/// The buffer is merged once it has at least this many values, and at least `1 / MERGE_DIVISOR` as many as the main list.
+const MERGE_MIN_VALUES: usize = 2048;
+const MERGE_DIVISOR: usize = 512;
+/// If at most `1 / SPARSE_DIVISOR` of all rows match, sorting them is faster than filling a dense bitset.
+const SPARSE_DIVISOR: usize = 512;
+/// The number of segments of the main list that have a precomputed bitset. Each bitset takes one bit per row.
+const SEGMENTS: usize = 16;
+
+/// Sorted values of one type, each with its row. A row has at most one value.
+#[derive(Debug)]
+pub(super) struct SortedValues<T> {
+    main: Vec<(T, u32)>,
+    buffer: Vec<(T, u32)>,
+    /// The rows whose entries in `main` are deleted. Removing each entry at once would shift the whole list.
+    tombstones: RoaringBitmap,
+    /// The number of entries at the start of `main` that are known to be deleted, or to belong to removed records.
+    dead_prefix_len: AtomicUsize,
+    /// For each of the [`SEGMENTS`], a bitset of all rows from the start of `main` to the end of that segment. The first
+    /// wide range query after a change of `main` builds them.
+    prefix_bitsets: OnceLock<Vec<Vec<u8>>>,
+}
+
+impl<T> Default for SortedValues<T> {
+    fn default() -> Self {
+        Self {
+            main: Vec::new(),
+            buffer: Vec::new(),
+            tombstones: RoaringBitmap::new(),
+            dead_prefix_len: AtomicUsize::new(0),
+            prefix_bitsets: OnceLock::new(),
+        }
+    }
+}
+
+impl<T: Copy> Clone for SortedValues<T> {
+    fn clone(&self) -> Self {
+        Self {
+            main: self.main.clone(),
+            buffer: self.buffer.clone(),
+            tombstones: self.tombstones.clone(),
+            ..Self::default()
+        }
+    }
+}
+
+impl<T: Ord + Copy> SortedValues<T> {
+    pub(super) fn insert(&mut self, value: T, row: u32) {
+        let position = self.buffer.partition_point(|entry| *entry <= (value, row));
+        self.buffer.insert(position, (value, row));
+        if self.buffer.len() >= MERGE_MIN_VALUES.max(self.main.len() / MERGE_DIVISOR) {
+            self.merge();
+        }
+    }
+
+    /// Removes `value` from `row`. If the buffer does not have this entry, the row's entry in the main list is deleted.
+    pub(super) fn remove(&mut self, value: T, row: u32) {
+        if let Ok(position) = self.buffer.binary_search(&(value, row)) {
+            self.buffer.remove(position);
+        } else {
+            self.tombstones.insert(row);
+        }
+    }
+
+    /// Removes all values of `rows`.
+    pub(super) fn remove_all(&mut self, rows: &RoaringBitmap) {
+        self.tombstones |= rows;
+        self.buffer.retain(|(_, row)| !rows.contains(*row));
+        self.apply_tombstones();
+    }
+
+    fn apply_tombstones(&mut self) {
+        let tombstones = std::mem::take(&mut self.tombstones);
+        if !tombstones.is_empty() {
+            self.main.retain(|(_, row)| !tombstones.contains(*row));
+            self.invalidate_caches();
+        }
+    }
+
+    /// Resets everything that is derived from `main`. This must follow every change of that list.
+    fn invalidate_caches(&mut self) {
+        self.dead_prefix_len = AtomicUsize::new(0);
+        self.prefix_bitsets = OnceLock::new();
+    }
+
+    /// Adds values in any order. The caller must call [`SortedValues::merge`] before the next query.
+    pub(super) fn append(&mut self, entries: impl Iterator<Item = (T, u32)>) {
+        self.main.extend(entries);
+    }
+
+    /// Moves all values into the main list, and sorts it.
+    pub(super) fn merge(&mut self) {
+        self.apply_tombstones();
+        self.main.append(&mut self.buffer);
+        // The stable sort detects two sorted runs, and merges them in linear time.
+        self.main.sort();
+        self.invalidate_caches();
+    }
+
+    /// Whether any live row has a value that is less than or equal to `limit`.
+    pub(super) fn any_at_most(&self, limit: T, is_live: impl Fn(u32) -> bool) -> bool {
+        let start = self.dead_prefix_len.load(MemoryOrdering::Relaxed);
+        let remaining = &self.main[start..];
+        let dead_count = remaining
+            .iter()
+            .take_while(|(value, row)| *value <= limit && (!is_live(*row) || self.tombstones.contains(*row)))
+            .count();
+        // A removed row never becomes live again, so the next call can skip these entries.
+        self.dead_prefix_len
+            .fetch_max(start + dead_count, MemoryOrdering::Relaxed);
+
+        if remaining.get(dead_count).is_some_and(|(value, _)| *value <= limit) {
+            return true;
+        }
+        self.buffer
+            .iter()
+            .take_while(|(value, _)| *value <= limit)
+            .any(|(_, row)| is_live(*row))
+    }
+
+    /// Returns the rows whose values are in a range.
+    ///
+    /// `compare` returns `Less` for a value below the range, `Equal` inside it, and `Greater` above it. `row_count` must be
+    /// greater than every row.
+    pub(super) fn in_range(&self, row_count: usize, compare: impl Fn(T) -> Ordering) -> RoaringBitmap {
+        let [main_range, buffer_range] = [&self.main, &self.buffer].map(|entries| {
+            let start = entries.partition_point(|(value, _)| compare(*value) == Ordering::Less);
+            let length = entries[start..].partition_point(|(value, _)| compare(*value) == Ordering::Equal);
+            start..start + length
+        });
+
+        let main_rows = if main_range.len() * SEGMENTS > row_count {
+            self.wide_range_rows(row_count, main_range)
+        } else {
+            collect_rows(row_count, &self.main[main_range])
+        };
+        (main_rows - &self.tombstones) | collect_rows(row_count, &self.buffer[buffer_range])
+    }
+
+    /// Returns the rows of a long `range` of the main list, using the precomputed bitsets.
+    ///
+    /// A row occurs at most once in the list, so the result is the XOR of the rows before the range's start and the rows
+    /// before its end.
+    fn wide_range_rows(&self, row_count: usize, range: Range<usize>) -> RoaringBitmap {
+        let segment_len = self.main.len().div_ceil(SEGMENTS);
+        let mut bits = vec![0u8; row_count.div_ceil(8)];
+        let prefix_bitsets = self.prefix_bitsets.get_or_init(|| {
+            let mut prefix = bits.clone();
+            let mut bitsets = Vec::new();
+            for segment in self.main.chunks(segment_len) {
+                toggle_rows(&mut prefix, segment);
+                bitsets.push(prefix.clone());
+            }
+            bitsets
+        });
+
+        for end in [range.start, range.end] {
+            let partial_segment = &self.main[end - end % segment_len..end];
+            toggle_rows(&mut bits, partial_segment);
+
+            if let Some(whole_segments) = prefix_bitsets[..end / segment_len].last() {
+                for (byte, prefix_byte) in bits.iter_mut().zip(whole_segments) {
+                    *byte ^= prefix_byte;
+                }
+            }
+        }
+        RoaringBitmap::from_lsb0_bytes(0, &bits)
+    }
+
+    /// Iterates over all values and their rows, as two sorted runs: the main list, and then the buffer.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (T, u32)> + '_ {
+        self.main
+            .iter()
+            .filter(|(_, row)| !self.tombstones.contains(*row))
+            .chain(&self.buffer)
+            .copied()
+    }
+
+    /// Calls `visitor` with the values and rows of the main list, and then with those of the buffer.
+    ///
+    /// Each list is visited in the requested order, from its first value for which `is_before_start` is false, until
+    /// `visitor` breaks.
+    pub(super) fn visit(
+        &self,
+        descending: bool,
+        is_before_start: impl Fn(T) -> bool,
+        mut visitor: impl FnMut(T, u32) -> ControlFlow<()>,
+    ) {
+        for (entries, is_main) in [(&self.main, true), (&self.buffer, false)] {
+            let visit_entry = |(value, row): &(T, u32)| {
+                if is_main && self.tombstones.contains(*row) {
+                    return ControlFlow::Continue(());
+                }
+                visitor(*value, *row)
+            };
+
+            // A break ends only the current list.
+            let _ = if descending {
+                let end = entries.partition_point(|(value, _)| !is_before_start(*value));
+                entries[..end].iter().rev().try_for_each(visit_entry)
+            } else {
+                let start = entries.partition_point(|(value, _)| is_before_start(*value));
+                entries[start..].iter().try_for_each(visit_entry)
+            };
+        }
+    }
+
+    /// Renumbers the rows as [`super::posting::renumbered`] does.
+    pub(super) fn renumber(&mut self, row_map: &[Option<u32>]) {
+        self.apply_tombstones();
+        for entries in [&mut self.main, &mut self.buffer] {
+            entries.retain_mut(|(_, row)| match row_map.get(*row as usize).copied().flatten() {
+                Some(new_row) => {
+                    *row = new_row;
+                    true
+                }
+                None => false,
+            });
+        }
+        self.main.shrink_to_fit();
+        self.invalidate_caches();
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        let entry_bytes = (self.main.len() + self.buffer.capacity()) * size_of::<(T, u32)>();
+        let allocations = usize::from(self.main.capacity() > 0) + usize::from(self.buffer.capacity() > 0);
+        let bitset_bytes: usize = self.prefix_bitsets.get().into_iter().flatten().map(Vec::len).sum();
+        entry_bytes + allocations * super::ALLOCATION_BYTES + bitset_bytes
+    }
+}
+
+/// Collects the rows of `entries` into a bitmap. `row_count` must be greater than every row.
+fn collect_rows<T>(row_count: usize, entries: &[(T, u32)]) -> RoaringBitmap {
+    if entries.len() * SPARSE_DIVISOR > row_count {
+        let mut bits = vec![0; row_count.div_ceil(8)];
+        toggle_rows(&mut bits, entries);
+        return RoaringBitmap::from_lsb0_bytes(0, &bits);
+    }
+
+    let mut rows: Vec<u32> = entries.iter().map(|(_, row)| *row).collect();
+    rows.sort_unstable();
+    rows.into_iter().collect()
+}
+
+/// Flips the bit of each entry's row in a dense bitset.
+fn toggle_rows<T>(bits: &mut [u8], entries: &[(T, u32)]) {
+    for (_, row) in entries {
+        bits[*row as usize / 8] ^= 1 << (row % 8);
+    }
+}
+
+#[cfg(test)]
+proptest::proptest! {
+    #![proptest_config(proptest::test_runner::Config::with_cases(32))]
+    /// Every change of the main list must invalidate the precomputed bitsets.
+    #[test]
+    fn range_queries_are_correct_after_each_change(steps: Vec<(u8, u8, Vec<u8>)>) {
+        let mut sorted = SortedValues::default();
+        let mut row_count = 0;
+        for (operation, parameter, values) in steps {
+            for (value, row) in values.iter().zip(row_count..) {
+                sorted.insert(*value, row);
+            }
+            row_count += values.len() as u32;
+            match operation % 3 {
+                0 => sorted.merge(),
+                1 => sorted.remove_all(&(0..row_count).step_by(usize::from(parameter) + 2).collect()),
+                _ => sorted.renumber(&(0..row_count).map(|row| row.checked_sub(1)).collect::<Vec<_>>()),
+            }
+
+            let compare = |value: u8| (value / 64).cmp(&(parameter / 64));
+            let expected = sorted.iter().filter_map(|(value, row)| compare(value).is_eq().then_some(row));
+            assert_eq!(sorted.in_range(row_count as usize, compare), expected.collect());
+        }
+    }
+}
