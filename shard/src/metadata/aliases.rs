@@ -1,4 +1,4 @@
-//! Aliases: other names of collections. Pure.
+//! Commands that set and delete aliases, which are alternative names for collections.
 //!
 //! A collection and an alias cannot have the same name. A collection with an alias cannot be deleted, so every alias names an
 //! existing collection.
@@ -7,23 +7,29 @@ use omma_common::ids::check_collection_name;
 use omma_proto::internal::v1::{DeleteAlias, Metadata, MetadataRefusal, SetAlias};
 use omma_proto::v1::{Alias, Collection};
 
-use super::effect::{Applied, done, live_collection, position};
+use super::effect::{CommandResult, Effect, collection_position, live_collection};
 
 fn alias_position(metadata: &Metadata, name: &str) -> Result<usize, usize> {
     metadata.aliases.binary_search_by(|alias| alias.name.as_str().cmp(name))
 }
 
-/// Refuses a name that is an alias.
-pub(super) fn check_free(metadata: &Metadata, name: &str) -> Result<(), MetadataRefusal> {
+/// Checks that `name` is not the name of an alias.
+///
+/// # Errors
+/// `IsAlias` if it is.
+pub(super) fn check_not_alias(metadata: &Metadata, name: &str) -> Result<(), MetadataRefusal> {
     if alias_position(metadata, name).is_ok() {
-        Err(MetadataRefusal::IsAlias)
-    } else {
-        Ok(())
+        return Err(MetadataRefusal::IsAlias);
     }
+    Ok(())
 }
 
-/// Creates an alias, or gives it another collection. Repeating it has no effect.
-pub(super) fn set(metadata: &mut Metadata, set: SetAlias) -> Applied {
+/// Creates an alias or points it to another collection, as an idempotent compare-and-swap.
+///
+/// # Errors
+/// `StaleEpoch` if the alias does not point to `previous_collection`, which must be empty for a new alias. Also fails if the
+/// name is invalid or belongs to a collection, or if the target does not exist or is being deleted.
+pub(super) fn set(metadata: &mut Metadata, set: SetAlias) -> CommandResult {
     let SetAlias {
         name,
         collection,
@@ -32,57 +38,54 @@ pub(super) fn set(metadata: &mut Metadata, set: SetAlias) -> Applied {
     if check_collection_name(&name).is_err() {
         return Err(MetadataRefusal::Invalid);
     }
-    if position(metadata, &name).is_ok() {
+    if collection_position(metadata, &name).is_ok() {
         return Err(MetadataRefusal::CollectionExists);
     }
-    let named = live_collection(metadata, &collection)?.clone();
+
+    let target = live_collection(metadata, &collection)?.clone();
     match alias_position(metadata, &name) {
-        Ok(at) if metadata.aliases[at].collection == collection => return done(named, false),
-        Ok(at) if metadata.aliases[at].collection == previous_collection => {
-            metadata.aliases[at].collection = collection;
+        Ok(position) if metadata.aliases[position].collection == collection => {
+            return Ok(Effect::without_job(target, false));
         }
-        Err(at) if previous_collection.is_empty() => {
-            metadata.aliases.insert(at, Alias { name, collection });
+        Ok(position) if metadata.aliases[position].collection == previous_collection => {
+            metadata.aliases[position].collection = collection;
+        }
+        Err(position) if previous_collection.is_empty() => {
+            metadata.aliases.insert(position, Alias { name, collection });
         }
         _ => return Err(MetadataRefusal::StaleEpoch),
     }
-    done(named, true)
+    Ok(Effect::without_job(target, true))
 }
 
-pub(super) fn delete(metadata: &mut Metadata, delete: &DeleteAlias) -> Applied {
-    let at = alias_position(metadata, &delete.name).map_err(|_| MetadataRefusal::AliasNotFound)?;
-    if metadata.aliases[at].collection != delete.collection {
+/// Deletes an alias.
+///
+/// # Errors
+/// Fails if the alias does not exist, or no longer points to the collection that the command expects.
+pub(super) fn delete(metadata: &mut Metadata, delete: &DeleteAlias) -> CommandResult {
+    let position = alias_position(metadata, &delete.name).map_err(|_| MetadataRefusal::AliasNotFound)?;
+    if metadata.aliases[position].collection != delete.collection {
         return Err(MetadataRefusal::StaleEpoch);
     }
-    metadata.aliases.remove(at);
-    done(Collection::default(), true)
+
+    metadata.aliases.remove(position);
+    Ok(Effect::without_job(Collection::default(), true))
 }
 
 #[cfg(test)]
 mod tests {
+    use omma_proto::internal::v1::MarkCollectionDeleting;
     use omma_proto::internal::v1::metadata_command::Command;
     use omma_proto::internal::v1::metadata_outcome::Outcome;
-    use omma_proto::internal::v1::{MarkCollectionDeleting, MetadataCommand};
 
     use super::*;
-    use crate::metadata::state::apply;
     use crate::metadata::testing;
 
     fn run(metadata: &mut Metadata, command: Command) -> Result<Collection, MetadataRefusal> {
         let index = metadata.version + 1;
-        match apply(
-            metadata,
-            index,
-            MetadataCommand {
-                command: Some(command),
-                request: None,
-            },
-        )
-        .outcome
-        .unwrap()
-        {
+        match testing::apply_at(metadata, index, command).outcome.unwrap() {
             Outcome::Done(collection) => Ok(collection),
-            Outcome::Refusal(why) => Err(MetadataRefusal::try_from(why).unwrap()),
+            Outcome::Refusal(refusal) => Err(MetadataRefusal::try_from(refusal).unwrap()),
         }
     }
 
@@ -91,11 +94,10 @@ mod tests {
     }
 
     fn set(name: &str, collection: &str, previous_collection: &str) -> Command {
-        let [name, collection, previous_collection] = [name, collection, previous_collection].map(str::to_owned);
         Command::SetAlias(SetAlias {
-            name,
-            collection,
-            previous_collection,
+            name: name.into(),
+            collection: collection.into(),
+            previous_collection: previous_collection.into(),
         })
     }
 
@@ -106,7 +108,7 @@ mod tests {
         })
     }
 
-    fn drop_collection(name: &str) -> Command {
+    fn delete_collection(name: &str) -> Command {
         Command::MarkCollectionDeleting(MarkCollectionDeleting {
             name: name.into(),
             time: None,
@@ -115,18 +117,14 @@ mod tests {
 
     #[test]
     fn an_alias_always_names_a_collection() {
-        let mut m = Metadata {
-            cluster_id: "c".into(),
-            next_collection_uid: 1,
-            ..Metadata::default()
-        };
+        let mut metadata = testing::empty_cluster();
         for name in ["v1", "v2"] {
-            run(&mut m, create(name)).unwrap();
+            run(&mut metadata, create(name)).unwrap();
         }
-        assert_eq!(run(&mut m, set("live", "v1", "")).unwrap().uid, 1);
-        let version = m.version;
-        assert_eq!(run(&mut m, set("live", "v1", "")).unwrap().uid, 1, "a retry");
-        assert_eq!(m.version, version);
+        assert_eq!(run(&mut metadata, set("live", "v1", "")).unwrap().uid, 1);
+        let version = metadata.version;
+        assert_eq!(run(&mut metadata, set("live", "v1", "")).unwrap().uid, 1, "a retry");
+        assert_eq!(metadata.version, version);
 
         for (command, refusal) in [
             (create("live"), MetadataRefusal::IsAlias),
@@ -135,21 +133,23 @@ mod tests {
             (set("other", "live", ""), MetadataRefusal::CollectionNotFound),
             (set("A b", "v1", ""), MetadataRefusal::Invalid),
             (set("live", "v2", ""), MetadataRefusal::StaleEpoch),
-            (drop_collection("v1"), MetadataRefusal::HasAlias),
-            (drop_collection("live"), MetadataRefusal::IsAlias),
+            (delete_collection("v1"), MetadataRefusal::HasAlias),
+            (delete_collection("live"), MetadataRefusal::IsAlias),
             (delete("live", "v2"), MetadataRefusal::StaleEpoch),
             (delete("other", "v1"), MetadataRefusal::AliasNotFound),
         ] {
-            assert_eq!(run(&mut m, command.clone()), Err(refusal), "{command:?}");
+            assert_eq!(run(&mut metadata, command.clone()), Err(refusal), "{command:?}");
         }
-        assert_eq!(run(&mut m, set("live", "v2", "v1")).unwrap().uid, 2);
-        run(&mut m, drop_collection("v1")).unwrap();
+
+        assert_eq!(run(&mut metadata, set("live", "v2", "v1")).unwrap().uid, 2);
+        run(&mut metadata, delete_collection("v1")).unwrap();
         assert_eq!(
-            run(&mut m, set("live", "v1", "v2")),
+            run(&mut metadata, set("live", "v1", "v2")),
             Err(MetadataRefusal::CollectionDeleting)
         );
-        run(&mut m, delete("live", "v2")).unwrap();
-        run(&mut m, drop_collection("v2")).unwrap();
-        assert!(m.aliases.is_empty());
+
+        run(&mut metadata, delete("live", "v2")).unwrap();
+        run(&mut metadata, delete_collection("v2")).unwrap();
+        assert!(metadata.aliases.is_empty());
     }
 }

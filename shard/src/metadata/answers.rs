@@ -1,4 +1,4 @@
-//! Keeps what clients were answered, so that a retry gets the same, whatever has changed since. Pure.
+//! Stores the responses to client requests, so that a retry gets the original response even if the data have changed since.
 
 use std::collections::BTreeMap;
 
@@ -7,50 +7,62 @@ use omma_common::limits::MAX_REMEMBERED_REQUESTS;
 use omma_proto::internal::v1::{KeptAnswer, Metadata, MetadataRefusal, RequestIdentity};
 use prost::Message;
 
-use super::effect::Changed;
+use super::effect::ChangeResult;
 
-/// Most bytes of all answers. A usual one has a few hundred.
-const MAX_BYTES: usize = 1 << 20;
+/// Maximum total size of the stored responses. A typical response has a few hundred bytes.
+const MAX_TOTAL_BYTES: usize = 1 << 20;
+/// Maximum size of one response.
+const MAX_RESPONSE_BYTES: usize = MAX_TOTAL_BYTES / 4;
+/// The least that a response counts toward [`MAX_TOTAL_BYTES`], which thereby also limits the number of responses.
+const MIN_CHARGED_BYTES: usize = MAX_TOTAL_BYTES / MAX_REMEMBERED_REQUESTS;
 
-/// The encoded answer to `request`, if it is kept.
+/// Returns the encoded response to `request`, if it is stored.
 pub(crate) fn find(metadata: &Metadata, request: &RequestIdentity) -> Option<Bytes> {
     metadata
         .answers
         .iter()
-        .find(|kept| kept.request.as_ref() == Some(request))
-        .map(|kept| kept.answer.clone())
+        .find(|stored| stored.request.as_ref() == Some(request))
+        .map(|stored| stored.answer.clone())
 }
 
-/// Makes room by forgetting the oldest answers of the caller who takes the most.
-pub(super) fn keep(metadata: &mut Metadata, new: KeptAnswer) -> Changed {
-    let request = new
-        .request
-        .as_ref()
-        .filter(|_| new.encoded_len() <= MAX_BYTES / 4)
-        .ok_or(MetadataRefusal::Invalid)?;
+/// Stores a response, and evicts older ones if necessary.
+///
+/// # Errors
+/// `Invalid` if the response names no request or is too large. `StaleEpoch` if the request already has a response.
+pub(super) fn store(metadata: &mut Metadata, response: KeptAnswer) -> ChangeResult {
+    let request = response.request.as_ref().ok_or(MetadataRefusal::Invalid)?;
+    if response.encoded_len() > MAX_RESPONSE_BYTES {
+        return Err(MetadataRefusal::Invalid);
+    }
     if find(metadata, request).is_some() {
         return Err(MetadataRefusal::StaleEpoch);
     }
-    metadata.answers.push(new);
-    let caller = |kept: &KeptAnswer| kept.request.as_ref().map(|request| request.caller);
-    // This bounds their number, too.
-    let room = |kept: &KeptAnswer| kept.encoded_len().max(MAX_BYTES / MAX_REMEMBERED_REQUESTS);
-    let mut taken = BTreeMap::<_, usize>::new();
-    metadata
-        .answers
-        .iter()
-        .for_each(|kept| *taken.entry(caller(kept)).or_default() += room(kept));
-    while taken.values().sum::<usize>() > MAX_BYTES
-        && let most = taken.values().max()
-        && let Some(oldest) = metadata
-            .answers
-            .iter()
-            .position(|kept| taken.get(&caller(kept)) == most)
-    {
-        let forgotten = metadata.answers.remove(oldest);
-        *taken.entry(caller(&forgotten)).or_default() -= room(&forgotten);
-    }
+
+    metadata.answers.push(response);
+    evict(&mut metadata.answers);
     Ok(true)
+}
+
+/// Removes the oldest response of the caller that uses the most space, until the rest fit into [`MAX_TOTAL_BYTES`].
+fn evict(responses: &mut Vec<KeptAnswer>) {
+    let caller = |response: &KeptAnswer| response.request.as_ref().map(|request| request.caller);
+    let charged_bytes = |response: &KeptAnswer| response.encoded_len().max(MIN_CHARGED_BYTES);
+
+    let mut bytes_by_caller: BTreeMap<Option<u64>, usize> = BTreeMap::new();
+    for response in responses.iter() {
+        *bytes_by_caller.entry(caller(response)).or_default() += charged_bytes(response);
+    }
+
+    while bytes_by_caller.values().sum::<usize>() > MAX_TOTAL_BYTES {
+        let max_bytes = bytes_by_caller.values().max();
+        let oldest = responses
+            .iter()
+            .position(|response| bytes_by_caller.get(&caller(response)) == max_bytes);
+        let Some(oldest) = oldest else { break };
+
+        let evicted = responses.remove(oldest);
+        *bytes_by_caller.entry(caller(&evicted)).or_default() -= charged_bytes(&evicted);
+    }
 }
 
 #[cfg(test)]
@@ -65,7 +77,7 @@ mod tests {
         }
     }
 
-    fn answer(caller: u64, id: usize, bytes: usize) -> KeptAnswer {
+    fn response(caller: u64, id: usize, bytes: usize) -> KeptAnswer {
         KeptAnswer {
             request: Some(request(caller, id)),
             answer: vec![7; bytes].into(),
@@ -73,15 +85,25 @@ mod tests {
     }
 
     #[test]
-    fn the_first_answer_stays_however_much_another_caller_is_answered() {
+    fn a_response_is_neither_overwritten_nor_evicted_by_busier_callers() {
         let mut metadata = Metadata::default();
-        assert_eq!(keep(&mut metadata, answer(1, 0, 1)), Ok(true));
-        assert_eq!(keep(&mut metadata, answer(1, 0, 2)), Err(MetadataRefusal::StaleEpoch));
-        (0..1_010).for_each(|id| assert_eq!(keep(&mut metadata, answer(2, id, 0)), Ok(true)));
+        assert_eq!(store(&mut metadata, response(1, 0, 1)), Ok(true));
+        assert_eq!(
+            store(&mut metadata, response(1, 0, 2)),
+            Err(MetadataRefusal::StaleEpoch)
+        );
+
+        for id in 0..1_010 {
+            assert_eq!(store(&mut metadata, response(2, id, 0)), Ok(true));
+        }
         assert_eq!(metadata.answers.len(), MAX_REMEMBERED_REQUESTS);
-        (0..20).for_each(|id| assert_eq!(keep(&mut metadata, answer(3, id, 100_000)), Ok(true)));
-        assert!(metadata.encoded_len() <= MAX_BYTES);
+
+        for id in 0..20 {
+            assert_eq!(store(&mut metadata, response(3, id, 100_000)), Ok(true));
+        }
+        assert!(metadata.encoded_len() <= MAX_TOTAL_BYTES);
         assert_eq!(find(&metadata, &request(1, 0)), Some(vec![7].into()));
-        assert!(find(&metadata, &request(3, 0)).is_none() && find(&metadata, &request(3, 19)).is_some());
+        assert!(find(&metadata, &request(3, 0)).is_none());
+        assert!(find(&metadata, &request(3, 19)).is_some());
     }
 }

@@ -1,7 +1,9 @@
-//! Creates, restores, changes and deletes collections. Pure.
+//! Commands that create, restore, update and delete collections.
+//!
+//! A deletion has two phases: [`mark_deleting`] begins it, and [`remove`] ends it once every shard group has dropped the
+//! collection's images.
 
-use crate::metadata::effect::live_entry;
-use omma_common::ids::check_collection_name;
+use omma_common::ids::{FieldId, check_collection_name};
 use omma_common::schema::{self, Schema};
 use omma_proto::internal::v1::{
     CollectionEntry, MarkCollectionDeleting, Metadata, MetadataRefusal, RemoveCollection, RestoreCollection,
@@ -9,95 +11,117 @@ use omma_proto::internal::v1::{
 };
 use omma_proto::v1::{Collection, JobState};
 
-use super::effect::{Applied, done, live_collection, position};
+use super::effect::{CommandResult, Effect, collection_position, live_collection, live_entry};
 use super::{aliases, fields, jobs, subscriptions};
 
-/// Creates a collection whose fields have their states. The first job of one that is backfilling is the caller's to start.
-pub(super) fn create(metadata: &mut Metadata, new: Option<Collection>) -> Applied {
-    let new = new.filter(|new| check_collection_name(&new.name).is_ok() && !new.fields.is_empty());
-    let new = new.ok_or(MetadataRefusal::Invalid)?;
-    let at = match position(metadata, &new.name) {
-        Err(at) => at,
-        Ok(at) if metadata.collections[at].deleting => return Err(MetadataRefusal::CollectionDeleting),
+/// Creates a collection. Its fields keep the states that they are given. Jobs start only for background fields that are
+/// ready; the caller must start the job of a field that is still backfilling.
+///
+/// # Errors
+/// Fails if the name is invalid or taken, or if the fields are invalid or exceed a limit.
+pub(super) fn create(metadata: &mut Metadata, requested: Option<Collection>) -> CommandResult {
+    let requested = requested.ok_or(MetadataRefusal::Invalid)?;
+    if check_collection_name(&requested.name).is_err() || requested.fields.is_empty() {
+        return Err(MetadataRefusal::Invalid);
+    }
+    let position = match collection_position(metadata, &requested.name) {
+        Err(position) => position,
+        Ok(position) if metadata.collections[position].deleting => return Err(MetadataRefusal::CollectionDeleting),
         Ok(_) => return Err(MetadataRefusal::CollectionExists),
     };
-    aliases::check_free(metadata, &new.name)?;
-    // The coordinator adds counts and digest when it answers.
-    let (uid, (image_count, thumbnail_bytes, memory_bytes, digest, recalls)) =
-        (metadata.next_collection_uid, Default::default());
-    let empty = Collection {
-        uid,
-        fields: Vec::new(),
-        image_count,
-        thumbnail_bytes,
-        memory_bytes,
-        digest,
-        recalls,
-        ..new.clone()
-    };
-    let mut entry = CollectionEntry {
-        collection: Some(empty),
-        ..Default::default()
-    };
-    new.fields
-        .into_iter()
-        .try_for_each(|field| fields::insert(&mut entry, &metadata.models, field).map(drop))?;
-    fields::choose_default(&mut entry, &new.default_field)?;
+    aliases::check_not_alias(metadata, &requested.name)?;
+
+    let mut entry = entry_without_fields(&requested, metadata.next_collection_uid);
+    for field in requested.fields {
+        fields::insert(&mut entry, &metadata.models, field)?;
+    }
+    fields::choose_default(&mut entry, &requested.default_field)?;
     let collection = entry.collection.clone().unwrap_or_default();
     fields::check_projections(&collection)?;
-    for field in Schema::from(&collection)
-        .added()
-        .filter(|field| field.background && field.is_ready())
-    {
-        jobs::start_backfill(metadata, &collection, field.id, collection.create_time);
+
+    for field in Schema::from(&collection).added() {
+        if field.background && field.is_ready() {
+            jobs::start_backfill(metadata, &collection, field.id, collection.create_time);
+        }
     }
     metadata.next_collection_uid += 1;
-    metadata.collections.insert(at, entry);
-    done(collection, true)
+    metadata.collections.insert(position, entry);
+    Ok(Effect::without_job(collection, true))
 }
 
-/// Creates a collection unless it exists with the same settings, and gives it its default field and its subscriptions.
-pub(super) fn restore(metadata: &mut Metadata, restore: RestoreCollection) -> Applied {
-    // A copy, because a refused command must change nothing.
-    let (mut changed, wanted) = (metadata.clone(), restore.collection.unwrap_or_default());
-    match create(&mut changed, Some(wanted.clone())) {
+/// Returns a new entry with the settings of `requested`. Statistics are not stored: the coordinator adds them to responses.
+fn entry_without_fields(requested: &Collection, uid: u64) -> CollectionEntry {
+    let collection = Collection {
+        uid,
+        fields: Vec::new(),
+        image_count: Default::default(),
+        thumbnail_bytes: Default::default(),
+        memory_bytes: Default::default(),
+        digest: Default::default(),
+        recalls: Default::default(),
+        ..requested.clone()
+    };
+    CollectionEntry {
+        collection: Some(collection),
+        ..Default::default()
+    }
+}
+
+/// Creates a collection from a backup, unless it already exists with the same settings. Then restores its default field
+/// and its subscriptions.
+///
+/// # Errors
+/// `CollectionExists` if the existing collection has different settings. Also fails if the collection or a subscription
+/// cannot be created.
+pub(super) fn restore(metadata: &mut Metadata, restore: RestoreCollection) -> CommandResult {
+    // Work on a copy, because a rejected command must change nothing.
+    let mut draft = metadata.clone();
+    let saved = restore.collection.unwrap_or_default();
+
+    match create(&mut draft, Some(saved.clone())) {
         Ok(_) | Err(MetadataRefusal::CollectionExists) => {}
         Err(refusal) => return Err(refusal),
     }
-    if !schema::differences(live_collection(&mut changed, &wanted.name)?, &wanted).is_empty() {
+    if !schema::differences(live_collection(&mut draft, &saved.name)?, &saved).is_empty() {
         return Err(MetadataRefusal::CollectionExists);
     }
-    fields::choose_default(live_entry(&mut changed, &wanted.name)?, &wanted.default_field)?;
-    let collection = live_collection(&mut changed, &wanted.name)?.clone();
-    for entry in restore.subscriptions {
-        let field = entry
-            .subscription
-            .as_ref()
-            .and_then(|own| Schema::from(&collection).named(&own.field));
-        let field_id = if entry.embedding.is_empty() {
-            0
-        } else {
-            field.ok_or(MetadataRefusal::FieldNotFound)?.id
-        };
-        subscriptions::restore(
-            &mut changed,
-            SubscriptionEntry {
-                collection_uid: collection.uid,
-                field_id,
-                ..entry
-            },
-        )?;
+    fields::choose_default(live_entry(&mut draft, &saved.name)?, &saved.default_field)?;
+
+    let collection = live_collection(&mut draft, &saved.name)?.clone();
+    for mut entry in restore.subscriptions {
+        entry.collection_uid = collection.uid;
+        entry.field_id = subscribed_field_id(&collection, &entry)?;
+        subscriptions::restore(&mut draft, entry)?;
     }
-    *metadata = changed;
-    done(collection, true)
+
+    *metadata = draft;
+    Ok(Effect::without_job(collection, true))
 }
 
-pub(super) fn update(metadata: &mut Metadata, update: UpdateCollection) -> Applied {
+/// Returns the id that a subscription's field has in `collection`, or 0 if the subscription has no embedding.
+fn subscribed_field_id(collection: &Collection, entry: &SubscriptionEntry) -> Result<FieldId, MetadataRefusal> {
+    if entry.embedding.is_empty() {
+        return Ok(0);
+    }
+    let field = entry
+        .subscription
+        .as_ref()
+        .and_then(|subscription| Schema::from(collection).named(&subscription.field))
+        .ok_or(MetadataRefusal::FieldNotFound)?;
+    Ok(field.id)
+}
+
+/// Changes the settings that are present in `update`. `keep_gps` can only be turned on.
+///
+/// # Errors
+/// Fails if the collection does not exist or is being deleted, or if the new default field is not one of its vector fields.
+pub(super) fn update(metadata: &mut Metadata, update: UpdateCollection) -> CommandResult {
     let entry = live_entry(metadata, &update.name)?;
     let before = entry.clone();
     if let Some(name) = update.default_field {
         fields::choose_default(entry, &name)?;
     }
+
     let collection = entry.collection.get_or_insert_default();
     if let Some(attribute) = update.expiry_attribute {
         collection.expiry_attribute = attribute;
@@ -113,48 +137,63 @@ pub(super) fn update(metadata: &mut Metadata, update: UpdateCollection) -> Appli
     }
     collection.target_recall = update.target_recall.or(collection.target_recall);
     collection.keep_gps |= update.keep_gps;
-    done(collection.clone(), *entry != before)
+
+    Ok(Effect::without_job(collection.clone(), *entry != before))
 }
 
-pub(super) fn mark_deleting(metadata: &mut Metadata, mark: &MarkCollectionDeleting) -> Applied {
+/// Begins to delete a collection: marks it, cancels its jobs and removes its subscriptions.
+///
+/// # Errors
+/// Fails if the collection does not exist or has an alias, or if the name is an alias.
+pub(super) fn mark_deleting(metadata: &mut Metadata, mark: &MarkCollectionDeleting) -> CommandResult {
     let name = mark.name.as_str();
-    aliases::check_free(metadata, name)?;
+    aliases::check_not_alias(metadata, name)?;
     if metadata.aliases.iter().any(|alias| alias.collection == name) {
         return Err(MetadataRefusal::HasAlias);
     }
-    let at = position(metadata, name).map_err(|_| MetadataRefusal::CollectionNotFound)?;
-    let entry = &mut metadata.collections[at];
-    let changed = !std::mem::replace(&mut entry.deleting, true);
+    let position = collection_position(metadata, name).map_err(|_| MetadataRefusal::CollectionNotFound)?;
+
+    let entry = &mut metadata.collections[position];
+    let changed = !entry.deleting;
+    entry.deleting = true;
+
     let collection = entry.collection.clone().unwrap_or_default();
+    let uid = collection.uid;
     jobs::end_all(
         metadata,
-        |job| job.collection_uid == collection.uid,
+        |job| job.collection_uid == uid,
         JobState::Cancelled,
         mark.time,
     );
-    metadata
-        .subscriptions
-        .retain(|entry| entry.collection_uid != collection.uid);
-    done(collection, changed)
+    metadata.subscriptions.retain(|entry| entry.collection_uid != uid);
+    Ok(Effect::without_job(collection, changed))
 }
 
-/// Removes a collection once no group has images of it. Groups that are added later take their slots from groups that have
-/// dropped it.
-pub(super) fn remove(metadata: &mut Metadata, remove: &RemoveCollection) -> Applied {
-    let RemoveCollection {
-        collection_uid: uid,
-        last_group_id: last,
-    } = *remove;
-    let is_it = |e: &CollectionEntry| e.deleting && e.collection.as_ref().is_some_and(|c| c.uid == uid);
-    match metadata.collections.iter().position(is_it) {
-        Some(_) if metadata.groups.iter().any(|g| g.group_id > last) => Err(MetadataRefusal::StaleEpoch),
-        Some(at) => {
-            let collection = metadata.collections.remove(at).collection.unwrap_or_default();
-            // A collection that gets the same name, perhaps with other readers, must not show them.
-            metadata.jobs.retain(|job| job.collection_uid != uid);
-            done(collection, true)
-        }
-        // Another deletion has already removed it.
-        None => done(Collection::default(), false),
+/// Removes a marked collection after all groups up to `last_group_id` have dropped its images. Groups that are added later
+/// cannot have any, because they get their slots from those groups.
+///
+/// # Errors
+/// `StaleEpoch` if a newer group exists, which may still have images of the collection.
+pub(super) fn remove(metadata: &mut Metadata, remove: &RemoveCollection) -> CommandResult {
+    let uid = remove.collection_uid;
+    let position = metadata
+        .collections
+        .iter()
+        .position(|entry| entry.deleting && subscriptions::has_uid(entry, uid));
+    let Some(position) = position else {
+        // A concurrent deletion has already removed it.
+        return Ok(Effect::without_job(Collection::default(), false));
+    };
+    if metadata
+        .groups
+        .iter()
+        .any(|group| group.group_id > remove.last_group_id)
+    {
+        return Err(MetadataRefusal::StaleEpoch);
     }
+
+    let collection = metadata.collections.remove(position).collection.unwrap_or_default();
+    // A new collection with the same name may have different readers, who must not see these jobs.
+    metadata.jobs.retain(|job| job.collection_uid != uid);
+    Ok(Effect::without_job(collection, true))
 }

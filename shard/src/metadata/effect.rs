@@ -1,57 +1,69 @@
-//! What the commands on the metadata share: their results, and finding a collection.
+//! The result types of metadata commands, and the lookup of collections by name.
 
 use omma_proto::internal::v1::{CollectionEntry, Metadata, MetadataRefusal};
 use omma_proto::v1::Collection;
 
-/// What a command has done.
+/// The effect of an accepted command.
 pub(super) struct Effect {
-    /// The collection that it concerns, if any.
+    /// The collection that the command applies to, or an empty one if there is none.
     pub(super) collection: Collection,
-    /// The job that it has started or found; 0: none.
+    /// The job that the command started or joined, or 0 if there is none.
     pub(super) job_id: u64,
+    /// Whether the metadata changed.
     pub(super) changed: bool,
 }
 
-pub(super) type Applied = Result<Effect, MetadataRefusal>;
-
-/// The result of a command that starts no job.
-pub(super) fn done(collection: Collection, changed: bool) -> Applied {
-    Ok(Effect {
-        collection,
-        job_id: 0,
-        changed,
-    })
+impl Effect {
+    pub(super) fn without_job(collection: Collection, changed: bool) -> Self {
+        Self {
+            collection,
+            job_id: 0,
+            changed,
+        }
+    }
 }
 
-/// Whether a command without a collection changed anything.
-pub(super) type Changed = Result<bool, MetadataRefusal>;
+/// The effect of a command, or the reason why it was rejected.
+pub(super) type CommandResult = Result<Effect, MetadataRefusal>;
 
-pub(super) fn position(metadata: &Metadata, name: &str) -> Result<usize, usize> {
-    metadata.collections.binary_search_by(|e| name_of(e).cmp(name))
+/// The result of a command that returns no collection: whether the metadata changed, or why the command was rejected.
+pub(super) type ChangeResult = Result<bool, MetadataRefusal>;
+
+/// Searches the collections, which are sorted by name. As in [`slice::binary_search`], `Err` holds the insertion point.
+pub(super) fn collection_position(metadata: &Metadata, name: &str) -> Result<usize, usize> {
+    metadata
+        .collections
+        .binary_search_by(|entry| collection_name(entry).cmp(name))
 }
 
-fn name_of(entry: &CollectionEntry) -> &str {
-    entry.collection.as_ref().map_or("", |c| &c.name)
+fn collection_name(entry: &CollectionEntry) -> &str {
+    entry.collection.as_ref().map_or("", |collection| &collection.name)
 }
 
-/// The entry of a collection that is not being deleted.
+/// Returns the entry of the collection `name`.
+///
+/// # Errors
+/// Fails if the collection does not exist or is being deleted.
 pub(super) fn live_entry<'a>(
     metadata: &'a mut Metadata,
     name: &str,
 ) -> Result<&'a mut CollectionEntry, MetadataRefusal> {
-    let at = position(metadata, name).map_err(|_| MetadataRefusal::CollectionNotFound)?;
-    Some(&mut metadata.collections[at])
-        .filter(|entry| !entry.deleting)
-        .ok_or(MetadataRefusal::CollectionDeleting)
+    let position = collection_position(metadata, name).map_err(|_| MetadataRefusal::CollectionNotFound)?;
+    let entry = &mut metadata.collections[position];
+    if entry.deleting {
+        return Err(MetadataRefusal::CollectionDeleting);
+    }
+    Ok(entry)
 }
 
-/// A collection that is not being deleted.
+/// Returns the collection `name`.
+///
+/// # Errors
+/// Fails if the collection does not exist or is being deleted.
 pub(super) fn live_collection<'a>(
     metadata: &'a mut Metadata,
     name: &str,
 ) -> Result<&'a mut Collection, MetadataRefusal> {
-    live_entry(metadata, name)?
-        .collection
-        .as_mut()
-        .ok_or(MetadataRefusal::CollectionNotFound)
+    let entry = live_entry(metadata, name)?;
+    entry.collection.as_mut().ok_or(MetadataRefusal::CollectionNotFound)
 }

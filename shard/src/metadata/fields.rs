@@ -1,4 +1,4 @@
-//! The fields of collections. Pure.
+//! Commands that add and drop the fields of a collection, and the rules that choose its default field.
 
 use omma_common::ids::{FieldId, check_collection_name};
 use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_OF_COLLECTION, MAX_VECTOR_FIELDS};
@@ -9,136 +9,181 @@ use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{AddField, CollectionEntry, DropField, JobEntry, Metadata, MetadataRefusal, Origin};
 use omma_proto::v1::{Collection, Field, FieldState, JobState, Model, Projection};
 
-use super::effect::{Applied, Effect, live_entry};
+use super::effect::{CommandResult, Effect, live_entry};
 use super::{jobs, models, subscriptions};
 
-/// Adds a field to the collection of `entry`, or finds that it has this one. Returns its id.
-pub(super) fn insert(entry: &mut CollectionEntry, models: &[Model], new: Field) -> Result<FieldId, MetadataRefusal> {
+/// Adds a field to the collection of `entry`, unless an identical field exists. Returns the field's id. Ids are never reused.
+///
+/// # Errors
+/// `FieldExists` if a different field has the same name or is a twin of the new one. Also fails if the field is invalid, or
+/// if the collection has too many fields.
+pub(super) fn insert(
+    entry: &mut CollectionEntry,
+    models: &[Model],
+    mut new: Field,
+) -> Result<FieldId, MetadataRefusal> {
+    new.id = 0;
+    new.image_count = None;
     let collection = entry.collection.get_or_insert_default();
-    let (schema, new) = (
-        Schema::from(&*collection),
-        Field {
-            id: 0,
-            image_count: None,
-            ..new
-        },
-    );
-    check(schema.view(&new), models, collection.without_thumbnails)?;
-    if let Some(known) = schema
+    let schema = Schema::from(&*collection);
+    validate(schema.view(&new), models, collection)?;
+
+    let existing = schema
         .added()
-        .find(|known| known.name == new.name || known.is_twin_of(&new))
-    {
-        let is_it = *known
-            == Field {
-                id: known.id,
-                state: known.state,
-                ..new.clone()
-            };
-        return if is_it {
-            Ok(known.id)
-        } else {
-            Err(MetadataRefusal::FieldExists)
+        .find(|field| field.name == new.name || field.is_twin_of(&new));
+    if let Some(existing) = existing {
+        let identical = Field {
+            id: existing.id,
+            state: existing.state,
+            ..new.clone()
         };
+        if *existing != identical {
+            return Err(MetadataRefusal::FieldExists);
+        }
+        return Ok(existing.id);
     }
-    let with_embeddings = schema
+
+    let vector_field_count = schema
         .added()
         .chain([schema.view(&new)])
         .filter(|field| field.has_embeddings())
         .count();
-    if collection.fields.len() >= MAX_FIELDS || with_embeddings > MAX_VECTOR_FIELDS {
+    if collection.fields.len() >= MAX_FIELDS || vector_field_count > MAX_VECTOR_FIELDS {
         return Err(MetadataRefusal::TooManyFields);
     }
-    let id = entry
-        .last_field_id
-        .max(LAST_RESERVED)
-        .checked_add(1)
-        .ok_or(MetadataRefusal::TooManyFields)?;
+
+    let highest_id = entry.last_field_id.max(LAST_RESERVED);
+    let id = highest_id.checked_add(1).ok_or(MetadataRefusal::TooManyFields)?;
     entry.last_field_id = id;
     collection.fields.push(Field { id, ..new });
     Ok(id)
 }
 
-/// Checks what shard groups rely on. The coordinator has said what is wrong with a request, by metadata that may be older.
-fn check(new: FieldView, models: &[Model], without_thumbnails: bool) -> Result<(), MetadataRefusal> {
-    if !new.settings().input.is_empty() && new.input().is_none() {
+/// Checks the invariants that shard groups rely on. The coordinator has already validated the request, with detailed error
+/// messages, but its metadata may have been stale.
+fn validate(field: FieldView, models: &[Model], collection: &Collection) -> Result<(), MetadataRefusal> {
+    if !field.settings().input.is_empty() && field.input().is_none() {
         return Err(MetadataRefusal::FieldNotFound);
     }
-    let is_its_model =
-        |known: &Model| known.name == new.model && new.vector_space.iter().all(|space| computes(known, space));
-    if (new.has_model() || (new.is_text() && new.is_computed())) && !models.iter().any(is_its_model) {
+
+    let needs_model = field.has_model() || (field.is_text() && field.is_computed());
+    let matches_field =
+        |model: &Model| model.name == field.model && field.vector_space.iter().all(|space| computes(model, space));
+    if needs_model && !models.iter().any(matches_field) {
         return Err(MetadataRefusal::ModelNotFound);
     }
-    let has_plain_input = new
-        .input()
-        .is_some_and(|input| input.is_vector() && input.input().is_none());
-    let weights_fit = |projection: &Projection| {
-        let (floats, rest) = (
-            projection.size_bytes as usize / size_of::<f32>(),
-            projection.size_bytes as usize % size_of::<f32>(),
-        );
-        has_plain_input && projection.weights.is_empty() && rest == 0 && new.may_have_weights(floats)
-    };
-    let is_valid = check_collection_name(&new.name).is_ok()
-        && if new.has_embeddings() {
-            new.vector_space.as_ref().is_some_and(models::is_valid_space)
-        } else {
-            new.attribute_names().next().is_some() && new.vector_space.is_none()
-        }
-        && (!new.describes_its_input() || has_plain_input)
-        && (!new.background
-            || new.describes_its_input()
-            || (new.origin() == Origin::Picture && !without_thumbnails && !new.is_text()))
-        && (!new.is_regions()
-            || (has_plain_input && new.input().is_some_and(|input| input.vector_space == new.vector_space)))
-        && new.projection.as_ref().is_none_or(weights_fit);
-    if is_valid {
-        Ok(())
+
+    let is_valid = check_collection_name(&field.name).is_ok()
+        && has_valid_output(field)
+        && has_valid_input(field)
+        && (!field.background || can_run_in_background(field, collection))
+        && field
+            .projection
+            .as_ref()
+            .is_none_or(|projection| is_valid_projection(field, projection));
+    if !is_valid {
+        return Err(MetadataRefusal::Invalid);
+    }
+    Ok(())
+}
+
+/// Whether the field produces either embeddings in a valid vector space, or attributes.
+fn has_valid_output(field: FieldView) -> bool {
+    if field.has_embeddings() {
+        field.vector_space.as_ref().is_some_and(models::is_valid_space)
     } else {
-        Err(MetadataRefusal::Invalid)
+        field.attribute_names().next().is_some() && field.vector_space.is_none()
     }
 }
 
-/// Those of all collections.
+/// Whether a field that needs an input has a suitable one. Regions must be in the vector space of their input.
+fn has_valid_input(field: FieldView) -> bool {
+    if field.describes_its_input() && !has_base_vector_input(field) {
+        return false;
+    }
+    if field.is_regions() {
+        return has_base_vector_input(field)
+            && field
+                .input()
+                .is_some_and(|input| input.vector_space == field.vector_space);
+    }
+    true
+}
+
+/// Whether the field's input is a vector field that has no input itself.
+fn has_base_vector_input(field: FieldView) -> bool {
+    field
+        .input()
+        .is_some_and(|input| input.is_vector() && input.input().is_none())
+}
+
+/// Whether the field can be computed after a write, from a stored embedding or thumbnail.
+fn can_run_in_background(field: FieldView, collection: &Collection) -> bool {
+    field.describes_its_input()
+        || (field.origin() == Origin::Picture && !collection.without_thumbnails && !field.is_text())
+}
+
+/// Whether the size of a projection matches its field. The weights themselves must not be in the metadata.
+fn is_valid_projection(field: FieldView, projection: &Projection) -> bool {
+    let size_bytes = projection.size_bytes as usize;
+    has_base_vector_input(field)
+        && projection.weights.is_empty()
+        && size_bytes.is_multiple_of(size_of::<f32>())
+        && field.may_have_weights(size_bytes / size_of::<f32>())
+}
+
+/// Returns the projections of all fields of all collections.
 pub(crate) fn projections(metadata: &Metadata) -> impl Iterator<Item = &Projection> {
     metadata
         .collections
         .iter()
         .flat_map(|entry| &entry.collection)
-        .flat_map(projections_of)
+        .flat_map(collection_projections)
 }
 
-fn projections_of(collection: &Collection) -> impl Iterator<Item = &Projection> {
+fn collection_projections(collection: &Collection) -> impl Iterator<Item = &Projection> {
     collection.fields.iter().filter_map(|field| field.projection.as_ref())
 }
 
 /// Checks that the projections of a collection fit into its backup.
+///
+/// # Errors
+/// `TooManyProjections` if their total size exceeds [`MAX_PROJECTION_BYTES_OF_COLLECTION`].
 pub(super) fn check_projections(collection: &Collection) -> Result<(), MetadataRefusal> {
-    let bytes: u64 = projections_of(collection).map(|projection| projection.size_bytes).sum();
-    (bytes <= MAX_PROJECTION_BYTES_OF_COLLECTION)
-        .then_some(())
-        .ok_or(MetadataRefusal::TooManyProjections)
+    let total_bytes: u64 = collection_projections(collection)
+        .map(|projection| projection.size_bytes)
+        .sum();
+    if total_bytes > MAX_PROJECTION_BYTES_OF_COLLECTION {
+        return Err(MetadataRefusal::TooManyProjections);
+    }
+    Ok(())
 }
 
-/// Adds a field, and starts the job that backfills it unless callers supply it.
-pub(super) fn add(metadata: &mut Metadata, add: AddField) -> Applied {
-    let mut new = add.field.ok_or(MetadataRefusal::Invalid)?;
-    // A copy, because the field may be refused.
-    let (mut entry, unnumbered) = (
-        live_entry(metadata, &add.collection)?.clone(),
-        Field { id: 0, ..new.clone() },
-    );
-    let view = Schema::from(&*entry.collection.get_or_insert_default()).view(&unnumbered);
-    let is_computed = view.is_computed();
-    new.set_state(if is_computed {
+/// Adds a field to an existing collection. If the field is computed rather than supplied by clients, starts its backfill.
+///
+/// # Errors
+/// Fails if the collection does not exist or is being deleted, or if [`insert`] or [`check_projections`] fails.
+pub(super) fn add(metadata: &mut Metadata, add: AddField) -> CommandResult {
+    let mut field = add.field.ok_or(MetadataRefusal::Invalid)?;
+    field.id = 0;
+    // Work on a copy, because a rejected command must change nothing.
+    let mut entry = live_entry(metadata, &add.collection)?.clone();
+
+    let schema = Schema::from(&*entry.collection.get_or_insert_default());
+    let is_computed = schema.view(&field).is_computed();
+    let state = if is_computed {
         FieldState::Backfilling
     } else {
         FieldState::Ready
-    });
-    let id = insert(&mut entry, &metadata.models, new)?;
+    };
+    field.set_state(state);
+
+    let field_id = insert(&mut entry, &metadata.models, field)?;
     let collection = entry.collection.clone().unwrap_or_default();
     check_projections(&collection)?;
+
     let job_id = if is_computed {
-        jobs::start_backfill(metadata, &collection, id, add.time)
+        jobs::start_backfill(metadata, &collection, field_id, add.time)
     } else {
         0
     };
@@ -150,52 +195,56 @@ pub(super) fn add(metadata: &mut Metadata, add: AddField) -> Applied {
     })
 }
 
-/// Drops a field, with its regions and their jobs. The leaders of the shard groups then remove its values.
-pub(super) fn drop(metadata: &mut Metadata, drop: &DropField) -> Applied {
+/// Drops a field and its regions field, and cancels their backfills. The leaders of the shard groups then remove the values.
+///
+/// # Errors
+/// `FieldNeeded` if a subscription or another field depends on the field. `FieldInUse` if it is the default field and no
+/// other field can replace it. Also fails if the collection or the field does not exist.
+pub(super) fn drop(metadata: &mut Metadata, drop: &DropField) -> CommandResult {
     let before = live_entry(metadata, &drop.collection)?
         .collection
         .clone()
         .unwrap_or_default();
-    let (schema, mut collection) = (Schema::from(&before), before.clone());
+    let schema = Schema::from(&before);
     let field = schema.named(&drop.field).ok_or(MetadataRefusal::FieldNotFound)?;
-    let is_watched = subscriptions::of_collection(metadata, before.uid)
+
+    let has_subscription = subscriptions::of_collection(metadata, before.uid)
         .iter()
         .any(|entry| entry.field_id == field.id);
-    if is_watched
-        || schema
-            .added()
-            .filter_map(FieldView::computed_from)
-            .any(|input| input.id == field.id)
-    {
+    let has_dependent_field = schema
+        .added()
+        .filter_map(FieldView::computed_from)
+        .any(|input| input.id == field.id);
+    if has_subscription || has_dependent_field {
         return Err(MetadataRefusal::FieldNeeded);
     }
+
+    let mut collection = before.clone();
     if before.default_field == field.name {
-        let can_take_over =
+        let can_be_default =
             |other: &FieldView| other.id != field.id && other.is_vector() && other.has_model() && other.is_ready();
-        let next = field
+        let next_default = field
             .computed_from()
-            .or(schema.added().rfind(can_take_over))
+            .or(schema.added().rfind(can_be_default))
             .ok_or(MetadataRefusal::FieldInUse)?;
-        set_default(&mut collection, &next.name)?;
+        set_default(&mut collection, &next_default.name)?;
     }
     if before.embedding_field == field.name {
         collection.embedding_field.clear();
     }
-    let dropped = Vec::from_iter(field.regions_field().into_iter().chain([field]).map(|field| field.id));
-    collection.fields.retain(|field| !dropped.contains(&field.id));
+
+    let mut dropped_ids = vec![field.id];
+    if let Some(regions) = field.regions_field() {
+        dropped_ids.push(regions.id);
+    }
+    collection.fields.retain(|field| !dropped_ids.contains(&field.id));
     live_entry(metadata, &drop.collection)?.collection = Some(collection.clone());
-    let backfills = |job: &JobEntry| matches!(job.work, Some(Work::Backfill(id)) if dropped.contains(&id));
-    jobs::end_all(
-        metadata,
-        |job| job.collection_uid == before.uid && backfills(job),
-        JobState::Cancelled,
-        drop.time,
-    );
-    Ok(Effect {
-        collection,
-        job_id: 0,
-        changed: true,
-    })
+
+    let backfills_dropped_field = |job: &JobEntry| {
+        job.collection_uid == before.uid && matches!(job.work, Some(Work::Backfill(id)) if dropped_ids.contains(&id))
+    };
+    jobs::end_all(metadata, backfills_dropped_field, JobState::Cancelled, drop.time);
+    Ok(Effect::without_job(collection, true))
 }
 
 fn set_default(collection: &mut Collection, name: &str) -> Result<(), MetadataRefusal> {
@@ -203,35 +252,39 @@ fn set_default(collection: &mut Collection, name: &str) -> Result<(), MetadataRe
         .named(name)
         .filter(|field| field.is_vector())
         .ok_or(MetadataRefusal::FieldNotFound)?;
-    (collection.default_field, collection.vector_space) = (field.name.clone(), field.vector_space.clone());
+    let vector_space = field.vector_space.clone();
+    collection.default_field = field.name.clone();
+    collection.vector_space = vector_space;
     Ok(())
 }
 
-/// Makes a field the default on somebody's word, which the jobs that run already must not overrule.
+/// Sets the default field at a client's request. Backfills that are already running will not override this choice.
+///
+/// # Errors
+/// `FieldNotFound` if the collection has no vector field with this name.
 pub(super) fn choose_default(entry: &mut CollectionEntry, name: &str) -> Result<(), MetadataRefusal> {
     set_default(entry.collection.get_or_insert_default(), name)?;
     entry.default_chosen_at = entry.last_field_id;
     Ok(())
 }
 
-/// Notes that every image has the field `id`. The first time, it becomes the default if it can, unless that is a newer field or was
-/// chosen later.
-pub(super) fn complete(entry: &mut CollectionEntry, id: FieldId) {
+/// Marks a backfilling field as ready, because every image has a value for it.
+///
+/// A vector field then becomes the default, unless the current default is a newer field or was chosen after this field was
+/// added.
+pub(super) fn complete_backfill(entry: &mut CollectionEntry, id: FieldId) {
     let collection = entry.collection.get_or_insert_default();
-    let default = Schema::from(&*collection)
-        .default_field()
-        .map_or(0, |default| default.id);
-    let Some(field) = collection
+    let default_id = Schema::from(&*collection).default_field().map_or(0, |field| field.id);
+    let field = collection
         .fields
         .iter_mut()
-        .find(|field| field.id == id && field.state() == FieldState::Backfilling)
-    else {
-        return;
-    };
+        .find(|field| field.id == id && field.state() == FieldState::Backfilling);
+    let Some(field) = field else { return };
+
     field.set_state(FieldState::Ready);
-    if id > default.max(entry.default_chosen_at) {
+    if id > default_id.max(entry.default_chosen_at) {
         let name = field.name.clone();
-        // A refusal says that it cannot be the default.
+        // This only fails if the field is not a vector field, in which case the default stays.
         let _ = set_default(collection, &name);
     }
 }

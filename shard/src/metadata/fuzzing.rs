@@ -5,26 +5,27 @@ use prost::Message;
 
 use super::state::apply;
 
-/// Applies commands, each preceded by its length, to two copies of the metadata that are empty at first.
+/// Decodes `bytes` as length-delimited commands, and applies them to two replicas of initially empty metadata.
 ///
 /// # Panics
-/// If the copies get different results, or if the metadata cannot be read back.
+/// If the replicas diverge, or if the metadata do not survive encoding and decoding.
 pub fn metadata(bytes: &[u8]) {
-    let (mut metadata, mut other) = (Metadata::default(), Metadata::default());
-    let mut rest = bytes;
+    let mut metadata = Metadata::default();
+    let mut replica = Metadata::default();
+    let mut remaining = bytes;
     for index in 1.. {
-        if rest.is_empty() {
+        if remaining.is_empty() {
             break;
         }
-        let Ok(command) = MetadataCommand::decode_length_delimited(&mut rest) else {
+        let Ok(command) = MetadataCommand::decode_length_delimited(&mut remaining) else {
             break;
         };
-        let outcomes = [
-            apply(&mut metadata, index, command.clone()),
-            apply(&mut other, index, command),
-        ];
-        assert!(outcomes[0] == outcomes[1] && metadata == other);
+
+        let outcome = apply(&mut metadata, index, command.clone());
+        let replica_outcome = apply(&mut replica, index, command);
+        assert!(outcome == replica_outcome && metadata == replica);
     }
-    let read = Metadata::decode(&metadata.encode_to_vec()[..]);
-    assert!(read.as_ref() == Ok(&metadata), "{metadata:?} became {read:?}");
+
+    let decoded = Metadata::decode(&metadata.encode_to_vec()[..]);
+    assert!(decoded.as_ref() == Ok(&metadata), "{metadata:?} became {decoded:?}");
 }

@@ -1,5 +1,7 @@
-//! How many shard groups exist, and which slots each owns. Pure. Commands name the epoch or the move that they were planned
-//! for, so late and repeated ones have no effect.
+//! Commands for resharding: they add and retire shard groups, and move slots between them.
+//!
+//! Each command carries the epoch of the map or the id of the slot move that it was planned for, so delayed and duplicated
+//! commands have no effect.
 
 use std::collections::BTreeSet;
 
@@ -9,60 +11,76 @@ use omma_proto::internal::v1::{
     AddGroup, BeginSlotMove, Group, Metadata, MetadataRefusal, RetireGroup, SetGroups, SlotMove, SwitchSlots,
 };
 
-use super::effect::Changed;
-use super::nodes::replication;
+use super::effect::ChangeResult;
+use super::nodes::replication_factor;
 use crate::images::slots::{slot_ranges, slot_set};
 
-/// Most ids of retired groups that are kept.
+/// Maximum number of retired group ids that are remembered.
 const MAX_RETIRED_IDS: usize = 10_000;
 
-pub(super) fn set(metadata: &mut Metadata, set: &SetGroups) -> Changed {
+/// Sets the number of groups that the planner should reach.
+///
+/// # Errors
+/// `Invalid` unless the number is between 1 and the number of slots.
+pub(super) fn set_target_count(metadata: &mut Metadata, set: &SetGroups) -> ChangeResult {
     if set.groups == 0 || set.groups > u32::from(SLOTS) {
         return Err(MetadataRefusal::Invalid);
     }
-    Ok(std::mem::replace(&mut metadata.wanted_groups, set.groups) != set.groups)
+
+    let changed = metadata.wanted_groups != set.groups;
+    metadata.wanted_groups = set.groups;
+    Ok(changed)
 }
 
-/// How many groups the cluster should have.
+/// Returns the number of groups that the cluster should have. Until a target is set, this is the current number.
 pub(crate) fn target_group_count(metadata: &Metadata) -> usize {
     match metadata.wanted_groups {
         0 => metadata.groups.len(),
-        target_group_count => target_group_count as usize,
+        count => count as usize,
     }
 }
 
-/// Whether the group takes part in a slot move.
-pub(crate) fn moves_slots(metadata: &Metadata, group: GroupId) -> bool {
+/// Whether the group is the source or the target of a slot move.
+pub(crate) fn has_slot_move(metadata: &Metadata, group_id: GroupId) -> bool {
     metadata
         .slot_moves
         .iter()
-        .any(|m| m.from_group_id == group || m.to_group_id == group)
+        .any(|slot_move| slot_move.from_group_id == group_id || slot_move.to_group_id == group_id)
 }
 
+/// Checks that the cluster map has not changed since a command was planned.
+///
+/// # Errors
+/// `StaleEpoch` if `epoch` is not the map's current epoch.
 pub(super) fn check_epoch(metadata: &Metadata, epoch: u64) -> Result<(), MetadataRefusal> {
-    if metadata.epoch == epoch {
-        Ok(())
-    } else {
-        Err(MetadataRefusal::StaleEpoch)
+    if metadata.epoch != epoch {
+        return Err(MetadataRefusal::StaleEpoch);
     }
+    Ok(())
 }
 
-pub(super) fn add(metadata: &mut Metadata, add: AddGroup) -> Changed {
+/// Returns the highest id that a group has ever had, including retired groups.
+fn highest_group_id(metadata: &Metadata) -> GroupId {
+    let highest_existing = metadata.groups.iter().map(|group| group.group_id).max().unwrap_or(0);
+    highest_existing.max(metadata.last_group_id)
+}
+
+/// Adds a group without slots. Group ids are never reused.
+///
+/// # Errors
+/// `StaleEpoch` if the map has changed. `Invalid` unless the replicas are on distinct, known nodes and their number is the
+/// replication factor.
+pub(super) fn add(metadata: &mut Metadata, add: AddGroup) -> ChangeResult {
     check_epoch(metadata, add.epoch)?;
-    let distinct: BTreeSet<_> = add.replicas.iter().collect();
-    let known = |id: &&u64| metadata.nodes.iter().any(|n| n.node_id == **id);
-    let valid = distinct.len() == replication(metadata) && distinct.len() == add.replicas.len();
-    if !valid || !distinct.iter().all(known) {
+    let distinct_nodes: BTreeSet<u64> = add.replicas.iter().copied().collect();
+    let is_known = |id: &u64| metadata.nodes.iter().any(|node| node.node_id == *id);
+    let has_valid_count =
+        distinct_nodes.len() == replication_factor(metadata) && distinct_nodes.len() == add.replicas.len();
+    if !has_valid_count || !distinct_nodes.iter().all(is_known) {
         return Err(MetadataRefusal::Invalid);
     }
-    let highest = metadata
-        .groups
-        .iter()
-        .map(|g| g.group_id)
-        .max()
-        .unwrap_or(0)
-        .max(metadata.last_group_id);
-    let group_id = highest + 1;
+
+    let group_id = highest_group_id(metadata) + 1;
     metadata.last_group_id = group_id;
     metadata.groups.push(Group {
         group_id,
@@ -73,15 +91,24 @@ pub(super) fn add(metadata: &mut Metadata, add: AddGroup) -> Changed {
     Ok(true)
 }
 
-pub(super) fn group(metadata: &mut Metadata, id: GroupId) -> Result<&mut Group, MetadataRefusal> {
+/// Returns a group's entry in the cluster map.
+///
+/// # Errors
+/// `Invalid` if there is no such group.
+pub(super) fn group_mut(metadata: &mut Metadata, id: GroupId) -> Result<&mut Group, MetadataRefusal> {
     metadata
         .groups
         .iter_mut()
-        .find(|g| g.group_id == id)
+        .find(|group| group.group_id == id)
         .ok_or(MetadataRefusal::Invalid)
 }
 
-pub(super) fn begin_move(metadata: &mut Metadata, begin: BeginSlotMove) -> Changed {
+/// Begins a slot move. The source group owns the slots until [`switch_slots`].
+///
+/// # Errors
+/// `StaleEpoch` if the map has changed. `Invalid` unless the groups are distinct, exist and have no other slot move, and the
+/// slots are a nonempty subset of the source's.
+pub(super) fn begin_slot_move(metadata: &mut Metadata, begin: BeginSlotMove) -> ChangeResult {
     check_epoch(metadata, begin.epoch)?;
     let BeginSlotMove {
         from_group_id,
@@ -90,15 +117,16 @@ pub(super) fn begin_move(metadata: &mut Metadata, begin: BeginSlotMove) -> Chang
         begin_time,
         ..
     } = begin;
-    group(metadata, to_group_id)?;
-    let (moving, owned) = (slot_set(&slots), slot_set(&group(metadata, from_group_id)?.slots));
-    let free = from_group_id != to_group_id
-        && [from_group_id, to_group_id]
-            .iter()
-            .all(|id| !moves_slots(metadata, *id));
-    if !free || moving.is_empty() || !moving.is_subset(&owned) {
+    // The target must exist.
+    group_mut(metadata, to_group_id)?;
+
+    let moved_slots = slot_set(&slots);
+    let source_slots = slot_set(&group_mut(metadata, from_group_id)?.slots);
+    let is_busy = has_slot_move(metadata, from_group_id) || has_slot_move(metadata, to_group_id);
+    if from_group_id == to_group_id || is_busy || moved_slots.is_empty() || !moved_slots.is_subset(&source_slots) {
         return Err(MetadataRefusal::Invalid);
     }
+
     metadata.last_move_id += 1;
     metadata.slot_moves.push(SlotMove {
         move_id: metadata.last_move_id,
@@ -112,54 +140,77 @@ pub(super) fn begin_move(metadata: &mut Metadata, begin: BeginSlotMove) -> Chang
     Ok(true)
 }
 
-/// Gives the slots to the new group in the cluster map.
-pub(super) fn switch(metadata: &mut Metadata, switch: &SwitchSlots) -> Changed {
-    let moving = metadata.slot_moves.iter_mut().find(|m| m.move_id == switch.move_id);
-    let moving = moving.ok_or(MetadataRefusal::Invalid)?;
-    if std::mem::replace(&mut moving.switched, true) {
+/// Assigns the slots of a move to its target group in the cluster map.
+///
+/// # Errors
+/// `Invalid` if the move or one of its groups does not exist.
+pub(super) fn switch_slots(metadata: &mut Metadata, switch: &SwitchSlots) -> ChangeResult {
+    let slot_move = metadata
+        .slot_moves
+        .iter_mut()
+        .find(|slot_move| slot_move.move_id == switch.move_id)
+        .ok_or(MetadataRefusal::Invalid)?;
+    if slot_move.switched {
         return Ok(false);
     }
-    let (from, to, slots) = (moving.from_group_id, moving.to_group_id, slot_set(&moving.slots));
-    let source = group(metadata, from)?;
-    let kept: SlotSet = slot_set(&source.slots)
+    slot_move.switched = true;
+    let source_id = slot_move.from_group_id;
+    let target_id = slot_move.to_group_id;
+    let moved_slots = slot_set(&slot_move.slots);
+
+    let source = group_mut(metadata, source_id)?;
+    let source_slots: SlotSet = slot_set(&source.slots)
         .iter()
-        .filter(|slot| !slots.contains(*slot))
+        .filter(|slot| !moved_slots.contains(*slot))
         .collect();
-    source.slots = slot_ranges(&kept);
-    let target = group(metadata, to)?;
-    let all: SlotSet = slot_set(&target.slots).iter().chain(slots.iter()).collect();
-    target.slots = slot_ranges(&all);
+    source.slots = slot_ranges(&source_slots);
+
+    let target = group_mut(metadata, target_id)?;
+    let target_slots: SlotSet = slot_set(&target.slots).iter().chain(moved_slots.iter()).collect();
+    target.slots = slot_ranges(&target_slots);
     target.slots_index = switch.slots_index;
+
     metadata.epoch += 1;
     Ok(true)
 }
 
-/// Ends a move whose slots were switched.
-pub(super) fn end_move(metadata: &mut Metadata, move_id: u64) -> Changed {
-    let at = metadata
+/// Removes a slot move from the map.
+///
+/// # Errors
+/// `Invalid` if the move does not exist, or if its slots have not been switched yet.
+pub(super) fn end_slot_move(metadata: &mut Metadata, move_id: u64) -> ChangeResult {
+    let position = metadata
         .slot_moves
         .iter()
-        .position(|m| m.move_id == move_id && m.switched);
-    metadata.slot_moves.remove(at.ok_or(MetadataRefusal::Invalid)?);
+        .position(|slot_move| slot_move.move_id == move_id && slot_move.switched)
+        .ok_or(MetadataRefusal::Invalid)?;
+
+    metadata.slot_moves.remove(position);
     metadata.epoch += 1;
     Ok(true)
 }
 
 /// Removes a group that owns no slots.
-pub(super) fn retire(metadata: &mut Metadata, retire: &RetireGroup) -> Changed {
+///
+/// # Errors
+/// `StaleEpoch` if the map has changed. `Invalid` if the group is unknown, has slots or a slot move, or is the last one.
+pub(super) fn retire(metadata: &mut Metadata, retire: &RetireGroup) -> ChangeResult {
     check_epoch(metadata, retire.epoch)?;
-    let at = metadata.groups.iter().position(|g| g.group_id == retire.group_id);
-    let at = at.ok_or(MetadataRefusal::Invalid)?;
-    let empty = metadata.groups[at].slots.is_empty() && !moves_slots(metadata, retire.group_id);
-    if !empty || metadata.groups.len() == 1 {
+    let position = metadata
+        .groups
+        .iter()
+        .position(|group| group.group_id == retire.group_id)
+        .ok_or(MetadataRefusal::Invalid)?;
+    let is_empty = metadata.groups[position].slots.is_empty() && !has_slot_move(metadata, retire.group_id);
+    if !is_empty || metadata.groups.len() == 1 {
         return Err(MetadataRefusal::Invalid);
     }
-    let highest = metadata.groups.iter().map(|g| g.group_id).max().unwrap_or(0);
-    metadata.last_group_id = metadata.last_group_id.max(highest);
-    metadata.groups.remove(at);
+
+    metadata.last_group_id = highest_group_id(metadata);
+    metadata.groups.remove(position);
     metadata.retired_group_ids.push(retire.group_id);
-    let surplus = metadata.retired_group_ids.len().saturating_sub(MAX_RETIRED_IDS);
-    metadata.retired_group_ids.drain(..surplus);
+    let excess = metadata.retired_group_ids.len().saturating_sub(MAX_RETIRED_IDS);
+    metadata.retired_group_ids.drain(..excess);
     metadata.epoch += 1;
     Ok(true)
 }
@@ -192,141 +243,73 @@ mod tests {
         }
     }
 
-    fn begin(m: &mut Metadata, from: u32, to: u32, first: u32, last: u32) -> Changed {
-        let (slots, epoch) = (vec![SlotRange { first, last }], m.epoch);
-        begin_move(
-            m,
-            BeginSlotMove {
-                from_group_id: from,
-                to_group_id: to,
-                slots,
-                begin_time: None,
-                epoch,
-            },
-        )
+    fn add_group(metadata: &mut Metadata, replicas: &[u64], epoch: u64) -> ChangeResult {
+        let replicas = replicas.to_vec();
+        add(metadata, AddGroup { replicas, epoch })
+    }
+
+    /// Begins to move the slots `first..=last` from group 1 to group 2.
+    fn begin(metadata: &mut Metadata, first: u32, last: u32) -> ChangeResult {
+        let command = BeginSlotMove {
+            from_group_id: 1,
+            to_group_id: 2,
+            slots: vec![SlotRange { first, last }],
+            begin_time: None,
+            epoch: metadata.epoch,
+        };
+        begin_slot_move(metadata, command)
+    }
+
+    fn switch(metadata: &mut Metadata, move_id: u64, slots_index: u64) -> ChangeResult {
+        switch_slots(metadata, &SwitchSlots { move_id, slots_index })
+    }
+
+    fn retire_group(metadata: &mut Metadata, group_id: GroupId) -> ChangeResult {
+        let epoch = metadata.epoch;
+        retire(metadata, &RetireGroup { group_id, epoch })
     }
 
     #[test]
-    fn slots_go_from_group_to_group() {
-        let mut m = cluster();
+    fn a_group_can_be_retired_after_all_its_slots_have_moved() {
+        const INVALID: ChangeResult = Err(MetadataRefusal::Invalid);
+
+        let mut metadata = cluster();
+        assert_eq!(add_group(&mut metadata, &[1, 2], 5), INVALID);
+        assert_eq!(add_group(&mut metadata, &[1, 2, 9], 5), INVALID);
         assert_eq!(
-            add(
-                &mut m,
-                AddGroup {
-                    replicas: vec![1, 2],
-                    epoch: 5
-                }
-            ),
-            Err(MetadataRefusal::Invalid)
-        );
-        assert_eq!(
-            add(
-                &mut m,
-                AddGroup {
-                    replicas: vec![1, 2, 9],
-                    epoch: 5
-                }
-            ),
-            Err(MetadataRefusal::Invalid)
-        );
-        assert_eq!(
-            add(
-                &mut m,
-                AddGroup {
-                    replicas: vec![1, 2, 3],
-                    epoch: 4
-                }
-            ),
+            add_group(&mut metadata, &[1, 2, 3], 4),
             Err(MetadataRefusal::StaleEpoch)
         );
+        assert_eq!(add_group(&mut metadata, &[3, 1, 2], 5), Ok(true));
+
         assert_eq!(
-            add(
-                &mut m,
-                AddGroup {
-                    replicas: vec![3, 1, 2],
-                    epoch: 5
-                }
-            ),
-            Ok(true)
-        );
-        assert_eq!(
-            begin(&mut m, 1, 2, 100, 4096),
+            begin(&mut metadata, 100, 4096),
             Ok(true),
             "numbers beyond the last slot are ignored"
         );
-        assert_eq!(
-            begin(&mut m, 1, 2, 0, 9),
-            Err(MetadataRefusal::Invalid),
-            "one at a time"
-        );
-        assert_eq!(end_move(&mut m, 1), Err(MetadataRefusal::Invalid), "not switched");
-        assert_eq!(
-            switch(
-                &mut m,
-                &SwitchSlots {
-                    move_id: 1,
-                    slots_index: 40
-                }
-            ),
-            Ok(true)
-        );
-        assert_eq!(
-            switch(
-                &mut m,
-                &SwitchSlots {
-                    move_id: 1,
-                    slots_index: 41
-                }
-            ),
-            Ok(false)
-        );
-        assert_eq!(m.groups[0].slots, [SlotRange { first: 0, last: 99 }]);
-        assert_eq!(
-            (m.groups[1].slots.as_slice(), m.groups[1].slots_index),
-            (&[SlotRange { first: 100, last: 4095 }][..], 40)
-        );
-        let retire_1 = |m: &mut Metadata| {
-            retire(
-                m,
-                &RetireGroup {
-                    group_id: 1,
-                    epoch: m.epoch,
-                },
-            )
-        };
-        assert_eq!(
-            (end_move(&mut m, 1), retire_1(&mut m)),
-            (Ok(true), Err(MetadataRefusal::Invalid))
-        );
-        assert_eq!(
-            begin(&mut m, 1, 2, 90, 100),
-            Err(MetadataRefusal::Invalid),
-            "100 is not its own"
-        );
-        assert_eq!(begin(&mut m, 1, 2, 0, 99), Ok(true));
-        switch(
-            &mut m,
-            &SwitchSlots {
-                move_id: 2,
-                slots_index: 50,
-            },
-        )
-        .unwrap();
-        assert_eq!(retire_1(&mut m), Err(MetadataRefusal::Invalid), "still being cleared");
-        end_move(&mut m, 2).unwrap();
-        assert_eq!(
-            (retire_1(&mut m), m.groups.len(), m.retired_group_ids.as_slice()),
-            (Ok(true), 1, &[1][..])
-        );
-        let epoch = m.epoch;
-        add(
-            &mut m,
-            AddGroup {
-                replicas: vec![3, 1, 2],
-                epoch,
-            },
-        )
-        .unwrap();
-        assert_eq!(m.groups[1].group_id, 3, "no id is used again");
+        assert_eq!(begin(&mut metadata, 0, 9), INVALID, "one move at a time");
+        assert_eq!(end_slot_move(&mut metadata, 1), INVALID, "not switched");
+
+        assert_eq!(switch(&mut metadata, 1, 40), Ok(true));
+        assert_eq!(switch(&mut metadata, 1, 41), Ok(false));
+        assert_eq!(metadata.groups[0].slots, [SlotRange { first: 0, last: 99 }]);
+        assert_eq!(metadata.groups[1].slots, [SlotRange { first: 100, last: 4095 }]);
+        assert_eq!(metadata.groups[1].slots_index, 40);
+        assert_eq!(end_slot_move(&mut metadata, 1), Ok(true));
+        assert_eq!(retire_group(&mut metadata, 1), INVALID);
+
+        assert_eq!(begin(&mut metadata, 90, 100), INVALID, "slot 100 has already moved");
+        assert_eq!(begin(&mut metadata, 0, 99), Ok(true));
+        switch(&mut metadata, 2, 50).unwrap();
+        assert_eq!(retire_group(&mut metadata, 1), INVALID, "the move has not ended");
+
+        end_slot_move(&mut metadata, 2).unwrap();
+        assert_eq!(retire_group(&mut metadata, 1), Ok(true));
+        assert_eq!(metadata.groups.len(), 1);
+        assert_eq!(metadata.retired_group_ids, [1]);
+
+        let epoch = metadata.epoch;
+        add_group(&mut metadata, &[3, 1, 2], epoch).unwrap();
+        assert_eq!(metadata.groups[1].group_id, 3, "ids are never reused");
     }
 }

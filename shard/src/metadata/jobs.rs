@@ -1,4 +1,6 @@
-//! The state machine of jobs: their states, and their progress in each range of slots. Pure; [`crate::jobs`] does their work.
+//! The state machine of jobs: their states, and their progress in each range of slots.
+//!
+//! This module only keeps the records. The work itself is done by [`crate::jobs`].
 
 mod history;
 mod queue;
@@ -16,7 +18,7 @@ use prost::Message;
 use prost_types::Timestamp;
 
 use self::queue::Queue;
-use super::effect::{Applied, Changed, Effect};
+use super::effect::{ChangeResult, CommandResult, Effect};
 use super::fields;
 use super::subscriptions::has_uid;
 use crate::images::slots::{slot_ranges, slot_set};
@@ -63,8 +65,11 @@ fn job_mut(metadata: &mut Metadata, id: u64) -> Result<&mut JobEntry, MetadataRe
         .ok_or(MetadataRefusal::JobNotFound)
 }
 
-/// Accepts a deletion by filter.
-pub(super) fn start_deletion(metadata: &mut Metadata, start: StartDeletion) -> Applied {
+/// Queues a job that deletes the images matching a filter.
+///
+/// # Errors
+/// Fails if the filter has no condition, or if the collection does not exist or is being deleted.
+pub(super) fn start_deletion(metadata: &mut Metadata, start: StartDeletion) -> CommandResult {
     // A filter without a condition would match all images.
     let filter = start
         .filter
@@ -74,13 +79,16 @@ pub(super) fn start_deletion(metadata: &mut Metadata, start: StartDeletion) -> A
     start_by_filter(metadata, start.collection_uid, work, start.time)
 }
 
-/// Accepts an update by filter.
-pub(super) fn start_update(metadata: &mut Metadata, start: StartUpdate) -> Applied {
+/// Queues a job that updates the images matching a filter.
+///
+/// # Errors
+/// Fails if the collection does not exist or is being deleted.
+pub(super) fn start_update(metadata: &mut Metadata, start: StartUpdate) -> CommandResult {
     let work = Work::UpdateMatching(start.update);
     start_by_filter(metadata, start.collection_uid, work, start.time)
 }
 
-fn start_by_filter(metadata: &mut Metadata, uid: u64, work: Work, time: Option<Timestamp>) -> Applied {
+fn start_by_filter(metadata: &mut Metadata, uid: u64, work: Work, time: Option<Timestamp>) -> CommandResult {
     let collection = live_collection(metadata, uid)?.clone();
 
     // Repeating a failed job replaces it, but only at the end of the queue: jobs behind it may rely on its changes.
@@ -102,7 +110,10 @@ fn start_by_filter(metadata: &mut Metadata, uid: u64, work: Work, time: Option<T
 /// Returns a job that will look for duplicates among all images that are stored by now. Paused and failed jobs are replaced.
 ///
 /// A running job ignores what was written after its start, so the request can only share a job that is still queued.
-pub(super) fn start_duplicates(metadata: &mut Metadata, start: StartDuplicates) -> Applied {
+///
+/// # Errors
+/// Fails if the collection does not exist or is being deleted.
+pub(super) fn start_duplicates(metadata: &mut Metadata, start: StartDuplicates) -> CommandResult {
     let collection = live_collection(metadata, start.collection_uid)?.clone();
     let queue = Queue::Duplicates(collection.uid);
     let queued_id = queue
@@ -123,7 +134,7 @@ pub(super) fn start_duplicates(metadata: &mut Metadata, start: StartDuplicates) 
 }
 
 /// Ends a job that has stored its groups of duplicates.
-pub(super) fn complete_duplicates(metadata: &mut Metadata, complete: CompleteDuplicates) -> Changed {
+pub(super) fn complete_duplicates(metadata: &mut Metadata, complete: CompleteDuplicates) -> ChangeResult {
     let is_completed = |job: &JobEntry| job.id == complete.job_id && job.work == GROUPING;
     end_all(metadata, is_completed, JobState::Done, complete.time);
     Ok(true)
@@ -201,7 +212,10 @@ pub(super) fn end_all(
 }
 
 /// Pauses, resumes or cancels a job. A paused job keeps its place in its queue.
-pub(super) fn set_state(metadata: &mut Metadata, set: &SetJobState) -> Changed {
+///
+/// # Errors
+/// Fails if the job does not exist or has ended, or if clients cannot request the new state.
+pub(super) fn set_state(metadata: &mut Metadata, set: &SetJobState) -> ChangeResult {
     let job = job_mut(metadata, set.job_id)?;
     match (job.state(), set.state()) {
         (JobState::Cancelled, JobState::Cancelled) | (JobState::Failed, JobState::Paused) => return Ok(false),
@@ -234,7 +248,10 @@ fn begin_next_attempt(job: &mut JobEntry) {
 }
 
 /// Marks a job as failed. It keeps its cursors, its filter and its place in its queue, so that it can be resumed.
-pub(super) fn fail(metadata: &mut Metadata, fail: FailJob) -> Changed {
+///
+/// # Errors
+/// Fails if the job does not exist.
+pub(super) fn fail(metadata: &mut Metadata, fail: FailJob) -> ChangeResult {
     let job = job_mut(metadata, fail.job_id)?;
     if !may_step(job) || job.attempt != fail.attempt {
         return Ok(false);
@@ -253,9 +270,12 @@ pub(super) fn fail(metadata: &mut Metadata, fail: FailJob) -> Changed {
     Ok(true)
 }
 
-/// Records a step, even if the job was paused or canceled meanwhile. A report without a part only asks whether a step may
-/// begin, and is rejected if not.
-pub(super) fn report(metadata: &mut Metadata, report: ReportJob) -> Changed {
+/// Records the progress of a step, even if the job was paused or canceled meanwhile. A report without a part only asks
+/// whether a step may begin.
+///
+/// # Errors
+/// Fails if the job does not exist, or if the report has no part and no step may begin.
+pub(super) fn report(metadata: &mut Metadata, report: ReportJob) -> ChangeResult {
     let job = job_mut(metadata, report.job_id)?;
     let Some(part) = report.part else {
         return if may_step(job) {
@@ -316,7 +336,7 @@ fn update_state_from_parts(metadata: &mut Metadata, id: u64, time: Option<Timest
 
         let uid = job.collection_uid;
         if let Some(entry) = metadata.collections.iter_mut().find(|entry| has_uid(entry, uid)) {
-            fields::complete(entry, field_id);
+            fields::complete_backfill(entry, field_id);
             let mut all_fields = entry.collection.iter().flat_map(|collection| &collection.fields);
             if all_fields.any(|field| field.id == field_id && field.background) {
                 return;

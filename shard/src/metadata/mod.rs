@@ -1,5 +1,11 @@
-//! The metadata group, which replicates collections, models, jobs, nodes and the cluster map; and the planner, which decides which nodes
-//! get replicas.
+//! The metadata group: the Raft group that replicates collections, models, jobs, nodes and the cluster map.
+//!
+//! `state_machine` persists the metadata, and `state` dispatches each command to the module for its subject. Those modules
+//! are deterministic: they do no I/O and read no clock, so all replicas compute the same state. A command that is rejected
+//! must leave the metadata unchanged.
+//!
+//! Two parts run only on the leader: [`quotas`] decides whether a client's command may be proposed, and [`planner`] decides
+//! which nodes get replicas.
 
 mod aliases;
 pub(crate) mod answers;

@@ -1,47 +1,64 @@
-//! The models of the cluster. Pure.
+//! Commands that register and delete the models of the cluster.
 
 use omma_common::ids::check_collection_name;
 use omma_common::limits::{MAX_DIMENSION, MAX_MODELS};
 use omma_proto::internal::v1::{Metadata, MetadataRefusal};
 use omma_proto::v1::{Model, VectorSpace};
 
-use super::effect::Changed;
+use super::effect::ChangeResult;
 
-/// Adds a model. Two models never have the same name, or the same vector space.
-pub(super) fn put(metadata: &mut Metadata, model: Model) -> Changed {
+/// Registers a model, unless it is already registered. Models are sorted by name.
+///
+/// # Errors
+/// `ModelExists` if another model has the same name or the same vector space. Also fails if the model is invalid, or if the
+/// cluster has [`MAX_MODELS`] models.
+pub(super) fn put(metadata: &mut Metadata, model: Model) -> ChangeResult {
     if check_collection_name(&model.name).is_err() || !model.vector_space.as_ref().is_some_and(is_valid_space) {
         return Err(MetadataRefusal::Invalid);
     }
-    let equal = |known: &Model| [known.name == model.name, known.vector_space == model.vector_space];
-    match metadata.models.iter().map(equal).find(|equal| equal.contains(&true)) {
-        Some([true, true]) => Ok(false),
-        Some(_) => Err(MetadataRefusal::ModelExists),
-        None if metadata.models.len() >= MAX_MODELS => Err(MetadataRefusal::TooManyModels),
-        None => {
-            metadata
-                .models
-                .insert(metadata.models.partition_point(|known| known.name < model.name), model);
-            Ok(true)
+
+    for existing in &metadata.models {
+        let same_name = existing.name == model.name;
+        let same_space = existing.vector_space == model.vector_space;
+        if same_name && same_space {
+            return Ok(false);
+        }
+        if same_name || same_space {
+            return Err(MetadataRefusal::ModelExists);
         }
     }
+    if metadata.models.len() >= MAX_MODELS {
+        return Err(MetadataRefusal::TooManyModels);
+    }
+
+    let position = metadata.models.partition_point(|existing| existing.name < model.name);
+    metadata.models.insert(position, model);
+    Ok(true)
 }
 
-/// Deletes a model, unless it is the default or a field uses it.
-pub(super) fn delete(metadata: &mut Metadata, name: &str) -> Changed {
-    let at = metadata
+/// Deletes a model.
+///
+/// # Errors
+/// Fails if the model does not exist, is the cluster's default model, or is used by a field.
+pub(super) fn delete(metadata: &mut Metadata, name: &str) -> ChangeResult {
+    let position = metadata
         .models
         .iter()
         .position(|model| model.name == name)
         .ok_or(MetadataRefusal::ModelNotFound)?;
-    let mut fields = metadata
+
+    let is_default = metadata.models[position].vector_space == metadata.encoder_space;
+    let is_used = metadata
         .collections
         .iter()
         .flat_map(|entry| &entry.collection)
-        .flat_map(|c| &c.fields);
-    if metadata.models[at].vector_space == metadata.encoder_space || fields.any(|field| field.model == name) {
+        .flat_map(|collection| &collection.fields)
+        .any(|field| field.model == name);
+    if is_default || is_used {
         return Err(MetadataRefusal::ModelInUse);
     }
-    metadata.models.remove(at);
+
+    metadata.models.remove(position);
     Ok(true)
 }
 

@@ -1,54 +1,76 @@
-//! Changes of the cluster map while replicas move. Pure. Each command names the epoch that it was planned for, so late and
-//! repeated ones have no effect.
+//! Commands that record replica moves and preferred leaders in the cluster map.
+//!
+//! Each command carries the epoch of the map that it was planned for, so delayed and duplicated commands have no effect.
 
 use omma_proto::internal::v1::{BeginMove, EndMove, Metadata, MetadataRefusal, PreferLeader};
 
-use super::effect::Changed;
-use super::groups::{check_epoch, group};
+use super::effect::ChangeResult;
+use super::groups::{check_epoch, group_mut};
 
-/// Begins to move a replica. The receiving node learns from the map that it must make a copy.
-pub(super) fn begin(metadata: &mut Metadata, begin: BeginMove) -> Changed {
-    let new = begin.r#move.ok_or(MetadataRefusal::Invalid)?;
-    let known = metadata.nodes.iter().any(|n| n.node_id == new.to_node_id);
+/// Begins to move a replica. The target node sees the move in the map and creates the new replica.
+///
+/// # Errors
+/// `StaleEpoch` if the map has changed. `Invalid` if the group is unknown or already has a move, if the source has no
+/// replica, or if the target is unknown or already has one.
+pub(super) fn begin(metadata: &mut Metadata, begin: BeginMove) -> ChangeResult {
+    let replica_move = begin.r#move.ok_or(MetadataRefusal::Invalid)?;
     check_epoch(metadata, begin.epoch)?;
-    let group = group(metadata, begin.group_id)?;
-    let valid = known && group.replicas.contains(&new.from_node_id) && !group.replicas.contains(&new.to_node_id);
-    if !valid || group.r#move.is_some() {
+
+    let target_exists = metadata
+        .nodes
+        .iter()
+        .any(|node| node.node_id == replica_move.to_node_id);
+    let group = group_mut(metadata, begin.group_id)?;
+    let is_valid = target_exists
+        && group.replicas.contains(&replica_move.from_node_id)
+        && !group.replicas.contains(&replica_move.to_node_id);
+    if !is_valid || group.r#move.is_some() {
         return Err(MetadataRefusal::Invalid);
     }
-    group.r#move = Some(new);
+
+    group.r#move = Some(replica_move);
     metadata.epoch += 1;
     Ok(true)
 }
 
-/// Ends a move. The new replica replaces the old one, or the map stays as it was.
-pub(super) fn end(metadata: &mut Metadata, end: &EndMove) -> Changed {
+/// Ends a move. If it is done, the new replica replaces the old one. If it was canceled, the replicas stay unchanged.
+///
+/// # Errors
+/// `StaleEpoch` if the map has changed. `Invalid` if the group has no move to this node.
+pub(super) fn end(metadata: &mut Metadata, end: &EndMove) -> ChangeResult {
     check_epoch(metadata, end.epoch)?;
-    let group = group(metadata, end.group_id)?;
+    let group = group_mut(metadata, end.group_id)?;
     let ended = group
         .r#move
-        .take_if(|m| m.to_node_id == end.to_node_id)
+        .take_if(|replica_move| replica_move.to_node_id == end.to_node_id)
         .ok_or(MetadataRefusal::Invalid)?;
+
     if end.done {
         group.finished_moves += 1;
-        for replica in group.replicas.iter_mut().filter(|r| **r == ended.from_node_id) {
-            *replica = ended.to_node_id;
+        for replica in &mut group.replicas {
+            if *replica == ended.from_node_id {
+                *replica = ended.to_node_id;
+            }
         }
     }
     metadata.epoch += 1;
     Ok(true)
 }
 
-/// Moves the replica that should lead to the first position.
-pub(super) fn prefer_leader(metadata: &mut Metadata, prefer: &PreferLeader) -> Changed {
+/// Makes a replica the preferred leader of its group, by moving it to the first position.
+///
+/// # Errors
+/// `StaleEpoch` if the map has changed. `Invalid` if the node has no replica of the group.
+pub(super) fn prefer_leader(metadata: &mut Metadata, prefer: &PreferLeader) -> ChangeResult {
     check_epoch(metadata, prefer.epoch)?;
-    let group = group(metadata, prefer.group_id)?;
-    let at = group
+    let group = group_mut(metadata, prefer.group_id)?;
+    let position = group
         .replicas
         .iter()
-        .position(|r| *r == prefer.node_id)
+        .position(|replica| *replica == prefer.node_id)
         .ok_or(MetadataRefusal::Invalid)?;
-    group.replicas.swap(0, at);
+
+    group.replicas.swap(0, position);
     metadata.epoch += 1;
     Ok(true)
 }
@@ -78,25 +100,25 @@ mod tests {
         }
     }
 
-    fn begin_move(m: &mut Metadata, from_node_id: u64, to_node_id: u64, epoch: u64) -> Changed {
-        let new = ReplicaMove {
+    fn begin_move(metadata: &mut Metadata, from_node_id: u64, to_node_id: u64, epoch: u64) -> ChangeResult {
+        let replica_move = ReplicaMove {
             from_node_id,
             to_node_id,
             ..ReplicaMove::default()
         };
         begin(
-            m,
+            metadata,
             BeginMove {
                 group_id: 1,
-                r#move: Some(new),
+                r#move: Some(replica_move),
                 epoch,
             },
         )
     }
 
-    fn end_move(m: &mut Metadata, to_node_id: u64, done: bool, epoch: u64) -> Changed {
+    fn end_move(metadata: &mut Metadata, to_node_id: u64, done: bool, epoch: u64) -> ChangeResult {
         end(
-            m,
+            metadata,
             &EndMove {
                 group_id: 1,
                 to_node_id,
@@ -108,47 +130,53 @@ mod tests {
 
     #[test]
     fn a_new_replica_takes_the_position_of_the_old_one() {
-        let mut m = cluster();
-        assert_eq!(begin_move(&mut m, 1, 4, 5), Ok(true));
-        assert_eq!(m.groups[0].replicas, [1, 2, 3], "until it is done");
-        assert_eq!(end_move(&mut m, 4, true, 6), Ok(true));
-        let group = &m.groups[0];
-        assert_eq!(
-            (group.replicas.as_slice(), group.r#move.as_ref(), group.finished_moves),
-            (&[4, 2, 3][..], None, 1)
-        );
+        let mut metadata = cluster();
+        assert_eq!(begin_move(&mut metadata, 1, 4, 5), Ok(true));
+        assert_eq!(metadata.groups[0].replicas, [1, 2, 3], "until it is done");
+        assert_eq!(end_move(&mut metadata, 4, true, 6), Ok(true));
+        let group = &metadata.groups[0];
+        assert_eq!(group.replicas, [4, 2, 3]);
+        assert_eq!(group.r#move, None);
+        assert_eq!(group.finished_moves, 1);
     }
 
     #[test]
     fn an_abandoned_move_changes_nothing() {
-        let mut m = cluster();
-        begin_move(&mut m, 1, 4, 5).unwrap();
-        end_move(&mut m, 4, false, 6).unwrap();
-        assert_eq!((m.groups[0].clone(), m.epoch), (cluster().groups[0].clone(), 7));
+        let mut metadata = cluster();
+        begin_move(&mut metadata, 1, 4, 5).unwrap();
+        end_move(&mut metadata, 4, false, 6).unwrap();
+        assert_eq!(metadata.groups[0], cluster().groups[0]);
+        assert_eq!(metadata.epoch, 7);
     }
 
     #[test]
-    fn late_and_invalid_commands_are_refused() {
-        let mut m = cluster();
-        assert_eq!(begin_move(&mut m, 1, 4, 4), Err(MetadataRefusal::StaleEpoch));
+    fn stale_and_invalid_commands_are_rejected() {
+        let mut metadata = cluster();
+        assert_eq!(begin_move(&mut metadata, 1, 4, 4), Err(MetadataRefusal::StaleEpoch));
         for (from, to) in [(1, 2), (4, 4), (1, 9)] {
             assert_eq!(
-                begin_move(&mut m, from, to, 5),
+                begin_move(&mut metadata, from, to, 5),
                 Err(MetadataRefusal::Invalid),
                 "{from} {to}"
             );
         }
-        begin_move(&mut m, 1, 4, 5).unwrap();
-        assert_eq!(begin_move(&mut m, 1, 4, 5), Err(MetadataRefusal::StaleEpoch), "twice");
+
+        begin_move(&mut metadata, 1, 4, 5).unwrap();
         assert_eq!(
-            begin_move(&mut m, 2, 4, 6),
+            begin_move(&mut metadata, 1, 4, 5),
+            Err(MetadataRefusal::StaleEpoch),
+            "twice"
+        );
+        assert_eq!(
+            begin_move(&mut metadata, 2, 4, 6),
             Err(MetadataRefusal::Invalid),
             "one at a time"
         );
-        assert_eq!(end_move(&mut m, 3, true, 6), Err(MetadataRefusal::Invalid));
-        let prefer = |m: &mut Metadata, node_id, epoch| {
+        assert_eq!(end_move(&mut metadata, 3, true, 6), Err(MetadataRefusal::Invalid));
+
+        let prefer = |metadata: &mut Metadata, node_id, epoch| {
             prefer_leader(
-                m,
+                metadata,
                 &PreferLeader {
                     group_id: 1,
                     node_id,
@@ -156,8 +184,8 @@ mod tests {
                 },
             )
         };
-        assert_eq!(prefer(&mut m, 4, 6), Err(MetadataRefusal::Invalid));
-        assert_eq!(prefer(&mut m, 3, 6), Ok(true));
-        assert_eq!(m.groups[0].replicas, [3, 2, 1]);
+        assert_eq!(prefer(&mut metadata, 4, 6), Err(MetadataRefusal::Invalid));
+        assert_eq!(prefer(&mut metadata, 3, 6), Ok(true));
+        assert_eq!(metadata.groups[0].replicas, [3, 2, 1]);
     }
 }

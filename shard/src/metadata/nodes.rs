@@ -1,11 +1,14 @@
-//! The nodes of the cluster, and their states. Pure.
+//! Commands that add nodes, change their states and remove them.
+//!
+//! A node normally goes from active to draining to drained, and is then removed. It becomes replaced when a node with a
+//! different id announces its address.
 
 use omma_proto::internal::v1::{Group, Metadata, MetadataRefusal, Node, PutNode, SetNodeState};
 use omma_proto::v1::NodeState;
 
-use super::effect::Changed;
+use super::effect::ChangeResult;
 
-/// Most ids of removed nodes that are kept.
+/// Maximum number of removed node ids that are remembered, to keep those nodes from rejoining.
 const MAX_REMOVED_IDS: usize = 1000;
 
 /// Whether `node` may hold replicas.
@@ -13,80 +16,88 @@ pub(super) fn is_active(node: &Node) -> bool {
     matches!(node.state(), NodeState::Active | NodeState::Unspecified)
 }
 
-/// Whether the map has a replica of `group` on the node, or one that is moving there.
+/// Whether the map places a replica of `group` on the node, or is moving one there.
 pub(crate) fn is_placed_on(group: &Group, node_id: u64) -> bool {
-    group.replicas.contains(&node_id) || group.r#move.as_ref().is_some_and(|m| m.to_node_id == node_id)
+    group.replicas.contains(&node_id)
+        || group
+            .r#move
+            .as_ref()
+            .is_some_and(|replica_move| replica_move.to_node_id == node_id)
 }
 
 fn holds_replicas(metadata: &Metadata, node_id: u64) -> bool {
-    metadata.groups.iter().any(|g| is_placed_on(g, node_id))
+    metadata.groups.iter().any(|group| is_placed_on(group, node_id))
 }
 
-fn position(metadata: &Metadata, node_id: u64) -> Result<usize, usize> {
-    metadata.nodes.binary_search_by_key(&node_id, |n| n.node_id)
+fn node_position(metadata: &Metadata, node_id: u64) -> Result<usize, usize> {
+    metadata.nodes.binary_search_by_key(&node_id, |node| node.node_id)
 }
 
-/// Adds a node, or changes its address and zone. Its state stays.
-pub(super) fn put(metadata: &mut Metadata, put: PutNode) -> Changed {
-    let node = put
-        .node
-        .filter(|n| n.node_id != 0 && !n.address.is_empty())
-        .ok_or(MetadataRefusal::Invalid)?;
+/// Adds a node, or updates its address and zone without changing its state. Any other node with the same address is marked
+/// as replaced.
+///
+/// # Errors
+/// `NodeRemoved` if the node was removed or replaced. `Invalid` if it has no id or no address.
+pub(super) fn put(metadata: &mut Metadata, put: PutNode) -> ChangeResult {
+    let mut node = put.node.ok_or(MetadataRefusal::Invalid)?;
+    if node.node_id == 0 || node.address.is_empty() {
+        return Err(MetadataRefusal::Invalid);
+    }
     if metadata.removed_node_ids.contains(&node.node_id) {
         return Err(MetadataRefusal::NodeRemoved);
     }
-    let (node_id, address) = (node.node_id, node.address.clone());
-    match position(metadata, node_id) {
-        Ok(at) => {
-            let known = &mut metadata.nodes[at];
-            // Another node has its address now.
-            if known.state() == NodeState::Replaced {
+
+    let node_id = node.node_id;
+    let address = node.address.clone();
+    match node_position(metadata, node_id) {
+        Ok(position) => {
+            let existing = &mut metadata.nodes[position];
+            if existing.state() == NodeState::Replaced {
                 return Err(MetadataRefusal::NodeRemoved);
             }
-            // Every restart announces the node again.
-            if (&known.address, &known.zone) == (&node.address, &node.zone) {
+            // A node announces itself again after every restart.
+            if existing.address == node.address && existing.zone == node.zone {
                 return Ok(false);
             }
-            *known = Node {
-                state: known.state,
-                ..node
-            };
+            node.state = existing.state;
+            *existing = node;
         }
-        Err(at) => metadata.nodes.insert(
-            at,
-            Node {
-                state: NodeState::Active.into(),
-                ..node
-            },
-        ),
+        Err(position) => {
+            node.set_state(NodeState::Active);
+            metadata.nodes.insert(position, node);
+        }
     }
-    for other in metadata
-        .nodes
-        .iter_mut()
-        .filter(|n| n.node_id != node_id && n.address == address)
-    {
-        other.set_state(NodeState::Replaced);
+
+    for other in &mut metadata.nodes {
+        if other.node_id != node_id && other.address == address {
+            other.set_state(NodeState::Replaced);
+        }
     }
     metadata.epoch += 1;
     Ok(true)
 }
 
 /// Changes a node's state.
-pub(super) fn set_state(metadata: &mut Metadata, set: &SetNodeState) -> Changed {
-    let at = position(metadata, set.node_id).map_err(|_| MetadataRefusal::NodeNotFound)?;
-    match (metadata.nodes[at].state(), set.state()) {
+///
+/// # Errors
+/// `TooFewNodes` if draining would leave fewer active nodes than the replication factor. `NodeInUse` if a node that is not
+/// draining or still has replicas would become drained. `NodeNotFound` if the node is unknown or replaced.
+pub(super) fn set_state(metadata: &mut Metadata, set: &SetNodeState) -> ChangeResult {
+    let position = node_position(metadata, set.node_id).map_err(|_| MetadataRefusal::NodeNotFound)?;
+
+    match (metadata.nodes[position].state(), set.state()) {
         (NodeState::Replaced, _) => return Err(MetadataRefusal::NodeNotFound),
-        (now, new) if now == new => return Ok(false),
+        (current, requested) if current == requested => return Ok(false),
         (_, NodeState::Active) => {}
         // A drained node stays drained.
         (NodeState::Drained, NodeState::Draining) => return Ok(false),
         (_, NodeState::Draining) => {
-            let others = metadata
+            let other_active_nodes = metadata
                 .nodes
                 .iter()
-                .filter(|n| n.node_id != set.node_id && is_active(n))
+                .filter(|node| node.node_id != set.node_id && is_active(node))
                 .count();
-            if others < replication(metadata) {
+            if other_active_nodes < replication_factor(metadata) {
                 return Err(MetadataRefusal::TooFewNodes);
             }
         }
@@ -94,35 +105,45 @@ pub(super) fn set_state(metadata: &mut Metadata, set: &SetNodeState) -> Changed 
         (_, NodeState::Drained) => return Err(MetadataRefusal::NodeInUse),
         _ => return Err(MetadataRefusal::Invalid),
     }
-    metadata.nodes[at].state = set.state;
+
+    metadata.nodes[position].state = set.state;
     metadata.epoch += 1;
     Ok(true)
 }
 
-/// The cluster's number of replicas per group: that of the group with most of them.
-pub(crate) fn replication(metadata: &Metadata) -> usize {
-    metadata.groups.iter().map(|g| g.replicas.len()).max().unwrap_or(0)
+/// Returns the cluster's replication factor: the largest number of replicas that any group has.
+pub(crate) fn replication_factor(metadata: &Metadata) -> usize {
+    metadata
+        .groups
+        .iter()
+        .map(|group| group.replicas.len())
+        .max()
+        .unwrap_or(0)
 }
 
-/// Removes a node. Its id can never join again.
-pub(super) fn remove(metadata: &mut Metadata, node_id: u64) -> Changed {
-    let Ok(at) = position(metadata, node_id) else {
-        let removed = metadata.removed_node_ids.contains(&node_id);
-        return if removed {
-            Ok(false)
-        } else {
-            Err(MetadataRefusal::NodeNotFound)
-        };
+/// Removes a node. A node with the same id can never join again.
+///
+/// # Errors
+/// `NodeInUse` unless the node is drained or replaced, and has no replicas. `NodeNotFound` if it is unknown.
+pub(super) fn remove(metadata: &mut Metadata, node_id: u64) -> ChangeResult {
+    let Ok(position) = node_position(metadata, node_id) else {
+        if metadata.removed_node_ids.contains(&node_id) {
+            return Ok(false);
+        }
+        return Err(MetadataRefusal::NodeNotFound);
     };
-    if !matches!(metadata.nodes[at].state(), NodeState::Drained | NodeState::Replaced)
-        || holds_replicas(metadata, node_id)
-    {
+    let has_left = matches!(
+        metadata.nodes[position].state(),
+        NodeState::Drained | NodeState::Replaced
+    );
+    if !has_left || holds_replicas(metadata, node_id) {
         return Err(MetadataRefusal::NodeInUse);
     }
-    metadata.nodes.remove(at);
+
+    metadata.nodes.remove(position);
     metadata.removed_node_ids.push(node_id);
-    let surplus = metadata.removed_node_ids.len().saturating_sub(MAX_REMOVED_IDS);
-    metadata.removed_node_ids.drain(..surplus);
+    let excess = metadata.removed_node_ids.len().saturating_sub(MAX_REMOVED_IDS);
+    metadata.removed_node_ids.drain(..excess);
     metadata.epoch += 1;
     Ok(true)
 }
@@ -134,7 +155,7 @@ mod tests {
     fn node(node_id: u64) -> Node {
         Node {
             node_id,
-            address: format!("n{node_id}"),
+            address: format!("node{node_id}"),
             ..Node::default()
         }
     }
@@ -153,7 +174,7 @@ mod tests {
         }
     }
 
-    fn set(metadata: &mut Metadata, node_id: u64, state: NodeState) -> Changed {
+    fn set(metadata: &mut Metadata, node_id: u64, state: NodeState) -> ChangeResult {
         set_state(
             metadata,
             &SetNodeState {
@@ -164,86 +185,87 @@ mod tests {
     }
 
     #[test]
-    fn a_node_drains_only_while_the_others_are_enough() {
-        let mut m = cluster(4, &[1, 2, 3]);
-        assert_eq!(set(&mut m, 9, NodeState::Draining), Err(MetadataRefusal::NodeNotFound));
-        assert_eq!(set(&mut m, 3, NodeState::Draining), Ok(true));
-        assert_eq!(set(&mut m, 3, NodeState::Draining), Ok(false));
-        assert_eq!(set(&mut m, 2, NodeState::Draining), Err(MetadataRefusal::TooFewNodes));
-        assert_eq!(set(&mut m, 3, NodeState::Active), Ok(true));
-        assert_eq!((set(&mut m, 2, NodeState::Draining), m.epoch), (Ok(true), 4));
+    fn a_node_can_drain_only_if_enough_active_nodes_remain() {
+        let mut metadata = cluster(4, &[1, 2, 3]);
+        assert_eq!(
+            set(&mut metadata, 9, NodeState::Draining),
+            Err(MetadataRefusal::NodeNotFound)
+        );
+        assert_eq!(set(&mut metadata, 3, NodeState::Draining), Ok(true));
+        assert_eq!(set(&mut metadata, 3, NodeState::Draining), Ok(false));
+        assert_eq!(
+            set(&mut metadata, 2, NodeState::Draining),
+            Err(MetadataRefusal::TooFewNodes)
+        );
+        assert_eq!(set(&mut metadata, 3, NodeState::Active), Ok(true));
+        assert_eq!(set(&mut metadata, 2, NodeState::Draining), Ok(true));
+        assert_eq!(metadata.epoch, 4);
     }
 
     #[test]
     fn a_node_is_drained_and_removed_only_without_replicas() {
-        let mut m = cluster(4, &[1, 2, 3]);
-        set(&mut m, 3, NodeState::Draining).unwrap();
-        assert_eq!(set(&mut m, 3, NodeState::Drained), Err(MetadataRefusal::NodeInUse));
-        assert_eq!(remove(&mut m, 3), Err(MetadataRefusal::NodeInUse));
-        m.groups[0].replicas = vec![1, 2, 4];
-        assert_eq!(remove(&mut m, 3), Err(MetadataRefusal::NodeInUse), "not drained yet");
-        assert_eq!(set(&mut m, 3, NodeState::Drained), Ok(true));
-        assert_eq!(set(&mut m, 4, NodeState::Drained), Err(MetadataRefusal::NodeInUse));
-        assert_eq!((remove(&mut m, 3), remove(&mut m, 3)), (Ok(true), Ok(false)));
-        assert_eq!(remove(&mut m, 9), Err(MetadataRefusal::NodeNotFound));
-        let back = put(&mut m, PutNode { node: Some(node(3)) });
-        assert_eq!(back, Err(MetadataRefusal::NodeRemoved), "an id is never used again");
+        let mut metadata = cluster(4, &[1, 2, 3]);
+        set(&mut metadata, 3, NodeState::Draining).unwrap();
+        assert_eq!(
+            set(&mut metadata, 3, NodeState::Drained),
+            Err(MetadataRefusal::NodeInUse)
+        );
+        assert_eq!(remove(&mut metadata, 3), Err(MetadataRefusal::NodeInUse));
+
+        metadata.groups[0].replicas = vec![1, 2, 4];
+        assert_eq!(
+            remove(&mut metadata, 3),
+            Err(MetadataRefusal::NodeInUse),
+            "not drained yet"
+        );
+        assert_eq!(set(&mut metadata, 3, NodeState::Drained), Ok(true));
+        assert_eq!(
+            set(&mut metadata, 4, NodeState::Drained),
+            Err(MetadataRefusal::NodeInUse)
+        );
+
+        assert_eq!(remove(&mut metadata, 3), Ok(true));
+        assert_eq!(remove(&mut metadata, 3), Ok(false));
+        assert_eq!(remove(&mut metadata, 9), Err(MetadataRefusal::NodeNotFound));
+        let rejoined = announce(&mut metadata, node(3));
+        assert_eq!(rejoined, Err(MetadataRefusal::NodeRemoved), "an id is never used again");
+    }
+
+    fn announce(metadata: &mut Metadata, node: Node) -> ChangeResult {
+        put(metadata, PutNode { node: Some(node) })
     }
 
     #[test]
     fn a_new_node_at_a_known_address_replaces_the_old_one() {
-        let mut m = cluster(3, &[1, 2, 3]);
+        let mut metadata = cluster(3, &[1, 2, 3]);
         let replacement = Node {
             node_id: 7,
-            address: "n2".into(),
+            address: "node2".into(),
             ..Node::default()
         };
+        assert_eq!(announce(&mut metadata, replacement.clone()), Ok(true));
+        assert_eq!(announce(&mut metadata, replacement), Ok(false));
+        assert_eq!(metadata.nodes[1].state(), NodeState::Replaced);
+        assert_eq!(metadata.nodes[3].state(), NodeState::Active);
+
+        assert_eq!(announce(&mut metadata, node(2)), Err(MetadataRefusal::NodeRemoved));
         assert_eq!(
-            put(
-                &mut m,
-                PutNode {
-                    node: Some(replacement.clone())
-                }
-            ),
-            Ok(true)
+            set(&mut metadata, 2, NodeState::Active),
+            Err(MetadataRefusal::NodeNotFound)
         );
-        assert_eq!(
-            put(
-                &mut m,
-                PutNode {
-                    node: Some(replacement)
-                }
-            ),
-            Ok(false)
-        );
-        assert_eq!(
-            (m.nodes[1].state(), m.nodes[3].state()),
-            (NodeState::Replaced, NodeState::Active)
-        );
-        assert_eq!(
-            put(&mut m, PutNode { node: Some(node(2)) }),
-            Err(MetadataRefusal::NodeRemoved)
-        );
-        assert_eq!(set(&mut m, 2, NodeState::Active), Err(MetadataRefusal::NodeNotFound));
     }
 
     #[test]
     fn moving_to_another_address_keeps_the_state() {
-        let mut m = cluster(4, &[1, 2, 3]);
-        set(&mut m, 4, NodeState::Draining).unwrap();
-        put(
-            &mut m,
-            PutNode {
-                node: Some(Node {
-                    address: "moved".into(),
-                    ..node(4)
-                }),
-            },
-        )
-        .unwrap();
-        assert_eq!(
-            (m.nodes[3].state(), m.nodes[3].address.as_str()),
-            (NodeState::Draining, "moved")
-        );
+        let mut metadata = cluster(4, &[1, 2, 3]);
+        set(&mut metadata, 4, NodeState::Draining).unwrap();
+
+        let moved = Node {
+            address: "moved".into(),
+            ..node(4)
+        };
+        announce(&mut metadata, moved).unwrap();
+        assert_eq!(metadata.nodes[3].state(), NodeState::Draining);
+        assert_eq!(metadata.nodes[3].address, "moved");
     }
 }

@@ -1,4 +1,4 @@
-//! Counts what each tenant has in the metadata, and decides whether a command may add to that. Pure.
+//! Counts what each tenant has in the metadata, and decides whether a command may add to that.
 //!
 //! The leader applies a client's command to a copy, and compares the usage before and after. So no command needs a check of
 //! its own, and none can omit one.

@@ -1,46 +1,40 @@
-//! Applies metadata commands. Pure.
+//! Applies metadata commands: deduplicates retries, and dispatches each new command to the module for its subject.
 
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
 use omma_proto::internal::v1::{FormCluster, Metadata, MetadataCommand, MetadataOutcome, MetadataRefusal};
 use omma_proto::v1::{Collection, Model};
 
-use super::effect::{Applied, Changed, Effect, done};
+use super::effect::{ChangeResult, CommandResult, Effect};
 use super::{
     aliases, answers, collections, feature_level, fields, groups, jobs, models, moves, nodes, requests, subscriptions,
 };
 
-/// Applies the command at log `index`.
+/// Applies the command at log position `index`. If the metadata change, `index` becomes their version.
+///
+/// A retry of a remembered request is not executed again. Its outcome repeats the original one and includes the original
+/// command.
 pub(super) fn apply(metadata: &mut Metadata, index: u64, command: MetadataCommand) -> MetadataOutcome {
-    let (result, first_command) = match requests::repeat(metadata, &command) {
-        Some(Ok(first)) => (
+    let mut first_command = None;
+    let result = match requests::find_original(metadata, &command) {
+        Ok(Some(original)) => {
+            first_command = original.command;
             Ok(Effect {
-                collection: first.collection.unwrap_or_default(),
-                job_id: first.job_id,
+                collection: original.collection.unwrap_or_default(),
+                job_id: original.job_id,
                 changed: false,
-            }),
-            first.command,
-        ),
-        Some(Err(refusal)) => (Err(refusal), None),
-        None => {
-            let result = execute(metadata, command.command.clone());
-            let remember = |effect: Effect| Effect {
-                changed: requests::remember(metadata, command, &effect) || effect.changed,
-                ..effect
-            };
-            (result.map(remember), None)
+            })
         }
+        Ok(None) => execute_and_remember(metadata, command),
+        Err(refusal) => Err(refusal),
     };
+
     let (outcome, job_id) = match result {
-        Ok(Effect {
-            collection,
-            job_id,
-            changed,
-        }) => {
-            if changed {
+        Ok(effect) => {
+            if effect.changed {
                 metadata.version = index;
             }
-            (Outcome::Done(collection), job_id)
+            (Outcome::Done(effect.collection), effect.job_id)
         }
         Err(refusal) => (Outcome::Refusal(refusal as i32), 0),
     };
@@ -52,7 +46,15 @@ pub(super) fn apply(metadata: &mut Metadata, index: u64, command: MetadataComman
     }
 }
 
-fn execute(metadata: &mut Metadata, command: Option<Command>) -> Applied {
+fn execute_and_remember(metadata: &mut Metadata, command: MetadataCommand) -> CommandResult {
+    let mut effect = execute(metadata, command.command.clone())?;
+    if requests::remember(metadata, command, &effect) {
+        effect.changed = true;
+    }
+    Ok(effect)
+}
+
+fn execute(metadata: &mut Metadata, command: Option<Command>) -> CommandResult {
     match command {
         Some(Command::FormCluster(form)) => without_collection(form_cluster(metadata, form)),
         Some(_) if metadata.cluster_id.is_empty() => Err(MetadataRefusal::NoCluster),
@@ -64,17 +66,18 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> Applied {
         Some(Command::SetNodeState(set)) => without_collection(nodes::set_state(metadata, &set)),
         Some(Command::RemoveNode(remove)) => without_collection(nodes::remove(metadata, remove.node_id)),
         Some(Command::SetMovesPaused(set)) => {
-            let changed = std::mem::replace(&mut metadata.moves_paused, set.paused) != set.paused;
+            let changed = metadata.moves_paused != set.paused;
+            metadata.moves_paused = set.paused;
             without_collection(Ok(changed))
         }
         Some(Command::BeginMove(begin)) => without_collection(moves::begin(metadata, begin)),
         Some(Command::EndMove(end)) => without_collection(moves::end(metadata, &end)),
         Some(Command::PreferLeader(prefer)) => without_collection(moves::prefer_leader(metadata, &prefer)),
-        Some(Command::SetGroups(set)) => without_collection(groups::set(metadata, &set)),
+        Some(Command::SetGroups(set)) => without_collection(groups::set_target_count(metadata, &set)),
         Some(Command::AddGroup(add)) => without_collection(groups::add(metadata, add)),
-        Some(Command::BeginSlotMove(begin)) => without_collection(groups::begin_move(metadata, begin)),
-        Some(Command::SwitchSlots(switch)) => without_collection(groups::switch(metadata, &switch)),
-        Some(Command::EndSlotMove(end)) => without_collection(groups::end_move(metadata, end.move_id)),
+        Some(Command::BeginSlotMove(begin)) => without_collection(groups::begin_slot_move(metadata, begin)),
+        Some(Command::SwitchSlots(switch)) => without_collection(groups::switch_slots(metadata, &switch)),
+        Some(Command::EndSlotMove(end)) => without_collection(groups::end_slot_move(metadata, end.move_id)),
         Some(Command::RetireGroup(retire)) => without_collection(groups::retire(metadata, &retire)),
         Some(Command::RaiseFeatureLevel(raise)) => {
             without_collection(Ok(feature_level::raise(metadata, raise.feature_level)))
@@ -82,7 +85,7 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> Applied {
         Some(Command::SetAlias(set)) => aliases::set(metadata, set),
         Some(Command::DeleteAlias(delete)) => aliases::delete(metadata, &delete),
         Some(Command::UpdateCollection(update)) => collections::update(metadata, update),
-        Some(Command::KeepAnswer(answer)) => without_collection(answers::keep(metadata, answer)),
+        Some(Command::KeepAnswer(response)) => without_collection(answers::store(metadata, response)),
         Some(Command::RememberRequest(_)) => without_collection(Ok(false)),
         Some(Command::PutModel(model)) => without_collection(models::put(metadata, model)),
         Some(Command::DeleteModel(delete)) => without_collection(models::delete(metadata, &delete.name)),
@@ -101,27 +104,30 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> Applied {
     }
 }
 
-fn without_collection(changed: Changed) -> Applied {
-    done(Collection::default(), changed?)
+fn without_collection(changed: ChangeResult) -> CommandResult {
+    Ok(Effect::without_job(Collection::default(), changed?))
 }
 
-fn form_cluster(metadata: &mut Metadata, form: FormCluster) -> Changed {
+/// Initializes the metadata of a new cluster. Only the first such command is accepted.
+fn form_cluster(metadata: &mut Metadata, form: FormCluster) -> ChangeResult {
     if !metadata.cluster_id.is_empty() {
         return Err(MetadataRefusal::ClusterExists);
     }
     if form.cluster_id.is_empty() || form.nodes.is_empty() || form.groups.is_empty() {
         return Err(MetadataRefusal::Invalid);
     }
+
     metadata.cluster_id = form.cluster_id;
     metadata.nodes = form.nodes;
-    metadata.nodes.sort_by_key(|n| n.node_id);
+    metadata.nodes.sort_by_key(|node| node.node_id);
     metadata.groups = form.groups;
-    let default_model = |space| Model {
-        name: form.default_model,
-        vector_space: Some(space),
-        files: Vec::new(),
-    };
-    metadata.models.extend(form.encoder_space.clone().map(default_model));
+    if let Some(space) = &form.encoder_space {
+        metadata.models.push(Model {
+            name: form.default_model,
+            vector_space: Some(space.clone()),
+            files: Vec::new(),
+        });
+    }
     metadata.encoder_space = form.encoder_space;
     metadata.epoch = 1;
     metadata.next_collection_uid = 1;

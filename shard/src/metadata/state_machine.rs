@@ -1,5 +1,7 @@
-//! The replicated state of the metadata group. The metadata are small, so every change stores them as a whole. Only
-//! the subscriptions are stored apart, when they change.
+//! Persists the metadata, and connects them to Raft.
+//!
+//! The metadata are small, so every change rewrites them as a whole. Subscriptions are the exception: they have a separate
+//! key, which is written only when they change.
 
 use std::sync::Arc;
 
@@ -14,10 +16,10 @@ use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateError, St
 use crate::store::{Batch, Store, Table};
 
 const TABLE: &str = "metadata";
-const STATE: &[u8] = b"state";
-const SUBSCRIPTIONS: &[u8] = b"subscriptions";
-const RAFT: &[u8] = b"raft";
-/// Largest snapshot in bytes. It is a single chunk, because collections and nodes are bounded.
+const STATE_KEY: &[u8] = b"state";
+const SUBSCRIPTIONS_KEY: &[u8] = b"subscriptions";
+const RAFT_KEY: &[u8] = b"raft_state";
+/// Maximum size of a snapshot. A single chunk is enough, because the numbers of collections and nodes are limited.
 pub(super) const MAX_SNAPSHOT_BYTES: usize = 32 << 20;
 
 /// The metadata group's state machine. All parts of the process read the metadata from it.
@@ -29,7 +31,10 @@ pub struct MetadataStateMachine {
 }
 
 impl MetadataStateMachine {
-    /// Opens the metadata in `store`, or starts with none.
+    /// Loads the metadata from `store`. They are empty if none have been stored yet.
+    ///
+    /// # Errors
+    /// Fails if the metadata cannot be read, are corrupt, or have a feature level that this version does not support.
     pub fn open(store: Store) -> Result<Self, StateError> {
         let table = store.table(TABLE)?;
         let read = |key| {
@@ -38,10 +43,11 @@ impl MetadataStateMachine {
                 .map_or(Ok(Metadata::default()), |value| open_message("metadata", &value))
         };
         let metadata = Metadata {
-            subscriptions: read(SUBSCRIPTIONS)?.subscriptions,
-            ..read(STATE)?
+            subscriptions: read(SUBSCRIPTIONS_KEY)?.subscriptions,
+            ..read(STATE_KEY)?
         };
         feature_level::check(&metadata)?;
+
         Ok(Self {
             store,
             table,
@@ -49,31 +55,33 @@ impl MetadataStateMachine {
         })
     }
 
-    /// The metadata as this node knows them now.
+    /// Returns this node's current copy of the metadata, which may lag behind the leader's.
     pub fn current(&self) -> Arc<Metadata> {
         self.current.borrow().clone()
     }
 
-    /// Reports every change.
+    /// Returns a receiver that is notified whenever the metadata change.
     pub fn watch(&self) -> watch::Receiver<Arc<Metadata>> {
         self.current.subscribe()
     }
 
-    fn save(&self, metadata: &Metadata, raft: &Bytes) -> Result<(), StateError> {
+    /// Writes the metadata and Raft's state in one batch. Must run before [`Self::publish`], because it detects changed
+    /// subscriptions by comparing them with the published metadata.
+    fn save(&self, metadata: &Metadata, raft_state: &Bytes) -> Result<(), StateError> {
         let mut batch = Batch::default();
-        let mut rest = metadata.clone();
-        let subscriptions = std::mem::take(&mut rest.subscriptions);
-        batch.insert(STATE, message_with_checksum(&rest));
+        let mut without_subscriptions = metadata.clone();
+        let subscriptions = std::mem::take(&mut without_subscriptions.subscriptions);
+
+        batch.insert(STATE_KEY, message_with_checksum(&without_subscriptions));
         if subscriptions != self.current().subscriptions {
-            batch.insert(
-                SUBSCRIPTIONS,
-                message_with_checksum(&Metadata {
-                    subscriptions,
-                    ..Metadata::default()
-                }),
-            );
+            let only_subscriptions = Metadata {
+                subscriptions,
+                ..Metadata::default()
+            };
+            batch.insert(SUBSCRIPTIONS_KEY, message_with_checksum(&only_subscriptions));
         }
-        batch.insert(RAFT, with_checksum(raft));
+        batch.insert(RAFT_KEY, with_checksum(raft_state));
+
         self.table.apply(batch)?;
         Ok(())
     }
@@ -87,23 +95,28 @@ impl MetadataStateMachine {
 
 impl StateMachine for MetadataStateMachine {
     fn raft_state(&self) -> Result<Option<Bytes>, StateError> {
-        let value = self.table.get(RAFT)?;
+        let value = self.table.get(RAFT_KEY)?;
         value
-            .map(|v| open("Raft's state", &v).map(Bytes::copy_from_slice))
+            .map(|value| open("Raft's state", &value).map(Bytes::copy_from_slice))
             .transpose()
     }
 
-    fn apply(&self, entries: Vec<CommittedEntry>, raft: Bytes) -> Result<Vec<Bytes>, StateError> {
+    fn apply(&self, entries: Vec<CommittedEntry>, raft_state: Bytes) -> Result<Vec<Bytes>, StateError> {
         let mut metadata = (*self.current()).clone();
         let mut outcomes = Vec::with_capacity(entries.len());
         for CommittedEntry { index, command } in entries {
-            // What cannot be decoded is refused, like a command of a kind that this version does not know.
+            // A command that cannot be decoded is rejected, like one of a kind that this version does not know.
             let command = command.map(|bytes| MetadataCommand::decode(bytes).unwrap_or_default());
             let outcome = command.map(|command| state::apply(&mut metadata, index, command));
             feature_level::check(&metadata)?;
-            outcomes.push(outcome.map(|o| o.encode_to_vec().into()).unwrap_or_default());
+            outcomes.push(
+                outcome
+                    .map(|outcome| outcome.encode_to_vec().into())
+                    .unwrap_or_default(),
+            );
         }
-        self.save(&metadata, &raft)?;
+
+        self.save(&metadata, &raft_state)?;
         self.publish(metadata);
         Ok(outcomes)
     }
@@ -113,12 +126,12 @@ impl StateMachine for MetadataStateMachine {
     }
 
     fn snapshot(&self) -> Result<(Bytes, SnapshotChunks), StateError> {
-        let raft = self.raft_state()?.unwrap_or_default();
+        let raft_state = self.raft_state()?.unwrap_or_default();
         let chunk = Bytes::from(self.current().encode_to_vec());
-        Ok((raft, Box::new(std::iter::once(Ok(chunk)))))
+        Ok((raft_state, Box::new(std::iter::once(Ok(chunk)))))
     }
 
-    fn install(&self, raft: Bytes, chunks: SnapshotChunks) -> Result<(), StateError> {
+    fn install(&self, raft_state: Bytes, chunks: SnapshotChunks) -> Result<(), StateError> {
         let mut bytes = Vec::new();
         for chunk in chunks {
             bytes.extend_from_slice(&chunk?);
@@ -126,9 +139,11 @@ impl StateMachine for MetadataStateMachine {
                 return Err(damaged("metadata snapshot", "too large"));
             }
         }
-        let metadata = Metadata::decode(&bytes[..]).map_err(|e| damaged("metadata snapshot", e.to_string()))?;
+
+        let metadata = Metadata::decode(&bytes[..]).map_err(|error| damaged("metadata snapshot", error.to_string()))?;
         feature_level::check(&metadata)?;
-        self.save(&metadata, &raft)?;
+
+        self.save(&metadata, &raft_state)?;
         self.flush()?;
         self.publish(metadata);
         Ok(())
@@ -166,53 +181,46 @@ mod tests {
             feature_level: 0,
             default_model: "m".into(),
         };
+
         let apply = |index, command| {
-            let command = Some(
-                MetadataCommand {
-                    command: Some(command),
-                    request: None,
-                }
-                .encode_to_vec()
-                .into(),
-            );
+            let command = MetadataCommand {
+                command: Some(command),
+                request: None,
+            };
+            let command = Some(command.encode_to_vec().into());
             machine.apply(vec![CommittedEntry { index, command }], Bytes::new())
         };
-        let is_newer = |error: StateError| matches!(error, StateError::UnknownFeatureLevel(level) if level > feature_level::NEWEST);
-        apply(1, Command::FormCluster(form)).unwrap();
-        assert!(
-            feature_level::check(&Metadata {
-                feature_level: feature_level::OLDEST - 1,
-                ..Metadata::default()
-            })
-            .is_err()
-        );
-        apply(
-            2,
-            Command::RaiseFeatureLevel(RaiseFeatureLevel {
-                feature_level: feature_level::NEWEST,
-            }),
-        )
-        .unwrap();
-        let before = machine.current();
-        let newer = RaiseFeatureLevel {
-            feature_level: feature_level::NEWEST + 1,
+        let is_newer = |error: StateError| match error {
+            StateError::UnknownFeatureLevel(level) => level > feature_level::NEWEST,
+            _ => false,
         };
-        assert!(apply(3, Command::RaiseFeatureLevel(newer)).is_err_and(is_newer));
+        let raise_to = |feature_level| Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level });
+
+        apply(1, Command::FormCluster(form)).unwrap();
+        let too_old = Metadata {
+            feature_level: feature_level::OLDEST - 1,
+            ..Metadata::default()
+        };
+        assert!(feature_level::check(&too_old).is_err());
+
+        apply(2, raise_to(feature_level::NEWEST)).unwrap();
+        let before = machine.current();
+        assert!(apply(3, raise_to(feature_level::NEWEST + 1)).is_err_and(is_newer));
         assert_eq!(machine.current(), before);
 
-        // Metadata of a newer version, as it stores or sends them.
-        let left = Metadata {
+        // A newer version may also send its metadata in a snapshot, or leave them on the disk.
+        let newer_metadata = Metadata {
             feature_level: feature_level::NEWEST + 1,
             ..(*before).clone()
         };
-        let sent = Bytes::from(left.encode_to_vec());
+        let snapshot = Bytes::from(newer_metadata.encode_to_vec());
         assert!(
             machine
-                .install(Bytes::new(), Box::new(std::iter::once(Ok(sent))))
+                .install(Bytes::new(), Box::new(std::iter::once(Ok(snapshot))))
                 .is_err_and(is_newer)
         );
         assert!(MetadataStateMachine::open(store.clone()).is_ok());
-        machine.save(&left, &Bytes::new()).unwrap();
+        machine.save(&newer_metadata, &Bytes::new()).unwrap();
         assert!(MetadataStateMachine::open(store).err().is_some_and(is_newer));
     }
 }

@@ -1,26 +1,35 @@
-//! The subscriptions of collections. Pure.
+//! Commands that create and delete subscriptions.
+//!
+//! The subscriptions of all collections are stored in one list, sorted by collection uid and then by id.
+
+use std::ops::Range;
 
 use omma_common::ids::check_collection_name;
 use omma_common::limits::{MAX_SUBSCRIPTION_BYTES, MAX_SUBSCRIPTIONS};
 use omma_proto::internal::v1::{CollectionEntry, DeleteSubscription, Metadata, MetadataRefusal, SubscriptionEntry};
 use prost::Message;
 
-use super::effect::Changed;
+use super::effect::ChangeResult;
 
-fn range(metadata: &Metadata, uid: u64) -> std::ops::Range<usize> {
-    let until = |uid| {
+/// The valid retention periods of a subscription's events, in seconds.
+const RETENTION_SECONDS: Range<i64> = 1..1 << 32;
+
+/// Returns the positions of a collection's subscriptions in the list.
+fn positions(metadata: &Metadata, uid: u64) -> Range<usize> {
+    let lower_bound = |uid| {
         metadata
             .subscriptions
             .partition_point(|entry| entry.collection_uid < uid)
     };
-    until(uid)..until(uid.saturating_add(1))
+    lower_bound(uid)..lower_bound(uid.saturating_add(1))
 }
 
-/// Those of a collection, ordered by id.
+/// Returns the subscriptions of a collection, ordered by id.
 pub(crate) fn of_collection(metadata: &Metadata, uid: u64) -> &[SubscriptionEntry] {
-    &metadata.subscriptions[range(metadata, uid)]
+    &metadata.subscriptions[positions(metadata, uid)]
 }
 
+/// Whether `entry` holds the collection with this uid.
 pub(crate) fn has_uid(entry: &CollectionEntry, uid: u64) -> bool {
     entry
         .collection
@@ -28,16 +37,17 @@ pub(crate) fn has_uid(entry: &CollectionEntry, uid: u64) -> bool {
         .is_some_and(|collection| collection.uid == uid)
 }
 
-/// The highest id that a subscription of the collection has had; `None` if the collection is gone.
+/// Returns the highest subscription id that the collection has ever assigned, or `None` if the collection was deleted.
 pub(crate) fn last_id(metadata: &Metadata, uid: u64) -> Option<u64> {
-    let entry = metadata.collections.iter().find(|entry| has_uid(entry, uid));
-    // One that is newer than these metadata has had none that they know of.
-    entry
-        .map(|entry| entry.last_subscription_id)
-        .or((uid >= metadata.next_collection_uid).then_some(0))
+    match metadata.collections.iter().find(|entry| has_uid(entry, uid)) {
+        Some(entry) => Some(entry.last_subscription_id),
+        // The collection is newer than these metadata, so none of its subscriptions are known yet.
+        None if uid >= metadata.next_collection_uid => Some(0),
+        None => None,
+    }
 }
 
-fn name_of(entry: &SubscriptionEntry) -> &str {
+fn subscription_name(entry: &SubscriptionEntry) -> &str {
     entry
         .subscription
         .as_ref()
@@ -55,21 +65,49 @@ pub(super) fn size(entry: &SubscriptionEntry) -> usize {
     entry.encoded_len() - ids.encoded_len()
 }
 
-pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> Changed {
-    let (uid, known) = (new.collection_uid, of_collection(metadata, new.collection_uid));
-    let at = metadata
+/// Creates a subscription and assigns its id.
+///
+/// # Errors
+/// Fails if the collection or the field does not exist, if the subscription is invalid, if its name is taken, or if the
+/// collection's subscriptions would exceed their limits.
+pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> ChangeResult {
+    let uid = new.collection_uid;
+    let position = metadata
         .collections
         .iter()
-        .position(|entry| has_uid(entry, uid) && !entry.deleting);
-    let at = at.ok_or(MetadataRefusal::CollectionNotFound)?;
-    let mut fields = metadata.collections[at]
-        .collection
+        .position(|entry| has_uid(entry, uid) && !entry.deleting)
+        .ok_or(MetadataRefusal::CollectionNotFound)?;
+    validate(&new, &metadata.collections[position])?;
+
+    let existing = of_collection(metadata, uid);
+    if existing
         .iter()
-        .flat_map(|collection| &collection.fields);
-    let fits = if new.field_id == 0 {
+        .any(|other| subscription_name(other) == subscription_name(&new))
+    {
+        return Err(MetadataRefusal::SubscriptionExists);
+    }
+    let total_bytes: usize = existing.iter().chain([&new]).map(size).sum();
+    if existing.len() >= MAX_SUBSCRIPTIONS || total_bytes > MAX_SUBSCRIPTION_BYTES {
+        return Err(MetadataRefusal::TooManySubscriptions);
+    }
+
+    metadata.collections[position].last_subscription_id += 1;
+    let id = metadata.collections[position].last_subscription_id;
+    let end = positions(metadata, uid).end;
+    metadata.subscriptions.insert(end, SubscriptionEntry { id, ..new });
+    Ok(true)
+}
+
+/// Checks the name, the retention and the query of a subscription. The query is either only a filter, or has an embedding
+/// with the dimension of its field.
+fn validate(new: &SubscriptionEntry, entry: &CollectionEntry) -> Result<(), MetadataRefusal> {
+    let has_valid_query = if new.field_id == 0 {
         new.embedding.is_empty() && !new.filter.is_empty()
     } else {
-        let field = fields
+        let field = entry
+            .collection
+            .iter()
+            .flat_map(|collection| &collection.fields)
             .find(|field| field.id == new.field_id)
             .ok_or(MetadataRefusal::FieldNotFound)?;
         field
@@ -77,50 +115,43 @@ pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> Changed
             .as_ref()
             .is_some_and(|space| space.dimension as usize * size_of::<f32>() == new.embedding.len())
     };
-    let retention = new
+    let has_valid_retention = new
         .subscription
         .as_ref()
-        .and_then(|subscription| subscription.retention);
-    if !fits
-        || check_collection_name(name_of(&new)).is_err()
-        || !retention.is_some_and(|kept| (1..1 << 32).contains(&kept.seconds))
-    {
+        .and_then(|subscription| subscription.retention)
+        .is_some_and(|retention| RETENTION_SECONDS.contains(&retention.seconds));
+
+    if !has_valid_query || !has_valid_retention || check_collection_name(subscription_name(new)).is_err() {
         return Err(MetadataRefusal::Invalid);
     }
-    if known.iter().any(|other| name_of(other) == name_of(&new)) {
-        return Err(MetadataRefusal::SubscriptionExists);
-    }
-    let bytes: usize = known.iter().chain([&new]).map(size).sum();
-    if known.len() >= MAX_SUBSCRIPTIONS || bytes > MAX_SUBSCRIPTION_BYTES {
-        return Err(MetadataRefusal::TooManySubscriptions);
-    }
-    metadata.collections[at].last_subscription_id += 1;
-    let (id, end) = (metadata.collections[at].last_subscription_id, range(metadata, uid).end);
-    metadata.subscriptions.insert(end, SubscriptionEntry { id, ..new });
-    Ok(true)
+    Ok(())
 }
 
-/// Creates a subscription, unless an earlier try of the restore has done that.
-pub(super) fn restore(metadata: &mut Metadata, new: SubscriptionEntry) -> Changed {
-    let is_it = |known: &SubscriptionEntry| {
-        *known
-            == SubscriptionEntry {
-                id: known.id,
-                ..new.clone()
-            }
-    };
-    if of_collection(metadata, new.collection_uid).iter().any(is_it) {
-        Ok(false)
-    } else {
-        create(metadata, new)
+/// Creates a subscription from a backup, unless an earlier attempt of the restore has already created it.
+///
+/// # Errors
+/// Fails if [`create`] does.
+pub(super) fn restore(metadata: &mut Metadata, new: SubscriptionEntry) -> ChangeResult {
+    for existing in of_collection(metadata, new.collection_uid) {
+        let identical = SubscriptionEntry {
+            id: existing.id,
+            ..new.clone()
+        };
+        if *existing == identical {
+            return Ok(false);
+        }
     }
+    create(metadata, new)
 }
 
-/// The leaders of the shard groups then remove its events.
-pub(super) fn delete(metadata: &mut Metadata, delete: &DeleteSubscription) -> Changed {
-    let at = range(metadata, delete.collection_uid).find(|at| name_of(&metadata.subscriptions[*at]) == delete.name);
-    metadata
-        .subscriptions
-        .remove(at.ok_or(MetadataRefusal::SubscriptionNotFound)?);
+/// Deletes a subscription. The leaders of the shard groups then remove its events.
+///
+/// # Errors
+/// Fails if the collection has no subscription with this name.
+pub(super) fn delete(metadata: &mut Metadata, delete: &DeleteSubscription) -> ChangeResult {
+    let position = positions(metadata, delete.collection_uid)
+        .find(|position| subscription_name(&metadata.subscriptions[*position]) == delete.name)
+        .ok_or(MetadataRefusal::SubscriptionNotFound)?;
+    metadata.subscriptions.remove(position);
     Ok(true)
 }

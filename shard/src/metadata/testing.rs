@@ -1,11 +1,31 @@
-//! Collections for tests of the metadata.
+//! Fixtures for tests of the metadata.
 
 use omma_common::schema::source;
-use omma_proto::internal::v1::CreateCollection;
 use omma_proto::internal::v1::metadata_command::Command;
+use omma_proto::internal::v1::{CreateCollection, Metadata, MetadataCommand, MetadataOutcome};
 use omma_proto::v1::{Collection, Field, FieldKind, FieldState, VectorSpace};
 
-/// A field whose embeddings callers send, in a vector space of the same name.
+use super::state;
+
+/// Returns the metadata of a formed cluster without nodes or collections.
+pub(super) fn empty_cluster() -> Metadata {
+    Metadata {
+        cluster_id: "c".into(),
+        next_collection_uid: 1,
+        ..Metadata::default()
+    }
+}
+
+/// Applies a command that has no request id at log position `index`.
+pub(super) fn apply_at(metadata: &mut Metadata, index: u64, command: Command) -> MetadataOutcome {
+    let command = MetadataCommand {
+        command: Some(command),
+        request: None,
+    };
+    state::apply(metadata, index, command)
+}
+
+/// Returns a field whose embeddings the client supplies, in a vector space with the same name.
 pub(crate) fn supplied(name: &str) -> Field {
     Field {
         name: name.into(),
@@ -20,7 +40,7 @@ pub(crate) fn supplied(name: &str) -> Field {
     }
 }
 
-/// The first of the `fields` is the default.
+/// Returns a collection with `fields`, of which the first is the default field.
 pub(crate) fn collection_of(name: &str, fields: Vec<Field>) -> Collection {
     Collection {
         name: name.into(),

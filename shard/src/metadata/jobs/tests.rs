@@ -4,86 +4,82 @@ use omma_common::schema::source;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
 use omma_proto::internal::v1::{
-    AddField, DropField, MarkCollectionDeleting, MetadataCommand, RemoveCollection, UpdateCollection,
+    AddField, DeleteModel, DropField, MarkCollectionDeleting, RemoveCollection, UpdateCollection,
 };
 use omma_proto::v1::{Field, FieldKind, FieldState, Model};
 
 use super::history::KEPT_JOBS;
 use super::*;
-use crate::metadata::state::apply;
-use crate::metadata::testing::{collection_of, create, supplied};
+use crate::metadata::testing::{apply_at, collection_of, create, empty_cluster, supplied};
 
-/// Metadata with the models "old" and "new", and the collection "c" of the former.
+const ALL_SLOTS: (u32, u32) = (0, 4095);
+
+/// Metadata with the models "old" and "new", and a collection "c" whose only field uses the model "old".
 struct Cluster(Metadata);
 
-fn vector(model: &str, background: bool) -> Field {
+/// Returns a vector field that is computed by `model` and has the same name.
+fn model_field(model: &str) -> Field {
     Field {
         source: source::MODEL.into(),
         model: model.into(),
-        background,
         ..supplied(model)
+    }
+}
+
+fn background_field(model: &str) -> Field {
+    Field {
+        background: true,
+        ..model_field(model)
     }
 }
 
 impl Cluster {
     fn new() -> Self {
-        let encoder_space = vector("old", false).vector_space;
         let mut cluster = Self(Metadata {
-            cluster_id: "c".into(),
-            next_collection_uid: 1,
-            encoder_space,
-            ..Default::default()
+            encoder_space: model_field("old").vector_space,
+            ..empty_cluster()
         });
-        for Field { name, vector_space, .. } in [vector("old", false), vector("new", false)] {
-            cluster
-                .run(Command::PutModel(Model {
-                    name,
-                    vector_space,
-                    files: Vec::new(),
-                }))
-                .unwrap();
+        for name in ["old", "new"] {
+            let model = Model {
+                name: name.into(),
+                vector_space: model_field(name).vector_space,
+                files: Vec::new(),
+            };
+            cluster.run(Command::PutModel(model)).unwrap();
         }
-        cluster
-            .run(create(collection_of("c", vec![vector("old", false)])))
-            .unwrap();
+        let collection = collection_of("c", vec![model_field("old")]);
+        cluster.run(create(collection)).unwrap();
         cluster
     }
 
-    /// Returns the command's job. A refused command must change nothing.
+    /// Applies a command, and returns the id of its job. Asserts that a rejected command changes nothing.
     fn run(&mut self, command: Command) -> Result<u64, MetadataRefusal> {
         let before = self.0.clone();
-        let outcome = apply(
-            &mut self.0,
-            before.version + 1,
-            MetadataCommand {
-                command: Some(command),
-                request: None,
-            },
-        );
-        let Some(Outcome::Refusal(why)) = outcome.outcome else {
+        let outcome = apply_at(&mut self.0, before.version + 1, command);
+        let Some(Outcome::Refusal(reason)) = outcome.outcome else {
             return Ok(outcome.job_id);
         };
         assert_eq!(self.0, before);
-        Err(why.try_into().unwrap())
+        Err(reason.try_into().unwrap())
     }
 
-    fn add(&mut self, background: bool) -> Result<u64, MetadataRefusal> {
+    fn add_field(&mut self, field: Field) -> Result<u64, MetadataRefusal> {
         self.run(Command::AddField(AddField {
             collection: "c".into(),
-            field: Some(vector("new", background)),
+            field: Some(field),
             time: None,
         }))
     }
 
-    fn drop(&mut self, vector: &str) -> Result<u64, MetadataRefusal> {
+    fn drop_field(&mut self, name: &str) -> Result<u64, MetadataRefusal> {
         self.run(Command::DropField(DropField {
             collection: "c".into(),
-            field: vector.into(),
+            field: name.into(),
             time: None,
         }))
     }
 
-    fn delete(&mut self) -> Result<u64, MetadataRefusal> {
+    fn start_deletion(&mut self) -> Result<u64, MetadataRefusal> {
         let filter = Some(omma_common::filter::exists("a"));
         self.run(Command::StartDeletion(StartDeletion {
             collection_uid: 1,
@@ -92,7 +88,7 @@ impl Cluster {
         }))
     }
 
-    fn set(&mut self, job_id: u64, state: JobState) -> Result<u64, MetadataRefusal> {
+    fn set_job_state(&mut self, job_id: u64, state: JobState) -> Result<u64, MetadataRefusal> {
         self.run(Command::SetJobState(SetJobState {
             job_id,
             state: state.into(),
@@ -102,13 +98,11 @@ impl Cluster {
 
     /// Reports that a step with 5 images has finished these slots, and returns the command.
     fn finish(&mut self, job_id: u64, (first, last): (u32, u32), skipped_count: u64) -> Command {
-        let (slots, report_time) = (
-            vec![SlotRange { first, last }],
-            Some(Timestamp {
-                seconds: self.0.version as i64,
-                nanos: 0,
-            }),
-        );
+        let slots = vec![SlotRange { first, last }];
+        let report_time = Some(Timestamp {
+            seconds: self.0.version as i64,
+            nanos: 0,
+        });
         let part = JobPart {
             slots,
             group_id: first + 1,
@@ -130,101 +124,110 @@ impl Cluster {
         self.0.jobs.iter().find(|job| job.id == id).unwrap()
     }
 
-    /// The state of the job, and the default vector.
-    fn stand(&self, id: u64) -> (JobState, &str) {
-        (
-            self.job(id).state(),
-            &self.0.collections[0].collection.as_ref().unwrap().default_field,
-        )
+    /// Returns the collection "c".
+    fn collection(&self) -> &Collection {
+        self.0.collections[0].collection.as_ref().unwrap()
+    }
+
+    /// Returns the state of a job, and the name of the default field.
+    fn state_and_default(&self, id: u64) -> (JobState, &str) {
+        (self.job(id).state(), &self.collection().default_field)
     }
 }
 
 #[test]
-fn a_vector_takes_over_once_every_slot_is_filled() {
-    let mut c = Cluster::new();
-    let job = c.add(false).unwrap();
+fn a_new_field_becomes_the_default_once_every_slot_is_backfilled() {
+    let mut cluster = Cluster::new();
+    let job = cluster.add_field(model_field("new")).unwrap();
+    assert_eq!(cluster.add_field(model_field("new")), Ok(job));
     assert_eq!(
-        (c.add(false), c.add(true), c.drop("old")),
-        (
-            Ok(job),
-            Err(MetadataRefusal::FieldExists),
-            Err(MetadataRefusal::FieldInUse)
-        )
+        cluster.add_field(background_field("new")),
+        Err(MetadataRefusal::FieldExists)
     );
-    let repeated = c.finish(job, (0, 2047), 0);
-    c.run(repeated).unwrap();
-    c.finish(job, (2049, 4095), 0);
-    assert_eq!((c.stand(job), c.job(job).done_count), ((JobState::Running, "old"), 10));
-    c.finish(job, (2048, 4095), 3);
+    assert_eq!(cluster.drop_field("old"), Err(MetadataRefusal::FieldInUse));
+
+    let repeated = cluster.finish(job, (0, 2047), 0);
+    cluster.run(repeated).unwrap();
+    cluster.finish(job, (2049, 4095), 0);
+    assert_eq!(cluster.state_and_default(job), (JobState::Running, "old"));
+    assert_eq!(cluster.job(job).done_count, 10);
+
+    cluster.finish(job, (2048, 4095), 3);
     assert_eq!(
-        c.stand(job),
+        cluster.state_and_default(job),
         (JobState::Waiting, "old"),
         "three images have no thumbnail"
     );
-    c.finish(job, (2048, 4095), 0);
-    assert_eq!((c.stand(job), c.job(job).parts.len()), ((JobState::Done, "new"), 2));
-    assert_eq!(c.set(job, JobState::Paused), Err(MetadataRefusal::JobEnded));
-    c.drop("old").unwrap();
+    cluster.finish(job, (2048, 4095), 0);
+    assert_eq!(cluster.state_and_default(job), (JobState::Done, "new"));
+    assert_eq!(cluster.job(job).parts.len(), 2);
+
     assert_eq!(
-        (c.0.models.len(), c.drop("new")),
-        (2, Err(MetadataRefusal::FieldInUse)),
-        "the default model stays"
+        cluster.set_job_state(job, JobState::Paused),
+        Err(MetadataRefusal::JobEnded)
     );
+
+    cluster.drop_field("old").unwrap();
+    assert_eq!(cluster.0.models.len(), 2, "the default model stays");
+    assert_eq!(cluster.drop_field("new"), Err(MetadataRefusal::FieldInUse));
 }
 
 #[test]
-fn a_restored_field_that_is_unfinished_does_not_take_over() {
-    let mut c = Cluster::new();
-    c.0.collections.clear();
+fn a_field_that_was_restored_while_backfilling_does_not_become_the_default() {
+    let mut cluster = Cluster::new();
+    cluster.0.collections.clear();
     // A restore creates each field in the state that it had.
     let unfinished = Field {
         state: FieldState::Backfilling.into(),
-        ..vector("new", false)
+        ..model_field("new")
     };
-    c.run(create(collection_of("c", vec![vector("old", false), unfinished])))
+    cluster
+        .run(create(collection_of("c", vec![model_field("old"), unfinished])))
         .unwrap();
-    let job = c.add(false).unwrap();
-    assert_eq!(c.drop("old"), Err(MetadataRefusal::FieldInUse));
-    c.finish(job, (0, 4095), 0);
-    assert_eq!(c.stand(job), (JobState::Done, "old"));
+    let job = cluster.add_field(model_field("new")).unwrap();
+    assert_eq!(cluster.drop_field("old"), Err(MetadataRefusal::FieldInUse));
+    cluster.finish(job, ALL_SLOTS, 0);
+    assert_eq!(cluster.state_and_default(job), (JobState::Done, "old"));
 }
 
 #[test]
 fn a_default_that_is_chosen_during_a_backfill_stays() {
-    let mut c = Cluster::new();
-    let job = c.add(false).unwrap();
+    let mut cluster = Cluster::new();
+    let job = cluster.add_field(model_field("new")).unwrap();
     let choice = UpdateCollection {
         name: "c".into(),
         default_field: Some("old".into()),
         ..Default::default()
     };
-    c.run(Command::UpdateCollection(choice)).unwrap();
-    c.finish(job, (0, 4095), 0);
-    assert_eq!(c.stand(job), (JobState::Done, "old"));
+    cluster.run(Command::UpdateCollection(choice)).unwrap();
+    cluster.finish(job, ALL_SLOTS, 0);
+    assert_eq!(cluster.state_and_default(job), (JobState::Done, "old"));
 }
 
 #[test]
 fn a_paused_job_counts_its_last_step_and_ends_when_it_is_resumed() {
-    let mut c = Cluster::new();
-    let job = c.add(false).unwrap();
-    c.set(job, JobState::Paused).unwrap();
+    let mut cluster = Cluster::new();
+    let job = cluster.add_field(model_field("new")).unwrap();
+    cluster.set_job_state(job, JobState::Paused).unwrap();
     assert_eq!(
-        c.run(Command::ReportJob(ReportJob {
+        cluster.run(Command::ReportJob(ReportJob {
             job_id: job,
             ..Default::default()
         })),
         Err(MetadataRefusal::JobEnded)
     );
-    c.finish(job, (0, 4095), 0);
-    assert_eq!((c.stand(job), c.job(job).done_count), ((JobState::Paused, "old"), 5));
-    c.set(job, JobState::Running).unwrap();
-    assert_eq!(c.stand(job), (JobState::Done, "new"));
+    cluster.finish(job, ALL_SLOTS, 0);
+    assert_eq!(cluster.state_and_default(job), (JobState::Paused, "old"));
+    assert_eq!(cluster.job(job).done_count, 5);
+
+    cluster.set_job_state(job, JobState::Running).unwrap();
+    assert_eq!(cluster.state_and_default(job), (JobState::Done, "new"));
 }
 
 #[test]
 fn a_failed_job_is_resumed_or_replaced() {
-    let mut c = Cluster::new();
-    let job_id = c.delete().unwrap();
+    let mut cluster = Cluster::new();
+    let job_id = cluster.start_deletion().unwrap();
     let fail = |attempt| {
         Command::FailJob(FailJob {
             job_id,
@@ -232,96 +235,104 @@ fn a_failed_job_is_resumed_or_replaced() {
             failure: "why".into(),
         })
     };
-    let work = c.job(job_id).work.clone();
-    c.run(fail(0)).unwrap();
-    c.finish(job_id, (0, 2047), 0);
+    let work = cluster.job(job_id).work.clone();
+    cluster.run(fail(0)).unwrap();
+    cluster.finish(job_id, (0, 2047), 0);
+    assert_eq!(cluster.job(job_id).state(), JobState::Failed);
+    assert_eq!(cluster.job(job_id).failure, "why");
+
+    cluster.set_job_state(job_id, JobState::Running).unwrap();
+    cluster.run(fail(0)).unwrap();
     assert_eq!(
-        (c.job(job_id).state(), &*c.job(job_id).failure),
-        (JobState::Failed, "why")
+        cluster.job(job_id).state(),
+        JobState::Running,
+        "the failure belongs to the previous attempt"
     );
-    c.set(job_id, JobState::Running).unwrap();
-    c.run(fail(0)).unwrap();
-    assert_eq!(
-        (c.job(job_id).state(), &c.job(job_id).work),
-        (JobState::Running, &work),
-        "that failure was late"
-    );
-    c.run(fail(1)).unwrap();
-    c.delete().unwrap();
-    assert_eq!(c.job(job_id).state(), JobState::Cancelled);
+    assert_eq!(cluster.job(job_id).work, work);
+
+    cluster.run(fail(1)).unwrap();
+    cluster.start_deletion().unwrap();
+    assert_eq!(cluster.job(job_id).state(), JobState::Cancelled);
 }
 
 #[test]
-fn a_background_job_follows_until_its_vector_and_its_model_are_dropped() {
-    let mut c = Cluster::new();
-    let job = c.add(true).unwrap();
-    c.finish(job, (0, 4095), 0);
-    assert_eq!(c.stand(job), (JobState::Waiting, "new"));
+fn the_job_of_a_background_field_stays_open_until_the_field_is_dropped() {
+    let mut cluster = Cluster::new();
+    let job = cluster.add_field(background_field("new")).unwrap();
+    cluster.finish(job, ALL_SLOTS, 0);
+    assert_eq!(cluster.state_and_default(job), (JobState::Waiting, "new"));
+    assert_eq!(cluster.collection().fields[1].state(), FieldState::Ready);
+
+    cluster.drop_field("new").unwrap();
+    assert_eq!(cluster.state_and_default(job), (JobState::Cancelled, "old"));
+    assert_eq!(cluster.0.models.len(), 2);
+
+    cluster
+        .run(Command::DeleteModel(DeleteModel { name: "new".into() }))
+        .unwrap();
     assert_eq!(
-        c.0.collections[0].collection.as_ref().unwrap().fields[1].state(),
-        FieldState::Ready
+        cluster.add_field(background_field("new")),
+        Err(MetadataRefusal::ModelNotFound)
     );
-    c.drop("new").unwrap();
-    assert_eq!((c.stand(job), c.0.models.len()), ((JobState::Cancelled, "old"), 2));
-    c.run(Command::DeleteModel(omma_proto::internal::v1::DeleteModel {
-        name: "new".into(),
-    }))
-    .unwrap();
-    assert_eq!(c.add(true), Err(MetadataRefusal::ModelNotFound));
 }
 
 #[test]
-fn jobs_are_bounded_and_go_with_their_collection() {
-    let mut c = Cluster::new();
-    c.run(create(collection_of("quiet", vec![vector("old", false)])))
+fn the_job_history_is_bounded_and_removed_with_its_collection() {
+    let mut cluster = Cluster::new();
+    cluster
+        .run(create(collection_of("quiet", vec![model_field("old")])))
         .unwrap();
     let filter = Some(omma_common::filter::exists("a"));
-    let quiet = c
+    let quiet = cluster
         .run(Command::StartDeletion(StartDeletion {
             collection_uid: 2,
             filter,
             time: None,
         }))
         .unwrap();
-    c.finish(quiet, (0, 4095), 0);
+    cluster.finish(quiet, ALL_SLOTS, 0);
+
     for _ in 0..KEPT_JOBS + 10 {
-        let job = c.delete().unwrap();
-        c.finish(job, (0, 4095), 0);
-        assert_eq!(c.job(job).work, Some(Work::DeleteMatching(Bytes::new())));
+        let job = cluster.start_deletion().unwrap();
+        cluster.finish(job, ALL_SLOTS, 0);
+        assert_eq!(cluster.job(job).work, Some(Work::DeleteMatching(Bytes::new())));
     }
-    assert_eq!(c.0.jobs.len(), KEPT_JOBS);
+    assert_eq!(cluster.0.jobs.len(), KEPT_JOBS);
     assert_eq!(
-        c.job(quiet).state(),
+        cluster.job(quiet).state(),
         JobState::Done,
         "a busy tenant only displaces its own"
     );
-    c.delete().unwrap();
-    c.add(false).unwrap();
-    c.run(Command::MarkCollectionDeleting(MarkCollectionDeleting {
-        name: "c".into(),
-        time: None,
-    }))
-    .unwrap();
-    assert!(c.0.jobs.iter().all(has_ended) && c.delete().is_err());
-    c.run(Command::RemoveCollection(RemoveCollection {
-        collection_uid: 1,
-        last_group_id: 0,
-    }))
-    .unwrap();
-    assert_eq!((c.0.jobs.len(), c.0.models.len()), (1, 2));
+
+    cluster.start_deletion().unwrap();
+    cluster.add_field(model_field("new")).unwrap();
+    cluster
+        .run(Command::MarkCollectionDeleting(MarkCollectionDeleting {
+            name: "c".into(),
+            time: None,
+        }))
+        .unwrap();
+    assert!(cluster.0.jobs.iter().all(has_ended) && cluster.start_deletion().is_err());
+
+    cluster
+        .run(Command::RemoveCollection(RemoveCollection {
+            collection_uid: 1,
+            last_group_id: 0,
+        }))
+        .unwrap();
+    assert_eq!((cluster.0.jobs.len(), cluster.0.models.len()), (1, 2));
 }
 
 #[test]
-fn regions_belong_to_a_vector_and_are_never_the_default() {
+fn a_regions_field_is_dropped_with_its_input_and_is_never_the_default() {
     let mut cluster = Cluster::new();
     let regions = |model: &str, name: &str| {
-        let (kind, source) = (FieldKind::MultiVector.into(), source::REGIONS.into());
         let field = Some(Field {
             name: name.into(),
-            kind,
-            source,
+            kind: FieldKind::MultiVector.into(),
+            source: source::REGIONS.into(),
             input: model.into(),
-            ..vector(model, false)
+            ..model_field(model)
         });
         Command::AddField(AddField {
             collection: "c".into(),
@@ -333,12 +344,13 @@ fn regions_belong_to_a_vector_and_are_never_the_default() {
         cluster.run(regions("new", "parts")),
         Err(MetadataRefusal::FieldNotFound)
     );
-    cluster.add(false).unwrap();
+    cluster.add_field(model_field("new")).unwrap();
     let job = cluster.run(regions("new", "parts")).unwrap();
     assert_eq!(cluster.run(regions("new", "parts")), Ok(job));
     assert_eq!(cluster.run(regions("new", "again")), Err(MetadataRefusal::FieldExists));
+
     let entry = &mut cluster.0.collections[0];
-    fields::complete(entry, entry.last_field_id);
+    fields::complete_backfill(entry, entry.last_field_id);
     let collection = entry.collection.as_ref().unwrap();
     assert_eq!(
         (collection.fields[2].state(), collection.default_field.as_str()),
@@ -348,8 +360,9 @@ fn regions_belong_to_a_vector_and_are_never_the_default() {
         fields::choose_default(entry, "parts"),
         Err(MetadataRefusal::FieldNotFound)
     );
-    assert_eq!(cluster.drop("old"), Err(MetadataRefusal::FieldInUse));
-    cluster.drop("new").unwrap();
-    assert_eq!(cluster.0.collections[0].collection.as_ref().unwrap().fields.len(), 1);
+    assert_eq!(cluster.drop_field("old"), Err(MetadataRefusal::FieldInUse));
+
+    cluster.drop_field("new").unwrap();
+    assert_eq!(cluster.collection().fields.len(), 1);
     assert!(cluster.0.jobs.iter().all(|job| job.state() == JobState::Cancelled));
 }

@@ -1,11 +1,11 @@
-//! The first placement of a new cluster's groups.
+//! The initial placement of a new cluster's groups.
 
 use std::collections::BTreeMap;
 
 use omma_common::slot::SLOTS;
 use omma_proto::internal::v1::{Group, Node, SlotRange};
 
-use super::spread::{Placement, better_first_replica};
+use super::spread::{Placement, better_preferred_leader};
 
 /// The number of voters in the metadata group of a cluster with `node_count` active nodes: one, three or five. `zones` has
 /// the zone of each node that could vote.
@@ -13,7 +13,11 @@ use super::spread::{Placement, better_first_replica};
 /// Three voters are preferred to five if only three can survive the loss of any zone, as in the zones a, a, a, b, c.
 pub(super) fn metadata_size<'a>(node_count: usize, zones: impl Iterator<Item = &'a str>) -> usize {
     if node_count < 5 {
-        return (node_count.saturating_sub(1) | 1).min(node_count);
+        return match node_count {
+            0 => 0,
+            1 | 2 => 1,
+            _ => 3,
+        };
     }
 
     let mut nodes_per_zone: BTreeMap<&str, usize> = BTreeMap::new();
@@ -42,7 +46,7 @@ pub(super) fn spread_over_zones(mut candidates: Vec<&Node>, count: usize) -> Vec
     chosen
 }
 
-/// The metadata group's first voters, spread over zones.
+/// Chooses the initial voters of the metadata group, spread over zones.
 pub(crate) fn metadata_members(nodes: &[Node]) -> Vec<&Node> {
     let size = metadata_size(nodes.len(), nodes.iter().map(|node| node.zone.as_str()));
     let mut candidates: Vec<&Node> = nodes.iter().collect();
@@ -50,53 +54,69 @@ pub(crate) fn metadata_members(nodes: &[Node]) -> Vec<&Node> {
     spread_over_zones(candidates, size)
 }
 
-/// The first placement of `groups` shard groups with `replication` replicas each. Slots are split evenly. Each group is in
-/// as many zones as possible, and nodes get equal numbers of replicas. The first replica of a group should lead, so first
-/// replicas are spread evenly, too. The error says why a placement is not possible.
-pub(crate) fn first_placement(nodes: &[Node], groups: u32, replication: u32) -> Result<Vec<Group>, String> {
-    let slots = u32::from(SLOTS);
-    if groups == 0 || groups > slots {
-        return Err(format!("{groups} shard groups are not possible, only 1 to {slots}"));
+/// Places `group_count` shard groups with `replication` replicas each, and divides the slots evenly among them.
+///
+/// Each group spans as many zones as possible, and the nodes get equal numbers of replicas. The first replica of a group is
+/// its preferred leader, so first replicas are spread evenly, too.
+///
+/// # Errors
+/// Returns a message for the operator if a count is out of range, or if all_zones are fewer nodes than `replication`.
+pub(crate) fn first_placement(nodes: &[Node], group_count: u32, replication: u32) -> Result<Vec<Group>, String> {
+    let slot_count = u32::from(SLOTS);
+    if group_count == 0 || group_count > slot_count {
+        return Err(format!(
+            "{group_count} shard groups are not possible, only 1 to {slot_count}"
+        ));
     }
     if replication == 0 {
         return Err("replication must be at least 1".to_owned());
     }
-    let first_slot = |group: u32| group * slots / groups;
+
+    let first_slot = |index: u32| index * slot_count / group_count;
     let mut placement = Placement::new(nodes, |_| true);
-    let mut placed: Vec<Group> = Vec::new();
-    for group in 0..groups {
-        let replicas = placement.place_new(&placed, replication as usize);
-        let replicas = replicas.ok_or_else(|| {
-            format!(
-                "replication {replication} needs {replication} nodes, but there are only {}",
-                nodes.len()
-            )
-        })?;
-        placement.add(group + 1, replicas.iter().copied().collect(), 0);
+    let mut groups: Vec<Group> = Vec::new();
+    for index in 0..group_count {
+        let Some(replicas) = placement.place_new_group(&groups, replication as usize) else {
+            let node_count = nodes.len();
+            return Err(format!(
+                "replication {replication} needs {replication} nodes, but all_zones are only {node_count}"
+            ));
+        };
+        let group_id = index + 1;
         let slots = vec![SlotRange {
-            first: first_slot(group),
-            last: first_slot(group + 1) - 1,
+            first: first_slot(index),
+            last: first_slot(index + 1) - 1,
         }];
-        placed.push(Group {
-            group_id: group + 1,
+        placement.add_group(group_id, replicas.iter().copied().collect(), 0);
+        groups.push(Group {
+            group_id,
             slots,
             replicas,
             ..Group::default()
         });
     }
-    // Makes the changes that the planner would otherwise make later.
-    while let Some((id, from, to)) = placement.best_move(|_| true) {
-        placement.apply(id, from, to, 0);
-        placed[id as usize - 1]
+
+    rebalance(&mut groups, &mut placement);
+    Ok(groups)
+}
+
+/// Makes the changes that the planner would otherwise make right after the cluster has formed. `groups` must have the ids
+/// 1, 2, 3 and so on.
+fn rebalance(groups: &mut [Group], placement: &mut Placement) {
+    while let Some(best) = placement.best_move(|_| true) {
+        placement.apply(best, 0);
+        for replica in &mut groups[best.group as usize - 1].replicas {
+            if *replica == best.from {
+                *replica = best.to;
+            }
+        }
+    }
+
+    while let Some((group_id, leader)) = better_preferred_leader(groups, |_| true) {
+        groups[group_id as usize - 1]
             .replicas
-            .iter_mut()
-            .filter(|r| **r == from)
-            .for_each(|r| *r = to);
+            .sort_by_key(|replica| *replica != leader);
     }
-    while let Some((id, first)) = better_first_replica(&placed, |_| true) {
-        placed[id as usize - 1].replicas.sort_by_key(|r| *r != first);
-    }
-    Ok(placed)
 }
 
 #[cfg(test)]
@@ -109,9 +129,9 @@ mod tests {
     fn nodes(zones: &[u8]) -> Vec<Node> {
         (1..)
             .zip(zones)
-            .map(|(node_id, z)| Node {
+            .map(|(node_id, zone)| Node {
                 node_id,
-                zone: z.to_string(),
+                zone: zone.to_string(),
                 ..Node::default()
             })
             .collect()
@@ -119,32 +139,35 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_slot_has_one_group_and_every_group_different_nodes(
+        fn every_slot_has_one_owner_and_replicas_are_on_distinct_nodes_and_zones(
             zones in prop::collection::vec(0u8..4, 1..8), groups in 1u32..20, replication in 1u32..5,
         ) {
             let nodes = nodes(&zones);
             let plan = first_placement(&nodes, groups, replication);
             if replication as usize > nodes.len() {
-                prop_assert!(plan.unwrap_err().contains("but there are only"));
+                prop_assert!(plan.unwrap_err().contains("but all_zones are only"));
                 return Ok(());
             }
+
             let plan = plan.unwrap();
-            let mut next = 0;
+            let mut next_slot = 0;
             for group in &plan {
-                prop_assert_eq!(group.slots[0].first, next);
-                next = group.slots[0].last + 1;
+                prop_assert_eq!(group.slots[0].first, next_slot);
+                next_slot = group.slots[0].last + 1;
+
                 let distinct: BTreeSet<_> = group.replicas.iter().collect();
                 prop_assert_eq!(distinct.len(), replication as usize);
+
                 let zone = |id: &u64| zones[*id as usize - 1];
-                let used: BTreeSet<_> = group.replicas.iter().map(zone).collect();
-                let there: BTreeSet<_> = zones.iter().collect();
-                prop_assert_eq!(used.len(), there.len().min(replication as usize));
+                let used_zones: BTreeSet<_> = group.replicas.iter().map(zone).collect();
+                let all_zones: BTreeSet<_> = zones.iter().collect();
+                prop_assert_eq!(used_zones.len(), all_zones.len().min(replication as usize));
             }
-            prop_assert_eq!(next, u32::from(SLOTS));
+            prop_assert_eq!(next_slot, u32::from(SLOTS));
         }
 
         #[test]
-        fn metadata_members_are_odd(zones in prop::collection::vec(0u8..3, 1..9)) {
+        fn the_number_of_metadata_voters_is_odd(zones in prop::collection::vec(0u8..3, 1..9)) {
             let nodes = nodes(&zones);
             let members = metadata_members(&nodes);
             prop_assert!(members.len() % 2 == 1 && members.len() <= 5);
@@ -169,6 +192,9 @@ mod tests {
     #[test]
     fn preferred_leaders_are_spread_over_nodes() {
         let plan = first_placement(&nodes(&[0, 0, 0]), 3, 3).unwrap();
-        assert_eq!(plan.iter().map(|g| g.replicas[0]).collect::<Vec<_>>(), [1, 2, 3]);
+        assert_eq!(
+            plan.iter().map(|group| group.replicas[0]).collect::<Vec<_>>(),
+            [1, 2, 3]
+        );
     }
 }

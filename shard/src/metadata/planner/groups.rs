@@ -1,5 +1,6 @@
-//! Adds and retires groups, and moves slots between them. As few slots as possible move. In the end, the groups that stay own
-//! the same number of slots, or one more, and the others none.
+//! Plans resharding: adds and retires groups, and moves as few slots as possible between them.
+//!
+//! In the end, the slot counts of the remaining groups differ by at most one.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -11,97 +12,112 @@ use omma_proto::internal::v1::{Group, Metadata, SlotRange};
 use super::spread::Placement;
 use super::{ClusterView, Step};
 use crate::images::slots::{slot_ranges, slot_set};
-use crate::metadata::groups::{moves_slots, target_group_count};
-use crate::metadata::nodes::replication;
+use crate::metadata::groups::{has_slot_move, target_group_count};
+use crate::metadata::nodes::replication_factor;
 
-/// Most slot moves at a time.
+/// Maximum number of concurrent slot moves.
 const MAX_SLOT_MOVES: usize = 2;
 
-/// The next steps. All are of the same kind, because each kind changes the state for which the next is planned.
+/// Returns the next steps. They are all of one kind, because each kind changes the state that the next is planned for.
 pub(super) fn next(view: &ClusterView) -> Vec<Step> {
     let metadata = view.metadata;
     if metadata.moves_paused || metadata.wanted_groups == 0 {
         return Vec::new();
     }
+
     if metadata.groups.len() < target_group_count(metadata) {
-        let replicas = Placement::of(view).place_new(&metadata.groups, replication(metadata));
-        return replicas
-            .map(|replicas| Step::AddGroup { replicas })
-            .into_iter()
-            .collect();
+        let placement = Placement::from_view(view);
+        return match placement.place_new_group(&metadata.groups, replication_factor(metadata)) {
+            Some(replicas) => vec![Step::AddGroup { replicas }],
+            None => Vec::new(),
+        };
     }
-    let targets = targets(metadata);
-    let idle = |g: &&Group| g.slots.is_empty() && targets.get(&g.group_id) == Some(&0);
-    let done = metadata
-        .groups
-        .iter()
-        .filter(idle)
-        .find(|g| !moves_slots(metadata, g.group_id));
-    if let Some(group) = done {
-        return vec![Step::Retire { group: group.group_id }];
+
+    let targets = target_slot_counts(metadata);
+    for group in &metadata.groups {
+        let should_be_empty = targets.get(&group.group_id) == Some(&0);
+        if should_be_empty && group.slots.is_empty() && !has_slot_move(metadata, group.group_id) {
+            return vec![Step::Retire { group: group.group_id }];
+        }
     }
-    moves(view, &targets)
+    start_slot_moves(view, &targets)
 }
 
-/// How many slots each group should own. The groups with the lowest ids stay, and the fullest of them keep one more.
-fn targets(metadata: &Metadata) -> BTreeMap<GroupId, i64> {
-    let mut staying: Vec<&Group> = metadata.groups.iter().collect();
-    staying.sort_by_key(|g| g.group_id);
-    let leaving = staying.split_off(target_group_count(metadata).min(staying.len()));
-    staying.sort_by_key(|g| Reverse((slots_after_moves(metadata, g), Reverse(g.group_id))));
-    let (slots, groups) = (i64::from(SLOTS), staying.len().max(1) as i64);
-    let stay = (0..)
-        .zip(&staying)
-        .map(|(at, g)| (g.group_id, slots / groups + i64::from(at < slots % groups)));
-    stay.chain(leaving.iter().map(|g| (g.group_id, 0))).collect()
+/// Returns how many slots each group should own. The groups with the lowest ids remain. If the slots cannot be divided
+/// evenly among them, those that already have the most get one more.
+fn target_slot_counts(metadata: &Metadata) -> BTreeMap<GroupId, i64> {
+    let mut remaining: Vec<&Group> = metadata.groups.iter().collect();
+    remaining.sort_by_key(|group| group.group_id);
+    let retiring = remaining.split_off(target_group_count(metadata).min(remaining.len()));
+    remaining.sort_by_key(|group| (Reverse(slot_count_after_moves(metadata, group)), group.group_id));
+
+    let group_count = remaining.len().max(1) as i64;
+    let slots_per_group = i64::from(SLOTS) / group_count;
+    let extra_slots = i64::from(SLOTS) % group_count;
+
+    let mut targets = BTreeMap::new();
+    for (rank, group) in (0..).zip(remaining) {
+        targets.insert(group.group_id, slots_per_group + i64::from(rank < extra_slots));
+    }
+    for group in retiring {
+        targets.insert(group.group_id, 0);
+    }
+    targets
 }
 
-/// How many slots the group has once the current moves are done.
-fn slots_after_moves(metadata: &Metadata, group: &Group) -> i64 {
-    let moved = metadata
-        .slot_moves
-        .iter()
-        .filter(|m| !m.switched)
-        .map(|moving| match group.group_id {
-            id if id == moving.from_group_id => -count(&moving.slots),
-            id if id == moving.to_group_id => count(&moving.slots),
-            _ => 0,
-        });
-    count(&group.slots) + moved.sum::<i64>()
+/// Returns how many slots the group will own once the moves in progress have completed.
+fn slot_count_after_moves(metadata: &Metadata, group: &Group) -> i64 {
+    let mut count = slot_count(&group.slots);
+    for slot_move in metadata.slot_moves.iter().filter(|slot_move| !slot_move.switched) {
+        if slot_move.from_group_id == group.group_id {
+            count -= slot_count(&slot_move.slots);
+        } else if slot_move.to_group_id == group.group_id {
+            count += slot_count(&slot_move.slots);
+        }
+    }
+    count
 }
 
-fn count(slots: &[SlotRange]) -> i64 {
+fn slot_count(slots: &[SlotRange]) -> i64 {
     slots
         .iter()
         .map(|range| i64::from(range.last) - i64::from(range.first) + 1)
         .sum()
 }
 
-/// Moves to begin: from the group with the most surplus slots to the group that lacks most. A group takes part in one move
-/// at a time.
-fn moves(view: &ClusterView, targets: &BTreeMap<GroupId, i64>) -> Vec<Step> {
+/// Returns the slot moves to start, each from the group with the largest surplus to the group with the largest deficit. A
+/// group takes part in one move at a time.
+fn start_slot_moves(view: &ClusterView, targets: &BTreeMap<GroupId, i64>) -> Vec<Step> {
     let metadata = view.metadata;
-    // If a group's leader does not answer, its move would only delay those of other groups.
-    let free = |g: &&Group| !moves_slots(metadata, g.group_id) && view.groups.contains_key(&g.group_id);
-    let surplus = |g: &Group| count(&g.slots) - targets.get(&g.group_id).copied().unwrap_or(0);
-    let mut free: Vec<(i64, &Group)> = metadata.groups.iter().filter(free).map(|g| (surplus(g), g)).collect();
-    free.sort_by_key(|(surplus, g)| (*surplus, g.group_id));
-    let (mut steps, mut under_way) = (Vec::new(), metadata.slot_moves.len());
-    while under_way < MAX_SLOT_MOVES
-        && let [(lacking, to), .., (too_many, from)] = free[..]
-        && lacking < 0
-        && too_many > 0
+    // The surplus of each available group, which is negative if the group lacks slots.
+    let mut surpluses: Vec<(i64, &Group)> = Vec::new();
+    for group in &metadata.groups {
+        // If a group's leader does not respond, its move would only delay the moves of other groups.
+        let has_leader = view.groups.contains_key(&group.group_id);
+        if has_leader && !has_slot_move(metadata, group.group_id) {
+            let target = targets.get(&group.group_id).copied().unwrap_or(0);
+            surpluses.push((slot_count(&group.slots) - target, group));
+        }
+    }
+    surpluses.sort_by_key(|(surplus, group)| (*surplus, group.group_id));
+
+    let mut steps = Vec::new();
+    let mut unpaired = surpluses.as_slice();
+    while metadata.slot_moves.len() + steps.len() < MAX_SLOT_MOVES
+        && let [(lowest_surplus, to), middle @ .., (highest_surplus, from)] = unpaired
+        && *lowest_surplus < 0
+        && *highest_surplus > 0
     {
-        let count = too_many.min(-lacking) as usize;
-        // The last slots move, so that ranges stay contiguous.
+        let deficit = -*lowest_surplus;
+        let count = deficit.min(*highest_surplus) as usize;
+        // Moving the last slots keeps the ranges contiguous.
         let slots: SlotSet = slot_set(&from.slots).iter().rev().take(count).collect();
         steps.push(Step::MoveSlots {
             from: from.group_id,
             to: to.group_id,
             slots: slot_ranges(&slots),
         });
-        free = free[1..free.len() - 1].to_vec();
-        under_way += 1;
+        unpaired = middle;
     }
     steps
 }

@@ -1,4 +1,4 @@
-//! Moves leadership to each group's first replica, and away from nodes that refuse images.
+//! Plans leadership transfers: away from nodes that reject writes, and back to each group's preferred leader.
 
 use omma_common::ids::{METADATA_GROUP, NodeId};
 use omma_proto::internal::v1::change_members_request::Change;
@@ -6,59 +6,65 @@ use omma_proto::internal::v1::{DiskSpaceLevel, Group};
 
 use super::{ClusterView, GroupView, Step};
 
-/// Returns leadership to a group's first replica, one group at a time.
+/// Transfers the leadership of one group back to its preferred leader, which is its first replica.
 pub(super) fn return_to_preferred(view: &ClusterView) -> Option<Step> {
-    let return_to_preferred = |group: &Group| {
-        let members = view.groups.get(&group.group_id)?;
-        let to = *group.replicas.first()?;
-        let needed = members.leader != to && members.stable_leader;
-        (needed && may_lead(view, group, members, to)).then(|| members.change(group.group_id, Change::TransferTo(to)))
-    };
-    view.metadata
-        .groups
-        .iter()
-        .filter(|_| view.may_transfer)
-        .find_map(return_to_preferred)
-}
+    if !view.may_transfer {
+        return None;
+    }
 
-/// Moves leadership away from a node that refuses images, because its disk is nearly full or its model is not the cluster's.
-/// Of the members that are fit to lead, the one that leads the fewest groups takes over. One group at a time.
-pub(super) fn leave_refusing_node(view: &ClusterView) -> Option<Step> {
-    let led = |node: NodeId| {
-        view.groups
-            .iter()
-            .filter(|(id, members)| **id != METADATA_GROUP && members.leader == node)
-            .count()
-    };
-    let move_away = |group: &Group| {
+    view.metadata.groups.iter().find_map(|group| {
         let members = view.groups.get(&group.group_id)?;
-        if view.disk_space(members.leader) != DiskSpaceLevel::None && !has_other_model(view, members.leader) {
+        let preferred = *group.replicas.first()?;
+        if members.leader == preferred || !members.stable_leader || !may_lead(view, group, members, preferred) {
             return None;
         }
-        let fit_to_lead = group
+        Some(members.change_step(group.group_id, Change::TransferTo(preferred)))
+    })
+}
+
+/// Transfers the leadership of one group away from a node that rejects writes, because its disk is nearly full or its model
+/// is not the cluster's. The new leader is the eligible replica that leads the fewest groups.
+pub(super) fn transfer_from_unwritable_node(view: &ClusterView) -> Option<Step> {
+    if !view.may_transfer {
+        return None;
+    }
+
+    view.metadata.groups.iter().find_map(|group| {
+        let members = view.groups.get(&group.group_id)?;
+        let is_disk_full = view.disk_space(members.leader) == DiskSpaceLevel::None;
+        if !is_disk_full && !has_wrong_model(view, members.leader) {
+            return None;
+        }
+
+        let next_leader = group
             .replicas
             .iter()
             .copied()
-            .filter(|to| may_lead(view, group, members, *to));
-        fit_to_lead
-            .min_by_key(|to| led(*to))
-            .map(|to| members.change(group.group_id, Change::TransferTo(to)))
-    };
-    view.metadata
-        .groups
+            .filter(|node| may_lead(view, group, members, *node))
+            .min_by_key(|node| shard_groups_led(view, *node))?;
+        Some(members.change_step(group.group_id, Change::TransferTo(next_leader)))
+    })
+}
+
+fn shard_groups_led(view: &ClusterView, node: NodeId) -> usize {
+    view.groups
         .iter()
-        .filter(|_| view.may_transfer)
-        .find_map(move_away)
+        .filter(|(id, members)| **id != METADATA_GROUP && members.leader == node)
+        .count()
 }
 
-/// A leader that is unfit only because its graphs lag keeps its group: under load the next one would soon lag, too.
-fn has_other_model(view: &ClusterView, node: NodeId) -> bool {
-    let metadata = view.groups.get(&METADATA_GROUP);
-    metadata.is_some_and(|members| members.ready.contains(&node) && !members.fit_to_lead.contains(&node))
+/// Whether a node's model differs from the cluster's.
+///
+/// This reads the node's fitness in the metadata group, where only the model matters. A leader that is unfit only because
+/// its graph indexes lag keeps its group: under load, the next leader would soon lag, too.
+fn has_wrong_model(view: &ClusterView, node: NodeId) -> bool {
+    let metadata_group = view.groups.get(&METADATA_GROUP);
+    metadata_group.is_some_and(|members| members.ready.contains(&node) && !members.fit_to_lead.contains(&node))
 }
 
-fn may_lead(view: &ClusterView, group: &Group, members: &GroupView, to: NodeId) -> bool {
-    let steady = group.r#move.is_none() && members.committed && !members.joint;
-    let fit_to_lead = view.usable(to) && members.fit_to_lead.contains(&to) && members.voters.contains(&to);
-    steady && fit_to_lead && view.disk_space(to) == DiskSpaceLevel::Ample
+/// Whether the leadership of `group` may be transferred to `node` now.
+fn may_lead(view: &ClusterView, group: &Group, members: &GroupView, node: NodeId) -> bool {
+    let is_membership_stable = group.r#move.is_none() && members.committed && !members.joint;
+    let is_eligible = view.is_usable(node) && members.fit_to_lead.contains(&node) && members.voters.contains(&node);
+    is_membership_stable && is_eligible && view.disk_space(node) == DiskSpaceLevel::Ample
 }

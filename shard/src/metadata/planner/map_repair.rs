@@ -1,33 +1,46 @@
-//! Corrects the map if it cancelled a move that the group has made. This happens when the step that cancels an unwanted move
-//! arrives late, after the move was wanted again and has continued.
+//! Repairs the cluster map if it has canceled a move that the Raft group has nevertheless completed.
+//!
+//! This happens when the step that cancels a move is delayed, and arrives after the move has become necessary again and has
+//! continued.
 
 use omma_proto::internal::v1::Group;
 use omma_proto::v1::MoveReason;
 
 use super::{ClusterView, MAX_MOVES, Step};
 
-/// Begins a move that the group has already made, so that the next step can end it.
+/// Starts a move that a group has already completed, so that the next round can finish it and thereby update the map.
 pub(super) fn begin(view: &ClusterView) -> Option<Step> {
-    let (moving, others): (Vec<&Group>, Vec<&Group>) = view.metadata.groups.iter().partition(|g| g.r#move.is_some());
-    let missing_move = |group: &Group| {
-        let members = view.groups.get(&group.group_id).filter(|m| m.committed && !m.joint)?;
-        let from = *group.replicas.iter().find(|id| !members.voters.contains(id))?;
-        let to = *members
-            .voters
-            .iter()
-            .find(|id| !group.replicas.contains(id) && view.node(**id).is_some())?;
-        let reason = view.must_leave(from).unwrap_or(MoveReason::Spread);
-        Some(Step::StartMove {
-            group: group.group_id,
-            from,
-            to,
-            reason,
-        })
-    };
-    others
-        .into_iter()
-        .filter(|_| moving.len() < MAX_MOVES)
-        .find_map(missing_move)
+    let groups = &view.metadata.groups;
+    let active_moves = groups.iter().filter(|group| group.r#move.is_some()).count();
+    if active_moves >= MAX_MOVES {
+        return None;
+    }
+
+    groups
+        .iter()
+        .filter(|group| group.r#move.is_none())
+        .find_map(|group| unrecorded_move(view, group))
+}
+
+/// Returns the move that explains a difference between a group's replicas in the map and its committed voters.
+fn unrecorded_move(view: &ClusterView, group: &Group) -> Option<Step> {
+    let members = view.groups.get(&group.group_id)?;
+    if !members.committed || members.joint {
+        return None;
+    }
+
+    let from = *group.replicas.iter().find(|id| !members.voters.contains(id))?;
+    let to = *members
+        .voters
+        .iter()
+        .find(|id| !group.replicas.contains(id) && view.node(**id).is_some())?;
+    let reason = view.eviction_reason(from).unwrap_or(MoveReason::Spread);
+    Some(Step::StartMove {
+        group: group.group_id,
+        from,
+        to,
+        reason,
+    })
 }
 
 #[cfg(test)]
@@ -39,12 +52,13 @@ mod tests {
     use omma_common::ids::NodeId;
     use omma_proto::internal::v1::{Metadata, Node, ReplicaMove};
 
-    /// The next steps for a group with these voters, if its map lists nodes 1, 2 and 3 of five.
-    fn next(voters: &[NodeId], current: Option<ReplicaMove>) -> (Option<Step>, Option<Step>) {
+    /// Returns the repair step and the move step for a group with these voters. The map places the group on nodes 1, 2
+    /// and 3 of five.
+    fn next(voters: &[NodeId], replica_move: Option<ReplicaMove>) -> (Option<Step>, Option<Step>) {
         let group = Group {
             group_id: 1,
             replicas: vec![1, 2, 3],
-            r#move: current,
+            r#move: replica_move,
             ..Group::default()
         };
         let nodes = (1..=5)
@@ -83,35 +97,27 @@ mod tests {
     #[test]
     fn a_move_that_the_group_has_made_is_added_to_the_map() {
         assert_eq!(next(&[1, 2, 3], None), (None, None));
-        let reason = MoveReason::Spread;
-        assert_eq!(
-            next(&[1, 2, 5], None),
-            (
-                Some(Step::StartMove {
-                    group: 1,
-                    from: 3,
-                    to: 5,
-                    reason
-                }),
-                None
-            )
-        );
-        let current = ReplicaMove {
+
+        let start = Step::StartMove {
+            group: 1,
+            from: 3,
+            to: 5,
+            reason: MoveReason::Spread,
+        };
+        assert_eq!(next(&[1, 2, 5], None), (Some(start), None));
+
+        let replica_move = ReplicaMove {
             from_node_id: 3,
             to_node_id: 5,
             ..ReplicaMove::default()
         };
-        assert_eq!(
-            next(&[1, 2, 5], Some(current)),
-            (
-                None,
-                Some(Step::FinishMove {
-                    group: 1,
-                    to: 5,
-                    done: true
-                })
-            )
-        );
+        let finish = Step::FinishMove {
+            group: 1,
+            to: 5,
+            done: true,
+        };
+        assert_eq!(next(&[1, 2, 5], Some(replica_move)), (None, Some(finish)));
+
         assert_eq!(
             next(&[1, 2, 9], None),
             (None, None),

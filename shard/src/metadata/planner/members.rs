@@ -1,4 +1,4 @@
-//! The metadata group's members: every node of the cluster is a learner, and a few vote.
+//! Plans the membership of the metadata group: a few nodes vote, and all other nodes are learners.
 
 use std::collections::BTreeSet;
 
@@ -13,34 +13,37 @@ use crate::metadata::nodes::is_active;
 
 /// The next change of the metadata group's members, or `None` if nothing needs to be done now.
 pub(super) fn next(view: &ClusterView, members: &GroupView) -> Option<Step> {
-    let change = |change| Some(members.change(METADATA_GROUP, change));
+    let change = |change| Some(members.change_step(METADATA_GROUP, change));
     if !members.committed {
         return None;
     }
     if members.joint {
         return change(Change::LeaveJoint(true));
     }
+
     let is_member = |id: &NodeId| members.voters.contains(id) || members.learners.contains(id);
     let missing = view
         .metadata
         .nodes
         .iter()
-        .find(|n| n.state() != NodeState::Replaced && !is_member(&n.node_id));
+        .find(|node| node.state() != NodeState::Replaced && !is_member(&node.node_id));
     if let Some(node) = missing {
         return change(Change::AddLearner(RaftNode {
             node_id: node.node_id,
             address: node.address.clone(),
         }));
     }
-    if let Some(stray) = members.learners.iter().find(|id| view.node(**id).is_none()) {
-        return change(Change::RemoveLearner(*stray));
+    if let Some(removed_node) = members.learners.iter().find(|id| view.node(**id).is_none()) {
+        return change(Change::RemoveLearner(*removed_node));
     }
+
     let voters = target_voters(view, members);
-    // A majority of them must respond. Otherwise the change would never be committed, nor anything after it.
-    let can_decide = voters.intersection(&members.ready).count() * 2 > voters.len();
-    if voters == members.voters || !can_decide {
+    // A majority of the new voters must respond. Otherwise the change would never be committed, nor anything after it.
+    let has_quorum = voters.intersection(&members.ready).count() * 2 > voters.len();
+    if voters == members.voters || !has_quorum {
         return None;
     }
+
     if !voters.contains(&members.leader)
         && let Some(next_leader) = voters
             .iter()
@@ -63,7 +66,7 @@ fn target_voters(view: &ClusterView, members: &GroupView) -> BTreeSet<NodeId> {
 
     // A voter that is away for a short time stays. A learner must have caught up before it votes.
     let is_voter = |id: NodeId| members.voters.contains(&id);
-    let is_ready = |id: NodeId| view.usable(id) && members.ready.contains(&id);
+    let is_ready = |id: NodeId| view.is_usable(id) && members.ready.contains(&id);
     candidates.retain(|node| is_voter(node.node_id) || is_ready(node.node_id));
     // The leader comes first, so that it need not hand over.
     candidates.sort_by_key(|node| {
@@ -75,9 +78,9 @@ fn target_voters(view: &ClusterView, members: &GroupView) -> BTreeSet<NodeId> {
         .map(|node| node.node_id)
         .collect();
 
-    // Voters that should leave fill the remaining places: first those that respond, then silent ones, then replaced ones.
+    // Voters that should leave fill the remaining places: first those that respond, then unreachable ones, then replaced ones.
     let mut leaving: Vec<NodeId> = members.voters.difference(&voters).copied().collect();
-    let is_replaced = |id| view.must_leave(id) == Some(MoveReason::Replaced);
+    let is_replaced = |id| view.eviction_reason(id) == Some(MoveReason::Replaced);
     leaving.sort_by_key(|id| (is_replaced(*id), view.health(*id), *id));
     leaving.truncate(size - voters.len());
     voters.extend(leaving);
@@ -92,8 +95,8 @@ mod tests {
     use crate::metadata::planner::NodeView;
     use omma_proto::internal::v1::{ChangeMembersRequest, DiskSpaceLevel, Metadata};
 
-    /// The next step if three nodes vote, two of them are being drained, and the third one has this health.
-    fn next_while(third: Health) -> Option<Step> {
+    /// The next step if three nodes vote, two of them are being drained, and the third_node_health one has this health.
+    fn next_step(third_node_health: Health) -> Option<Step> {
         let state = |id| if id < 3 { NodeState::Draining } else { NodeState::Active };
         let nodes = (1..=3).map(|id| Node {
             node_id: id,
@@ -104,20 +107,14 @@ mod tests {
             nodes: nodes.collect(),
             ..Metadata::default()
         };
-        let health = |id| if id < 3 { Health::Up } else { third };
-        let seen: BTreeMap<_, _> = (1..=3)
-            .map(|id| {
-                (
-                    id,
-                    NodeView {
-                        health: health(id),
-                        groups_on_disk: BTreeSet::new(),
-                        disk_space: DiskSpaceLevel::Ample,
-                        feature_level: 0,
-                    },
-                )
-            })
-            .collect();
+        let health = |id| if id < 3 { Health::Up } else { third_node_health };
+        let node_view = |id| NodeView {
+            health: health(id),
+            groups_on_disk: BTreeSet::new(),
+            disk_space: DiskSpaceLevel::Ample,
+            feature_level: 0,
+        };
+        let node_views: BTreeMap<_, _> = (1..=3).map(|id| (id, node_view(id))).collect();
         let members = GroupView {
             leader: 2,
             stable_leader: true,
@@ -132,7 +129,7 @@ mod tests {
         };
         let view = ClusterView {
             metadata: &metadata,
-            nodes: &seen,
+            nodes: &node_views,
             groups: &BTreeMap::new(),
             may_transfer: true,
         };
@@ -140,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_node_never_becomes_the_only_voter() {
+    fn an_unreachable_node_never_becomes_the_only_voter() {
         let transfer = |to| {
             let change = Some(Change::TransferTo(to));
             Some(Step::ChangeMembers(ChangeMembersRequest {
@@ -149,8 +146,8 @@ mod tests {
                 change,
             }))
         };
-        assert_eq!(next_while(Health::Up), transfer(3));
-        assert_eq!(next_while(Health::Away), None, "it may come back");
-        assert_eq!(next_while(Health::Lost), transfer(1), "a majority must answer");
+        assert_eq!(next_step(Health::Up), transfer(3));
+        assert_eq!(next_step(Health::Away), None, "it may come back");
+        assert_eq!(next_step(Health::Lost), transfer(1), "a majority must respond");
     }
 }

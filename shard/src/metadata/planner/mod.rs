@@ -1,14 +1,17 @@
-//! Decides which nodes get replicas. Pure: it computes the next steps from a view of the cluster.
+//! Decides which nodes get replicas. The planner is a pure function from a view of the cluster to the next steps.
 //!
-//! The metadata leader repeatedly observes the cluster, calls [`plan`] and runs its steps. All progress is in replicated
-//! data: the cluster map with its moves, and each group's members. So a new leader can continue, and lost, late or repeated
-//! steps do no harm.
+//! The metadata leader runs a reconciliation loop: it observes the cluster, calls [`plan`] and executes the steps. All
+//! progress is recorded in replicated data, namely the cluster map and each group's Raft membership. A new leader can
+//! therefore continue where the old one stopped, and lost, delayed or duplicated steps do no harm.
 //!
-//! A replica moves in four steps. The map gets the move (`StartMove`). The receiving node becomes a learner of the group and
-//! catches up (`AddLearner`). It replaces the old replica among the voters (`SetVoters`, after `TransferTo` if the old one
-//! leads). The map gets the new replica (`FinishMove`). No group ever has fewer voters than replicas.
+//! A replica moves in four steps, during which its group never has fewer voters than the replication factor:
 //!
-//! The map also contains slot moves, which `node/slots.rs` carries out.
+//! 1. `StartMove` records the move in the map.
+//! 2. `AddLearner` makes the target node a learner of the group, which then catches up.
+//! 3. `SetVoters` replaces the old replica with the new one. If the old one is the leader, `TransferTo` comes first.
+//! 4. `FinishMove` records the new replica in the map.
+//!
+//! The planner also starts slot moves, which `node/slots.rs` carries out.
 
 mod first;
 mod groups;
@@ -37,62 +40,60 @@ pub(crate) use first::{first_placement, metadata_members};
 
 use super::nodes::{is_active, is_placed_on};
 
-/// Most replica moves at a time, in the whole cluster. Each node receives one replica at a time.
+/// Maximum number of concurrent replica moves in the cluster. Each node receives one replica at a time.
 const MAX_MOVES: usize = 4;
 
-/// Whether a node answers. A greater value is worse.
+/// Whether a node responds to the metadata leader, ordered from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Health {
-    /// The node answers.
+    /// The node responds.
     Up,
-    /// The node has been silent for a short time. Nothing moves because of it.
+    /// The node has been unreachable for a short time. Its replicas stay where they are.
     Away,
-    /// The node has been silent for so long that its replicas are rebuilt elsewhere.
+    /// The node has been unreachable for so long that its replicas are rebuilt elsewhere.
     Lost,
 }
 
 /// What the metadata leader knows of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct NodeView {
-    /// Whether it answers.
     pub(crate) health: Health,
-    /// Shard groups with data on its disk, as it last reported.
+    /// The shard groups that have data on the node's disk, as last reported.
     pub(crate) groups_on_disk: BTreeSet<GroupId>,
-    /// Its free disk space, as it last reported.
+    /// The node's free disk space, as last reported.
     pub(crate) disk_space: DiskSpaceLevel,
-    /// The highest feature level that it knows, as it last reported; 0 if it never did.
+    /// The highest feature level that the node supports, or 0 if it has never reported one.
     pub(crate) feature_level: u32,
 }
 
 /// A group, as its leader sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct GroupView {
-    /// Its leader.
     pub(crate) leader: NodeId,
-    /// Whether it has led for a while.
+    /// Whether the leader has been in office for some time.
     pub(crate) stable_leader: bool,
-    /// Log index of the newest members.
+    /// The log index of the latest membership.
     pub(crate) members_index: u64,
-    /// Whether these members are committed.
+    /// Whether the latest membership is committed.
     pub(crate) committed: bool,
-    /// Whether there are two sets of voters: a change is in progress, or was interrupted.
+    /// Whether the group is in joint consensus, because a membership change is in progress or was interrupted.
     pub(crate) joint: bool,
     /// Members that vote.
     pub(crate) voters: BTreeSet<NodeId>,
     /// Members that only replicate.
     pub(crate) learners: BTreeSet<NodeId>,
-    /// Members that answer and have caught up.
+    /// Members that respond and have caught up.
     pub(crate) ready: BTreeSet<NodeId>,
-    /// Ready members that would accept images as the leader: they have the cluster's model, and their graphs are not far
-    /// behind. In the metadata group only the model counts.
+    /// Ready members that would accept images as the leader: they have the cluster's model, and their graph indexes are not
+    /// far behind. In the metadata group, only the model matters.
     pub(crate) fit_to_lead: BTreeSet<NodeId>,
     /// Number of images.
     pub(crate) images: u64,
 }
 
 impl GroupView {
-    /// A change that is planned for the current members of this `group`.
-    fn change(&self, group: GroupId, change: Change) -> Step {
+    /// Returns a step that applies `change` to `group`, provided that its membership is still the one in this view.
+    fn change_step(&self, group: GroupId, change: Change) -> Step {
         let members_index = self.members_index;
         Step::ChangeMembers(ChangeMembersRequest {
             group_id: group,
@@ -102,21 +103,23 @@ impl GroupView {
     }
 }
 
-/// Everything that decisions depend on.
+/// The input of the planner.
 #[derive(Debug, Clone)]
 pub(crate) struct ClusterView<'a> {
     /// The replicated metadata.
     pub(crate) metadata: &'a Metadata,
-    /// All nodes of the metadata.
+    /// The observed state of every node in the metadata.
     pub(crate) nodes: &'a BTreeMap<NodeId, NodeView>,
-    /// Groups whose leader answers, including the metadata group.
+    /// Groups whose leader responds, including the metadata group.
     pub(crate) groups: &'a BTreeMap<GroupId, GroupView>,
-    /// Whether leadership may move now. There is a shortest time between two transfers.
+    /// Whether leadership may be transferred now. Transfers are rate-limited.
     pub(crate) may_transfer: bool,
 }
 
-/// What to do next. Late and repeated steps have no effect: changes of members name the members that they were planned for,
-/// changes of the map its epoch.
+/// An action for the metadata leader to execute.
+///
+/// Delayed and duplicated steps have no effect, because each carries the version that it was planned for: the log index of
+/// the membership, or the epoch of the map.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Step {
     /// Adds a move to the map.
@@ -126,7 +129,7 @@ pub(crate) enum Step {
         to: NodeId,
         reason: MoveReason,
     },
-    /// Ends the move to that node: it is done, or cancelled.
+    /// Ends the move to the node `to`, which has either completed (`done`) or been canceled.
     FinishMove { group: GroupId, to: NodeId, done: bool },
     /// Changes a group's members, or moves its leadership.
     ChangeMembers(ChangeMembersRequest),
@@ -150,60 +153,62 @@ pub(crate) enum Step {
     RaiseFeatureLevel { feature_level: u32 },
 }
 
-/// The next steps. Each group and each node is part of one step at most, so all steps can run at once.
+/// Returns the next steps. Each group and each node takes part in at most one of them, so they can run concurrently.
 pub(crate) fn plan(view: &ClusterView) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     for group in &view.metadata.groups {
-        steps.extend(
-            view.groups
-                .get(&group.group_id)
-                .and_then(|members| move_step::next(view, group, members)),
-        );
+        if let Some(members) = view.groups.get(&group.group_id) {
+            steps.extend(move_step::next(view, group, members));
+        }
     }
-    steps.extend(
-        view.groups
-            .get(&METADATA_GROUP)
-            .and_then(|members| members::next(view, members)),
-    );
-    steps.extend(
-        view.metadata
-            .nodes
-            .iter()
-            .filter_map(|node| next_for_leaving_node(view, node)),
-    );
-    // This also happens while moves are paused: it copies nothing, and writes wait for it.
-    steps.extend(leadership::leave_refusing_node(view));
-    match map_repair::begin(view) {
-        Some(step) => steps.push(step),
-        None if view.metadata.moves_paused => {}
-        None => steps.extend(spread::begin(view)),
+    if let Some(members) = view.groups.get(&METADATA_GROUP) {
+        steps.extend(members::next(view, members));
     }
-    if !steps
+    for node in &view.metadata.nodes {
+        steps.extend(next_for_leaving_node(view, node));
+    }
+
+    // This runs even while moves are paused: it copies no data, and writes are blocked until it happens.
+    steps.extend(leadership::transfer_from_unwritable_node(view));
+
+    if let Some(repair) = map_repair::begin(view) {
+        steps.push(repair);
+    } else if !view.metadata.moves_paused {
+        steps.extend(spread::start_moves(view));
+    }
+
+    let starts_or_ends_move = steps
         .iter()
-        .any(|s| matches!(s, Step::StartMove { .. } | Step::FinishMove { .. }))
-    {
+        .any(|step| matches!(step, Step::StartMove { .. } | Step::FinishMove { .. }));
+    if !starts_or_ends_move {
         steps.extend(groups::next(view));
     }
     if steps.is_empty() && !view.metadata.moves_paused {
-        steps.extend(spread::prefer(view).or_else(|| leadership::return_to_preferred(view)));
+        steps.extend(spread::balance_preferred_leaders(view).or_else(|| leadership::return_to_preferred(view)));
     }
+
     // This comes last, because it does not change the map's epoch.
     steps.extend(upgrade::next(view));
     steps
 }
 
-/// The next step for a draining or replaced node that has no replicas left.
+/// Returns the final step for a draining or replaced node, once it has no replicas and votes in no group.
 fn next_for_leaving_node(view: &ClusterView, node: &Node) -> Option<Step> {
     let node_id = node.node_id;
-    let votes = view.groups.get(&METADATA_GROUP).is_none_or(|m| !m.committed)
-        || view.groups.values().any(|m| m.voters.contains(&node_id));
-    if votes || view.metadata.groups.iter().any(|g| is_placed_on(g, node_id)) {
+    let metadata_voters_are_known = view
+        .groups
+        .get(&METADATA_GROUP)
+        .is_some_and(|members| members.committed);
+    let is_voter = view.groups.values().any(|members| members.voters.contains(&node_id));
+    let has_replicas = view.metadata.groups.iter().any(|group| is_placed_on(group, node_id));
+    if !metadata_voters_are_known || is_voter || has_replicas {
         return None;
     }
-    let known = view.nodes.get(&node_id)?;
+
+    let observed = view.nodes.get(&node_id)?;
     match node.state() {
-        // A silent node cannot report what is on its disk. Nothing there is needed any more.
-        NodeState::Draining if known.groups_on_disk.is_empty() || known.health != Health::Up => {
+        // An unreachable node cannot report what is on its disk, but none of that is needed anymore.
+        NodeState::Draining if observed.groups_on_disk.is_empty() || observed.health != Health::Up => {
             Some(Step::Drained { node: node_id })
         }
         NodeState::Replaced => Some(Step::Remove { node: node_id }),
@@ -213,28 +218,28 @@ fn next_for_leaving_node(view: &ClusterView, node: &Node) -> Option<Step> {
 
 impl ClusterView<'_> {
     fn node(&self, node_id: NodeId) -> Option<&Node> {
-        self.metadata.nodes.iter().find(|n| n.node_id == node_id)
+        self.metadata.nodes.iter().find(|node| node.node_id == node_id)
     }
 
     fn health(&self, node_id: NodeId) -> Health {
-        self.nodes.get(&node_id).map_or(Health::Away, |n| n.health)
+        self.nodes.get(&node_id).map_or(Health::Away, |node| node.health)
     }
 
-    /// The node's free disk space; `Ample` if it never reported any.
+    /// Returns the node's free disk space, or `Ample` if it has never reported any.
     fn disk_space(&self, node_id: NodeId) -> DiskSpaceLevel {
-        match self.nodes.get(&node_id).map(|n| n.disk_space) {
+        match self.nodes.get(&node_id).map(|node| node.disk_space) {
             None | Some(DiskSpaceLevel::Unspecified) => DiskSpaceLevel::Ample,
             Some(disk_space) => disk_space,
         }
     }
 
     /// Whether the node may get or keep a replica.
-    fn usable(&self, node_id: NodeId) -> bool {
+    fn is_usable(&self, node_id: NodeId) -> bool {
         self.node(node_id).is_some_and(is_active) && self.health(node_id) == Health::Up
     }
 
-    /// Why replicas must leave the node, if they must.
-    fn must_leave(&self, node_id: NodeId) -> Option<MoveReason> {
+    /// Returns why replicas must be moved off the node, or `None` if they may stay.
+    fn eviction_reason(&self, node_id: NodeId) -> Option<MoveReason> {
         match self.node(node_id).map(Node::state) {
             None | Some(NodeState::Replaced) => Some(MoveReason::Replaced),
             Some(NodeState::Draining | NodeState::Drained) => Some(MoveReason::Drain),
@@ -245,10 +250,10 @@ impl ClusterView<'_> {
 }
 
 impl Step {
-    /// The metadata command of a step that changes the map; `None` if it changes a group's members. `epoch` is the epoch of
-    /// the map for which the step was planned.
+    /// Returns the metadata command that executes this step, or `None` if the step changes a group's membership instead.
+    /// `epoch` is the epoch of the map that the step was planned for.
     pub(crate) fn command(&self, epoch: u64, now: Option<prost_types::Timestamp>) -> Option<Command> {
-        Some(match *self {
+        let command = match *self {
             Self::AddGroup { ref replicas } => Command::AddGroup(AddGroup {
                 replicas: replicas.clone(),
                 epoch,
@@ -267,7 +272,7 @@ impl Step {
                 to,
                 reason,
             } => {
-                let new = ReplicaMove {
+                let replica_move = ReplicaMove {
                     from_node_id: from,
                     to_node_id: to,
                     reason: reason.into(),
@@ -275,7 +280,7 @@ impl Step {
                 };
                 Command::BeginMove(BeginMove {
                     group_id: group,
-                    r#move: Some(new),
+                    r#move: Some(replica_move),
                     epoch,
                 })
             }
@@ -298,7 +303,8 @@ impl Step {
                 Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level })
             }
             Self::Remove { node } => Command::RemoveNode(RemoveNode { node_id: node }),
-            _ => return None,
-        })
+            Self::ChangeMembers(_) => return None,
+        };
+        Some(command)
     }
 }

@@ -1,4 +1,4 @@
-//! The next step of a group's replica move.
+//! Advances the replica move of a shard group by one step.
 
 use omma_common::ids::NodeId;
 use omma_proto::internal::v1::change_members_request::Change;
@@ -8,90 +8,114 @@ use omma_proto::v1::MoveReason;
 use super::{ClusterView, GroupView, Health, Step};
 use crate::metadata::nodes::is_active;
 
-/// `None` if nothing is to be done now.
+/// Returns the next step for a group, or `None` if there is nothing to do or the move has to wait.
 pub(super) fn next(view: &ClusterView, group: &Group, members: &GroupView) -> Option<Step> {
-    let id = group.group_id;
+    let group_id = group.group_id;
+    let change = |change| Some(members.change_step(group_id, change));
     if !members.committed {
         return None;
     }
     if members.joint {
-        return Some(members.change(id, Change::LeaveJoint(true)));
+        return change(Change::LeaveJoint(true));
     }
-    let coming = group.r#move.as_ref().map(|m| m.to_node_id);
-    // This learner belongs to a move that was cancelled just when it began.
-    if let Some(stray) = members.learners.iter().find(|l| Some(**l) != coming) {
-        return Some(members.change(id, Change::RemoveLearner(*stray)));
+
+    // Any learner but the target is left over from a move that was canceled just as it began.
+    let target = group.r#move.as_ref().map(|replica_move| replica_move.to_node_id);
+    if let Some(leftover) = members.learners.iter().find(|learner| Some(**learner) != target) {
+        return change(Change::RemoveLearner(*leftover));
     }
-    let current = group.r#move.as_ref()?;
-    let (from, to) = (current.from_node_id, current.to_node_id);
-    let (is_learner, is_voter) = (members.learners.contains(&to), members.voters.contains(&to));
-    if is_voter && !members.voters.contains(&from) {
-        return Some(Step::FinishMove {
-            group: id,
+
+    let replica_move = group.r#move.as_ref()?;
+    let from = replica_move.from_node_id;
+    let to = replica_move.to_node_id;
+    let target_is_learner = members.learners.contains(&to);
+    let target_is_voter = members.voters.contains(&to);
+    let finish = |done| {
+        Some(Step::FinishMove {
+            group: group_id,
             to,
-            done: true,
-        });
+            done,
+        })
+    };
+    if target_is_voter && !members.voters.contains(&from) {
+        return finish(true);
     }
-    if !is_voter && !is_wanted(view, current) {
-        // The learner leaves the group first, so that no late step can make it a voter.
-        return Some(match is_learner {
-            true => members.change(id, Change::RemoveLearner(to)),
-            false => Step::FinishMove {
-                group: id,
-                to,
-                done: false,
-            },
-        });
+    if !target_is_voter && !should_continue(view, replica_move) {
+        // The learner leaves the group first, so that no delayed step can make it a voter.
+        if target_is_learner {
+            return change(Change::RemoveLearner(to));
+        }
+        return finish(false);
     }
+
     if view.metadata.moves_paused {
         return None;
     }
-    if !is_learner {
+    if !target_is_learner {
         let address = view.node(to)?.address.clone();
-        return Some(members.change(id, Change::AddLearner(RaftNode { node_id: to, address })));
+        return change(Change::AddLearner(RaftNode { node_id: to, address }));
     }
+    change(promote_target(view, group, members, replica_move)?)
+}
+
+/// Returns the change that replaces the source of a move with its target among the voters, or the leadership transfer that
+/// must precede it. Returns `None` while the target or the next leader is not ready.
+fn promote_target(
+    view: &ClusterView,
+    group: &Group,
+    members: &GroupView,
+    replica_move: &ReplicaMove,
+) -> Option<Change> {
+    let from = replica_move.from_node_id;
+    let to = replica_move.to_node_id;
     let mut voters = members.voters.clone();
     voters.remove(&from);
-    // The next leader should accept images, too. If the present one does not either, waiting may never end: all are under the same
-    // load.
-    let leader_is_fit = members.fit_to_lead.contains(&from);
-    // A group's only replica leads at once.
-    let needed = if voters.is_empty() && leader_is_fit {
+
+    // The next leader must be fit to lead only if the source is. Otherwise the wait might never end, because all replicas
+    // are under the same load.
+    let needs_fit_leader = members.fit_to_lead.contains(&from);
+    // If the group has a single replica, the target becomes the leader at once.
+    let eligible = if voters.is_empty() && needs_fit_leader {
         &members.fit_to_lead
     } else {
         &members.ready
     };
-    if !needed.contains(&to) {
+    if !eligible.contains(&to) {
         return None;
     }
+
     if members.leader == from && !voters.is_empty() {
         let can_lead =
             |id: &&NodeId| voters.contains(*id) && members.ready.contains(*id) && view.health(**id) == Health::Up;
         let mut candidates = group.replicas.iter().filter(can_lead);
-        let fit = candidates.clone().find(|id| members.fit_to_lead.contains(*id));
-        let next_leader = fit.or_else(|| candidates.next().filter(|_| !leader_is_fit))?;
-        return Some(members.change(id, Change::TransferTo(*next_leader)));
+        let next_leader = match candidates.clone().find(|id| members.fit_to_lead.contains(*id)) {
+            Some(fit_candidate) => fit_candidate,
+            None if needs_fit_leader => return None,
+            None => candidates.next()?,
+        };
+        return Some(Change::TransferTo(*next_leader));
     }
+
     voters.insert(to);
-    let voters = NodeSet {
-        node_ids: voters.into_iter().collect(),
-    };
-    Some(members.change(id, Change::SetVoters(voters)))
+    let node_ids = voters.into_iter().collect();
+    Some(Change::SetVoters(NodeSet { node_ids }))
 }
 
-/// Whether an unfinished move should continue.
-fn is_wanted(view: &ClusterView, current: &ReplicaMove) -> bool {
-    let receives =
-        view.node(current.to_node_id).is_some_and(is_active) && view.health(current.to_node_id) != Health::Lost;
-    let from = current.from_node_id;
-    receives
-        && match current.reason() {
-            // The old node may have returned, or may stay after all.
-            MoveReason::Away | MoveReason::Drain => {
-                view.must_leave(from).is_some() || view.health(from) == Health::Away
-            }
-            _ => true,
+/// Whether an unfinished move is still possible and still necessary.
+fn should_continue(view: &ClusterView, replica_move: &ReplicaMove) -> bool {
+    let from = replica_move.from_node_id;
+    let to = replica_move.to_node_id;
+    if !view.node(to).is_some_and(is_active) || view.health(to) == Health::Lost {
+        return false;
+    }
+
+    match replica_move.reason() {
+        // The source may have come back, or its drain may have been canceled.
+        MoveReason::Away | MoveReason::Drain => {
+            view.eviction_reason(from).is_some() || view.health(from) == Health::Away
         }
+        _ => true,
+    }
 }
 
 #[cfg(test)]
@@ -104,7 +128,7 @@ mod tests {
 
     /// The next step while the replica of the leader, node 1, moves to node 4. All members are ready.
     fn next_step(replicas: &[NodeId], fit_to_lead: &[NodeId]) -> Option<Step> {
-        let current = ReplicaMove {
+        let replica_move = ReplicaMove {
             from_node_id: 1,
             to_node_id: 4,
             ..ReplicaMove::default()
@@ -112,7 +136,7 @@ mod tests {
         let group = Group {
             group_id: 1,
             replicas: replicas.to_vec(),
-            r#move: Some(current),
+            r#move: Some(replica_move),
             ..Group::default()
         };
         let nodes = (1..=4)
@@ -138,50 +162,44 @@ mod tests {
             fit_to_lead: fit_to_lead.iter().copied().collect(),
             images: 0,
         };
-        let up = |id| {
-            let (groups_on_disk, disk_space) = (BTreeSet::new(), DiskSpaceLevel::Ample);
-            (
-                id,
-                NodeView {
-                    health: Health::Up,
-                    groups_on_disk,
-                    disk_space,
-                    feature_level: 0,
-                },
-            )
+        let healthy = NodeView {
+            health: Health::Up,
+            groups_on_disk: BTreeSet::new(),
+            disk_space: DiskSpaceLevel::Ample,
+            feature_level: 0,
         };
-        let nodes: BTreeMap<NodeId, NodeView> = (1..=4).map(up).collect();
+        let nodes: BTreeMap<NodeId, NodeView> = (1..=4).map(|id| (id, healthy.clone())).collect();
         let groups = BTreeMap::from([(1, members.clone())]);
-        next(
-            &ClusterView {
-                metadata: &metadata,
-                nodes: &nodes,
-                groups: &groups,
-                may_transfer: true,
-            },
-            &group,
-            &members,
-        )
+        let view = ClusterView {
+            metadata: &metadata,
+            nodes: &nodes,
+            groups: &groups,
+            may_transfer: true,
+        };
+        next(&view, &group, &members)
     }
 
     #[test]
     fn only_a_replica_that_is_fit_to_lead_takes_over() {
-        let changes_to = |step: Option<Step>| match step? {
+        let membership_change = |step: Option<Step>| match step? {
             Step::ChangeMembers(request) => request.change,
             other => panic!("{other:?}"),
         };
         assert_eq!(
-            changes_to(next_step(&[1, 2, 3], &[1, 3, 4])),
+            membership_change(next_step(&[1, 2, 3], &[1, 3, 4])),
             Some(Change::TransferTo(3))
         );
         assert_eq!(next_step(&[1, 2, 3], &[1, 4]), None, "the others are only ready");
         assert_eq!(
-            changes_to(next_step(&[1, 2, 3], &[])),
+            membership_change(next_step(&[1, 2, 3], &[])),
             Some(Change::TransferTo(2)),
             "the leader is no better"
         );
         assert_eq!(next_step(&[1], &[1]), None, "it would lead at once");
         let voters = NodeSet { node_ids: vec![4] };
-        assert_eq!(changes_to(next_step(&[1], &[1, 4])), Some(Change::SetVoters(voters)));
+        assert_eq!(
+            membership_change(next_step(&[1], &[1, 4])),
+            Some(Change::SetVoters(voters))
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Chooses which moves to begin: first away from nodes that replicas must leave, then to nodes with fewer replicas.
+//! Chooses which replica moves to start. Evicting replicas from draining, replaced and lost nodes takes priority over
+//! balancing them across zones and nodes.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,239 +8,308 @@ use omma_common::ids::{GroupId, NodeId};
 use omma_proto::internal::v1::{Group, Node};
 use omma_proto::v1::MoveReason;
 
-use super::{ClusterView, Health, MAX_MOVES, Step};
+use super::{ClusterView, GroupView, Health, MAX_MOVES, Step};
 use crate::metadata::nodes::is_active;
 
-/// The placement after all current moves.
+/// A move balances two nodes only if their counts differ by at least this much. With less, it would just swap their roles.
+const MIN_IMBALANCE: usize = 2;
+
+/// The load of a node, ordered by replicas and then by images.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Load {
+    replicas: usize,
+    images: u64,
+}
+
+/// A move of a group's replica from one node to another.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Move {
+    pub(super) group: GroupId,
+    pub(super) from: NodeId,
+    pub(super) to: NodeId,
+}
+
+impl Move {
+    fn start(self, reason: MoveReason) -> Step {
+        let Self { group, from, to } = self;
+        Step::StartMove {
+            group,
+            from,
+            to,
+            reason,
+        }
+    }
+}
+
+/// How much a move improves the placement. Greater is better, and the fields are in order of priority.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Benefit {
+    zones_gained: i64,
+    /// How many more replicas the source has than the target.
+    imbalance: i64,
+    target_images: Reverse<u64>,
+}
+
+/// Where the replicas will be once all moves in progress have completed.
 pub(super) struct Placement<'a> {
     zones: BTreeMap<NodeId, &'a str>,
     groups: BTreeMap<GroupId, BTreeSet<NodeId>>,
-    /// Replicas and images of each node that can take more.
-    load: BTreeMap<NodeId, (usize, u64)>,
+    /// Contains only the nodes that can receive replicas.
+    loads: BTreeMap<NodeId, Load>,
 }
 
 impl<'a> Placement<'a> {
-    pub(super) fn of(view: &ClusterView<'a>) -> Self {
-        let mut placement = Self::new(&view.metadata.nodes, |id| view.usable(id));
-        for group in &view.metadata.groups {
-            let mut replicas: BTreeSet<NodeId> = group.replicas.iter().copied().collect();
-            if let Some(m) = &group.r#move {
-                replicas.remove(&m.from_node_id);
-                replicas.insert(m.to_node_id);
-            }
-            placement.add(group.group_id, replicas, images(view, group.group_id));
-        }
-        placement
-    }
-
-    /// Without groups.
-    pub(super) fn new(nodes: &'a [Node], usable: impl Fn(NodeId) -> bool) -> Self {
+    /// Creates a placement without groups.
+    pub(super) fn new(nodes: &'a [Node], is_usable: impl Fn(NodeId) -> bool) -> Self {
         Self {
-            zones: nodes.iter().map(|n| (n.node_id, n.zone.as_str())).collect(),
+            zones: nodes.iter().map(|node| (node.node_id, node.zone.as_str())).collect(),
             groups: BTreeMap::new(),
-            load: nodes
+            loads: nodes
                 .iter()
-                .filter(|n| usable(n.node_id))
-                .map(|n| (n.node_id, (0, 0)))
+                .filter(|node| is_usable(node.node_id))
+                .map(|node| (node.node_id, Load::default()))
                 .collect(),
         }
     }
 
-    pub(super) fn add(&mut self, group: GroupId, replicas: BTreeSet<NodeId>, images: u64) {
+    pub(super) fn from_view(view: &ClusterView<'a>) -> Self {
+        let mut placement = Self::new(&view.metadata.nodes, |id| view.is_usable(id));
+        for group in &view.metadata.groups {
+            let mut replicas: BTreeSet<NodeId> = group.replicas.iter().copied().collect();
+            if let Some(replica_move) = &group.r#move {
+                replicas.remove(&replica_move.from_node_id);
+                replicas.insert(replica_move.to_node_id);
+            }
+            placement.add_group(group.group_id, replicas, image_count(view, group.group_id));
+        }
+        placement
+    }
+
+    pub(super) fn add_group(&mut self, group: GroupId, replicas: BTreeSet<NodeId>, images: u64) {
         for replica in &replicas {
-            if let Some((count, sum)) = self.load.get_mut(replica) {
-                *count += 1;
-                *sum += images;
+            if let Some(load) = self.loads.get_mut(replica) {
+                load.replicas += 1;
+                load.images += images;
             }
         }
         self.groups.insert(group, replicas);
     }
 
-    fn zones_of(&self, replicas: impl Iterator<Item = NodeId>) -> usize {
-        replicas
-            .map(|r| self.zones.get(&r).copied().unwrap_or_default())
-            .collect::<BTreeSet<_>>()
-            .len()
+    fn zone_count(&self, nodes: impl Iterator<Item = NodeId>) -> usize {
+        let zones: BTreeSet<&str> = nodes
+            .map(|node| self.zones.get(&node).copied().unwrap_or_default())
+            .collect();
+        zones.len()
     }
 
-    /// In how many zones a group is after its replica moves from `from` to `to`.
-    fn zones_after(&self, group: GroupId, from: NodeId, to: NodeId) -> usize {
-        let replicas = self.groups.get(&group).into_iter().flatten().copied();
-        self.zones_of(replicas.filter(|r| *r != from).chain([to]))
+    /// Returns the number of zones that a group would span after a move.
+    fn zone_count_after(&self, candidate: Move) -> usize {
+        let replicas = self.groups.get(&candidate.group).into_iter().flatten().copied();
+        self.zone_count(
+            replicas
+                .filter(|replica| *replica != candidate.from)
+                .chain([candidate.to]),
+        )
     }
 
-    /// Nodes that could take a replica of `group`.
+    /// Returns the usable nodes that have no replica of `group`.
     fn possible_targets(&self, group: GroupId) -> impl Iterator<Item = NodeId> {
         let replicas = self.groups.get(&group);
-        self.load
+        self.loads
             .keys()
             .copied()
-            .filter(move |n| replicas.is_none_or(|r| !r.contains(n)))
+            .filter(move |node| replicas.is_none_or(|replicas| !replicas.contains(node)))
     }
 
-    /// The best node for a replica of `group` that must leave `from`: most zones, then fewest replicas, then fewest images.
-    fn best_target(&self, group: GroupId, from: NodeId) -> Option<NodeId> {
-        let rank = |to: &NodeId| {
-            (
-                Reverse(self.zones_after(group, from, *to)),
-                self.load.get(to).copied(),
-                *to,
-            )
-        };
-        self.possible_targets(group).min_by_key(rank)
+    /// Returns the best move for a replica that must leave `from`: the one that keeps the group in the most zones, and then
+    /// the one whose target has the lowest load.
+    fn best_eviction(&self, group: GroupId, from: NodeId) -> Option<Move> {
+        self.possible_targets(group)
+            .map(|to| Move { group, from, to })
+            .min_by_key(|candidate| {
+                let zone_count = self.zone_count_after(*candidate);
+                let load = self.loads.get(&candidate.to).copied();
+                (Reverse(zone_count), load, candidate.to)
+            })
     }
 
-    /// The move that improves the placement most, if any does. It puts a group into more zones; or it takes a replica from a
-    /// node that has at least two more than the target, without losing a zone.
-    pub(super) fn best_move(&self, movable: impl Fn(GroupId) -> bool) -> Option<(GroupId, NodeId, NodeId)> {
-        let mut best = None;
-        for (&group, replicas) in self.groups.iter().filter(|(g, _)| movable(**g)) {
-            let zones = self.zones_of(replicas.iter().copied());
+    /// Returns the move that improves the placement most, if any does. A move is an improvement if it spreads a group over
+    /// more zones, or if it balances the replicas of two nodes without losing a zone.
+    pub(super) fn best_move(&self, is_movable: impl Fn(GroupId) -> bool) -> Option<Move> {
+        let mut best: Option<(Benefit, Move)> = None;
+        for (&group, replicas) in self.groups.iter().filter(|(group, _)| is_movable(**group)) {
+            let zone_count = self.zone_count(replicas.iter().copied());
             for &from in replicas {
-                let Some(&(have, _)) = self.load.get(&from) else {
-                    continue;
-                };
+                let Some(source) = self.loads.get(&from) else { continue };
                 for to in self.possible_targets(group) {
-                    let (get, images) = self.load.get(&to).copied().unwrap_or_default();
-                    let gained = self.zones_after(group, from, to) as i64 - zones as i64;
-                    let evened = have as i64 - get as i64;
-                    if gained > 0 || (gained == 0 && evened >= 2) {
-                        let worth = (gained, evened, Reverse(images));
-                        if best.as_ref().is_none_or(|(w, _)| worth > *w) {
-                            best = Some((worth, (group, from, to)));
-                        }
+                    let candidate = Move { group, from, to };
+                    let target = self.loads.get(&to).copied().unwrap_or_default();
+                    let benefit = Benefit {
+                        zones_gained: self.zone_count_after(candidate) as i64 - zone_count as i64,
+                        imbalance: source.replicas as i64 - target.replicas as i64,
+                        target_images: Reverse(target.images),
+                    };
+
+                    let balances_nodes = benefit.zones_gained == 0 && benefit.imbalance >= MIN_IMBALANCE as i64;
+                    let is_improvement = benefit.zones_gained > 0 || balances_nodes;
+                    if is_improvement && best.is_none_or(|(best_benefit, _)| benefit > best_benefit) {
+                        best = Some((benefit, candidate));
                     }
                 }
             }
         }
-        best.map(|(_, found)| found)
+        best.map(|(_, best_move)| best_move)
     }
 
-    /// Nodes for the replicas of a group beside `groups`: spread evenly over as many zones as possible, then with fewest
-    /// replicas. `None` if too few nodes can be used.
-    pub(super) fn place_new(&self, groups: &[Group], replication: usize) -> Option<Vec<NodeId>> {
-        let firsts = |id: NodeId| groups.iter().filter(|g| g.replicas.first() == Some(&id)).count();
+    /// Chooses the nodes for a new group: spread evenly over as many zones as possible, and then by lowest load. The first
+    /// node is the preferred leader. Returns `None` if there are too few usable nodes.
+    pub(super) fn place_new_group(&self, existing: &[Group], replication: usize) -> Option<Vec<NodeId>> {
         let mut chosen: Vec<NodeId> = Vec::new();
         while chosen.len() < replication {
-            let left = self.load.keys().copied().filter(|id| !chosen.contains(id));
-            let in_zone = |id: &NodeId| {
+            let candidates = self.loads.keys().copied().filter(|id| !chosen.contains(id));
+            let chosen_in_zone = |id: &NodeId| {
                 chosen
                     .iter()
-                    .filter(|c| self.zones.get(*c) == self.zones.get(id))
+                    .filter(|other| self.zones.get(*other) == self.zones.get(id))
                     .count()
             };
-            let best = left.min_by_key(|id| (in_zone(id), self.load.get(id).copied(), *id))?;
+            let best = candidates.min_by_key(|id| (chosen_in_zone(id), self.loads.get(id).copied(), *id))?;
             chosen.push(best);
         }
-        // The first one will lead.
-        chosen.sort_by_key(|id| (firsts(*id), *id));
+
+        let groups_led = |id: NodeId| {
+            existing
+                .iter()
+                .filter(|group| group.replicas.first() == Some(&id))
+                .count()
+        };
+        chosen.sort_by_key(|id| (groups_led(*id), *id));
         Some(chosen)
     }
 
-    pub(super) fn apply(&mut self, group: GroupId, from: NodeId, to: NodeId, images: u64) {
-        if let Some(replicas) = self.groups.get_mut(&group) {
-            replicas.remove(&from);
-            replicas.insert(to);
+    /// Records a move of a group that has this number of `images`.
+    pub(super) fn apply(&mut self, applied: Move, images: u64) {
+        if let Some(replicas) = self.groups.get_mut(&applied.group) {
+            replicas.remove(&applied.from);
+            replicas.insert(applied.to);
         }
-        if let Some((count, sum)) = self.load.get_mut(&from) {
-            *count -= 1;
-            *sum = sum.saturating_sub(images);
+        if let Some(source) = self.loads.get_mut(&applied.from) {
+            source.replicas -= 1;
+            source.images = source.images.saturating_sub(images);
         }
-        if let Some((count, sum)) = self.load.get_mut(&to) {
-            *count += 1;
-            *sum += images;
+        if let Some(target) = self.loads.get_mut(&applied.to) {
+            target.replicas += 1;
+            target.images += images;
         }
     }
 }
 
-/// Moves to begin now. Moves that only balance the load wait until no node is away and nothing else moves.
-pub(super) fn begin(view: &ClusterView) -> Vec<Step> {
-    let mut placement = Placement::of(view);
-    let under_way = view.metadata.groups.iter().filter_map(|g| g.r#move.as_ref());
-    let mut receiving: BTreeSet<NodeId> = under_way.clone().map(|m| m.to_node_id).collect();
-    let mut moves = under_way.count();
+/// Returns the moves to start now. Balancing waits until nothing is being evicted or moved, and no active node is away.
+pub(super) fn start_moves(view: &ClusterView) -> Vec<Step> {
+    let mut placement = Placement::from_view(view);
+    let in_progress = view.metadata.groups.iter().filter_map(|group| group.r#move.as_ref());
+    let mut busy_targets: BTreeSet<NodeId> = in_progress
+        .clone()
+        .map(|replica_move| replica_move.to_node_id)
+        .collect();
+    let mut move_count = in_progress.count();
+
     let mut steps = Vec::new();
-    let mut any_must_leave = false;
-    for group in view.metadata.groups.iter().filter(|g| can_begin(view, g)) {
-        let leaving = group.replicas.iter().find_map(|r| Some((*r, view.must_leave(*r)?)));
-        let Some((from, reason)) = leaving else { continue };
-        any_must_leave = true;
-        // If the best node is receiving another replica, the move waits for it.
-        let Some(to) = placement.best_target(group.group_id, from) else {
+    let mut needs_eviction = false;
+    for group in view.metadata.groups.iter().filter(|group| is_stable(view, group)) {
+        let evicted = group
+            .replicas
+            .iter()
+            .find_map(|node| Some((*node, view.eviction_reason(*node)?)));
+        let Some((from, reason)) = evicted else { continue };
+        needs_eviction = true;
+
+        let Some(eviction) = placement.best_eviction(group.group_id, from) else {
             continue;
         };
-        if moves < MAX_MOVES && receiving.insert(to) {
-            placement.apply(group.group_id, from, to, images(view, group.group_id));
-            steps.push(Step::StartMove {
-                group: group.group_id,
-                from,
-                to,
-                reason,
-            });
-            moves += 1;
+        // If the best target is receiving another replica, the move waits for it.
+        if move_count < MAX_MOVES && busy_targets.insert(eviction.to) {
+            placement.apply(eviction, image_count(view, group.group_id));
+            steps.push(eviction.start(reason));
+            move_count += 1;
         }
     }
-    let none_away = view
+
+    let is_any_node_away = view
         .metadata
         .nodes
         .iter()
-        .all(|n| view.health(n.node_id) != Health::Away || !is_active(n));
-    if any_must_leave || moves > 0 || !none_away {
+        .any(|node| is_active(node) && view.health(node.node_id) == Health::Away);
+    if needs_eviction || move_count > 0 || is_any_node_away {
         return steps;
     }
-    let movable = view
+    balancing_moves(view, placement)
+}
+
+/// Returns the moves that improve the placement most. No other move may be in progress.
+fn balancing_moves(view: &ClusterView, mut placement: Placement) -> Vec<Step> {
+    let mut movable: BTreeSet<GroupId> = view
         .metadata
         .groups
         .iter()
-        .filter(|g| can_begin(view, g))
-        .map(|g| g.group_id);
-    let mut movable: BTreeSet<GroupId> = movable.collect();
-    while moves < MAX_MOVES
-        && let Some((group, from, to)) = placement.best_move(|id| movable.contains(&id))
-        && receiving.insert(to)
+        .filter(|group| is_stable(view, group))
+        .map(|group| group.group_id)
+        .collect();
+    let mut busy_targets = BTreeSet::new();
+
+    let mut steps = Vec::new();
+    while steps.len() < MAX_MOVES
+        && let Some(best) = placement.best_move(|id| movable.contains(&id))
+        && busy_targets.insert(best.to)
     {
-        placement.apply(group, from, to, images(view, group));
-        steps.push(Step::StartMove {
-            group,
-            from,
-            to,
-            reason: MoveReason::Spread,
-        });
-        movable.remove(&group);
-        moves += 1;
+        placement.apply(best, image_count(view, best.group));
+        steps.push(best.start(MoveReason::Spread));
+        movable.remove(&best.group);
     }
     steps
 }
 
-fn images(view: &ClusterView, group: GroupId) -> u64 {
-    view.groups.get(&group).map_or(0, |g| g.images)
+fn image_count(view: &ClusterView, group: GroupId) -> u64 {
+    view.groups.get(&group).map_or(0, |members| members.images)
 }
 
-/// Whether the group's members match the map, and none of them moves.
-fn can_begin(view: &ClusterView, group: &Group) -> bool {
+/// Whether the group has no move, and its committed membership matches the map.
+fn is_stable(view: &ClusterView, group: &Group) -> bool {
     let replicas: BTreeSet<NodeId> = group.replicas.iter().copied().collect();
-    let in_order = |m: &super::GroupView| m.committed && !m.joint && m.learners.is_empty() && m.voters == replicas;
-    group.r#move.is_none() && view.groups.get(&group.group_id).is_some_and(in_order)
+    let matches_map = |members: &GroupView| {
+        members.committed && !members.joint && members.learners.is_empty() && members.voters == replicas
+    };
+    group.r#move.is_none() && view.groups.get(&group.group_id).is_some_and(matches_map)
 }
 
-/// Spreads preferred leaders over as many nodes as possible.
-pub(super) fn prefer(view: &ClusterView) -> Option<Step> {
-    let quiet = view.metadata.groups.iter().all(|g| can_begin(view, g));
-    let (group, node) = better_first_replica(&view.metadata.groups, |id| view.usable(id)).filter(|_| quiet)?;
+/// Returns a step that spreads the preferred leaders more evenly over the nodes, provided that all groups are stable.
+pub(super) fn balance_preferred_leaders(view: &ClusterView) -> Option<Step> {
+    if !view.metadata.groups.iter().all(|group| is_stable(view, group)) {
+        return None;
+    }
+    let (group, node) = better_preferred_leader(&view.metadata.groups, |id| view.is_usable(id))?;
     Some(Step::Prefer { group, node })
 }
 
-/// A group that should have another first replica, and the node of that replica. The node of the current one has at least two
-/// first replicas more.
-pub(super) fn better_first_replica(groups: &[Group], usable: impl Fn(NodeId) -> bool) -> Option<(GroupId, NodeId)> {
-    let mut firsts: BTreeMap<NodeId, usize> = BTreeMap::new();
-    for first in groups.iter().filter_map(|g| g.replicas.first()) {
-        *firsts.entry(*first).or_default() += 1;
+/// Finds a group whose preferred leader has at least [`MIN_IMBALANCE`] more groups to lead than another of its replicas.
+/// Returns the group and the node of that replica.
+pub(super) fn better_preferred_leader(
+    groups: &[Group],
+    is_usable: impl Fn(NodeId) -> bool,
+) -> Option<(GroupId, NodeId)> {
+    let mut counts: BTreeMap<NodeId, usize> = BTreeMap::new();
+    for leader in groups.iter().filter_map(|group| group.replicas.first()) {
+        *counts.entry(*leader).or_default() += 1;
     }
-    let count = |id: &NodeId| firsts.get(id).copied().unwrap_or(0);
+
+    let groups_led = |id: &NodeId| counts.get(id).copied().unwrap_or(0);
     groups.iter().find_map(|group| {
-        let (first, others) = group.replicas.split_first()?;
-        let to = others.iter().filter(|id| usable(**id)).min_by_key(|id| count(id))?;
-        (count(first) >= count(to) + 2).then_some((group.group_id, *to))
+        let (leader, followers) = group.replicas.split_first()?;
+        let candidate = followers
+            .iter()
+            .filter(|id| is_usable(**id))
+            .min_by_key(|id| groups_led(id))?;
+        let is_better = groups_led(leader) >= groups_led(candidate) + MIN_IMBALANCE;
+        is_better.then_some((group.group_id, *candidate))
     })
 }

@@ -1,22 +1,24 @@
-//! Raises the feature level once all nodes know a higher one.
+//! Raises the feature level once all nodes support a higher one.
 
 use omma_proto::internal::v1::Node;
 use omma_proto::v1::NodeState;
 
 use super::{ClusterView, Health, Step};
 
-/// Raises the level to the highest that every node knows. Silent nodes count as old: they may return with an older version.
+/// Raises the level to the highest one that every node supports. An unreachable node blocks this, because it may come
+/// back with an older version.
 pub(super) fn next(view: &ClusterView) -> Option<Step> {
-    let knows = |node: &Node| match view.nodes.get(&node.node_id) {
-        Some(known) if known.health == Health::Up => known.feature_level,
+    let supported_level = |node: &Node| match view.nodes.get(&node.node_id) {
+        Some(observed) if observed.health == Health::Up => observed.feature_level,
         _ => 0,
     };
-    let present = view
+    let members = view
         .metadata
         .nodes
         .iter()
         .filter(|node| node.state() != NodeState::Replaced);
-    let feature_level = present.map(knows).min()?;
+
+    let feature_level = members.map(supported_level).min()?;
     (feature_level > view.metadata.feature_level).then_some(Step::RaiseFeatureLevel { feature_level })
 }
 
@@ -30,7 +32,7 @@ mod tests {
     use crate::metadata::planner::NodeView;
 
     #[test]
-    fn the_level_is_raised_to_what_every_node_knows() {
+    fn the_level_is_raised_to_the_highest_that_every_node_supports() {
         let node = |node_id, state: NodeState| Node {
             node_id,
             state: state.into(),
@@ -48,14 +50,14 @@ mod tests {
             feature_level: 3,
             ..Metadata::default()
         };
-        let raised = |known: [(Health, u32); 3]| {
+        let next_step = |observed: [(Health, u32); 3]| {
             let view = |(health, feature_level)| NodeView {
                 health,
                 groups_on_disk: BTreeSet::new(),
                 disk_space: DiskSpaceLevel::Ample,
                 feature_level,
             };
-            let nodes: BTreeMap<_, _> = (1..).zip(known.map(view)).collect();
+            let nodes: BTreeMap<_, _> = (1..).zip(observed.map(view)).collect();
             next(&ClusterView {
                 metadata: &metadata,
                 nodes: &nodes,
@@ -63,13 +65,14 @@ mod tests {
                 may_transfer: true,
             })
         };
+
         let up = |feature_level| (Health::Up, feature_level);
         assert_eq!(
-            raised([up(5), up(4), up(5)]),
+            next_step([up(5), up(4), up(5)]),
             Some(Step::RaiseFeatureLevel { feature_level: 4 })
         );
-        assert_eq!(raised([up(5), up(3), up(5)]), None);
-        assert_eq!(raised([up(5), up(5), up(0)]), None, "an older version");
-        assert_eq!(raised([up(5), up(5), (Health::Away, 5)]), None);
+        assert_eq!(next_step([up(5), up(3), up(5)]), None);
+        assert_eq!(next_step([up(5), up(5), up(0)]), None, "an older version");
+        assert_eq!(next_step([up(5), up(5), (Health::Away, 5)]), None);
     }
 }

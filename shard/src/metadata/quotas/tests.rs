@@ -11,15 +11,7 @@ use rand::{RngExt, SeedableRng};
 
 use super::*;
 use crate::metadata::state_machine::MAX_SNAPSHOT_BYTES;
-use crate::metadata::testing::{collection, create};
-
-fn empty_cluster() -> Metadata {
-    Metadata {
-        cluster_id: "c".into(),
-        next_collection_uid: 1,
-        ..Metadata::default()
-    }
-}
+use crate::metadata::testing::{collection, create, empty_cluster};
 
 fn small_quotas() -> Quotas {
     Quotas {

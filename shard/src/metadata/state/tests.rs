@@ -14,7 +14,7 @@ fn node(node_id: u64, address: &str) -> Node {
     }
 }
 
-fn formed() -> Metadata {
+fn formed_cluster() -> Metadata {
     let mut metadata = Metadata::default();
     let form = FormCluster {
         cluster_id: "c".into(),
@@ -37,106 +37,98 @@ fn formed() -> Metadata {
 }
 
 fn run(metadata: &mut Metadata, index: u64, command: Command) -> Outcome {
-    apply(
-        metadata,
-        index,
-        MetadataCommand {
-            command: Some(command),
-            request: None,
-        },
-    )
-    .outcome
-    .unwrap()
+    testing::apply_at(metadata, index, command).outcome.unwrap()
 }
 
-fn refusal(why: MetadataRefusal) -> Outcome {
-    Outcome::Refusal(why as i32)
+fn refusal(reason: MetadataRefusal) -> Outcome {
+    Outcome::Refusal(reason as i32)
 }
 
 fn create(name: &str) -> Command {
     testing::create(testing::collection(name))
 }
 
-/// Creates a collection for a client, who may retry.
-fn request(metadata: &mut Metadata, index: u64, name: &str, request_id: &str) -> Outcome {
-    let request = Some(RequestIdentity {
+/// Creates a collection with a request id, so that the command can be retried.
+fn create_with_id(metadata: &mut Metadata, index: u64, name: &str, request_id: &str) -> Outcome {
+    let request = RequestIdentity {
         request_id: request_id.into(),
         ..RequestIdentity::default()
-    });
-    apply(
-        metadata,
-        index,
-        MetadataCommand {
-            command: Some(create(name)),
-            request,
-        },
-    )
-    .outcome
-    .unwrap()
+    };
+    let command = MetadataCommand {
+        command: Some(create(name)),
+        request: Some(request),
+    };
+    apply(metadata, index, command).outcome.unwrap()
+}
+
+fn mark_deleting(name: &str) -> Command {
+    Command::MarkCollectionDeleting(MarkCollectionDeleting {
+        name: name.into(),
+        time: None,
+    })
+}
+
+fn put_node(node_id: u64, address: &str) -> Command {
+    Command::PutNode(PutNode {
+        node: Some(node(node_id, address)),
+    })
+}
+
+fn collections(metadata: &Metadata) -> impl Iterator<Item = &Collection> {
+    metadata.collections.iter().flat_map(|entry| &entry.collection)
 }
 
 fn uid(outcome: Outcome) -> u64 {
     match outcome {
         Outcome::Done(collection) => collection.uid,
-        Outcome::Refusal(why) => panic!("refused: {why}"),
+        Outcome::Refusal(reason) => panic!("rejected: {reason}"),
     }
 }
 
 #[test]
-fn names_are_taken_once_and_uids_never_again() {
-    let mut m = formed();
-    assert_eq!(uid(request(&mut m, 2, "b", "r1")), 1);
-    assert_eq!(uid(run(&mut m, 3, create("a"))), 2);
-    assert_eq!(uid(request(&mut m, 4, "b", "r1")), 1, "a retry");
+fn names_are_unique_and_uids_are_never_reused() {
+    let mut metadata = formed_cluster();
+    assert_eq!(uid(create_with_id(&mut metadata, 2, "b", "r1")), 1);
+    assert_eq!(uid(run(&mut metadata, 3, create("a"))), 2);
+    assert_eq!(uid(create_with_id(&mut metadata, 4, "b", "r1")), 1, "a retry");
     assert_eq!(
-        request(&mut m, 5, "b", "r2"),
+        create_with_id(&mut metadata, 5, "b", "r2"),
         refusal(MetadataRefusal::CollectionExists)
     );
-    assert_eq!(run(&mut m, 5, create("a")), refusal(MetadataRefusal::CollectionExists));
     assert_eq!(
-        m.collections
-            .iter()
-            .flat_map(|e| &e.collection)
-            .map(|c| &c.name)
-            .collect::<Vec<_>>(),
-        ["a", "b"]
+        run(&mut metadata, 5, create("a")),
+        refusal(MetadataRefusal::CollectionExists)
     );
+    let names: Vec<&str> = collections(&metadata)
+        .map(|collection| collection.name.as_str())
+        .collect();
+    assert_eq!(names, ["a", "b"]);
 
-    let mark = || {
-        Command::MarkCollectionDeleting(MarkCollectionDeleting {
-            name: "b".into(),
-            time: None,
-        })
-    };
-    assert_eq!((uid(run(&mut m, 6, mark())), uid(run(&mut m, 7, mark()))), (1, 1));
+    assert_eq!(uid(run(&mut metadata, 6, mark_deleting("b"))), 1);
+    assert_eq!(uid(run(&mut metadata, 7, mark_deleting("b"))), 1);
     assert_eq!(
-        request(&mut m, 8, "b", "r2"),
+        create_with_id(&mut metadata, 8, "b", "r2"),
         refusal(MetadataRefusal::CollectionDeleting)
     );
+
     let remove = |collection_uid| RemoveCollection {
         collection_uid,
         last_group_id: 1,
     };
-    run(&mut m, 9, Command::RemoveCollection(remove(1)));
-    run(&mut m, 9, Command::RemoveCollection(remove(2)));
-    assert_eq!(m.collections.len(), 1, "only what is marked is removed");
-    assert_eq!(uid(request(&mut m, 10, "b", "r3")), 3);
+    run(&mut metadata, 9, Command::RemoveCollection(remove(1)));
+    run(&mut metadata, 9, Command::RemoveCollection(remove(2)));
+    assert_eq!(metadata.collections.len(), 1, "only what is marked is removed");
+    assert_eq!(uid(create_with_id(&mut metadata, 10, "b", "r3")), 3);
 }
 
 #[test]
 fn a_deletion_ends_once_every_group_has_dropped_the_collection() {
-    let mut m = formed();
-    run(&mut m, 2, create("a"));
-    run(
-        &mut m,
-        3,
-        Command::MarkCollectionDeleting(MarkCollectionDeleting {
-            name: "a".into(),
-            time: None,
-        }),
-    );
-    // Added after the other groups dropped the collection.
-    m.groups.push(Group {
+    let mut metadata = formed_cluster();
+    run(&mut metadata, 2, create("a"));
+    run(&mut metadata, 3, mark_deleting("a"));
+
+    // This group was added after the other groups dropped the collection.
+    metadata.groups.push(Group {
         group_id: 2,
         ..Group::default()
     });
@@ -146,29 +138,30 @@ fn a_deletion_ends_once_every_group_has_dropped_the_collection() {
             last_group_id,
         })
     };
-    assert_eq!(run(&mut m, 5, remove(1)), refusal(MetadataRefusal::StaleEpoch));
-    assert_eq!(m.collections.len(), 1);
-    assert_eq!(uid(run(&mut m, 7, remove(2))), 1);
-    assert!(m.collections.is_empty());
-    assert_eq!(uid(run(&mut m, 8, remove(1))), 0, "again, late");
+    assert_eq!(run(&mut metadata, 5, remove(1)), refusal(MetadataRefusal::StaleEpoch));
+    assert_eq!(metadata.collections.len(), 1);
+
+    assert_eq!(uid(run(&mut metadata, 7, remove(2))), 1);
+    assert!(metadata.collections.is_empty());
+    assert_eq!(uid(run(&mut metadata, 8, remove(1))), 0, "a delayed duplicate");
 }
 
 #[test]
 fn the_feature_level_is_never_lowered() {
-    let mut m = formed();
+    let mut metadata = formed_cluster();
     for (index, feature_level) in [(4, 1), (6, 0)] {
         run(
-            &mut m,
+            &mut metadata,
             index,
             Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level }),
         );
-        assert_eq!((m.feature_level, m.version), (1, 4));
+        assert_eq!((metadata.feature_level, metadata.version), (1, 4));
     }
 }
 
 #[test]
-fn an_update_changes_one_collection_once() {
-    let mut m = formed();
+fn an_update_is_idempotent_and_affects_only_its_collection() {
+    let mut metadata = formed_cluster();
     let expiring = |name| {
         testing::create(Collection {
             expiry_attribute: "until".into(),
@@ -187,69 +180,55 @@ fn an_update_changes_one_collection_once() {
             default_field: None,
         })
     };
-    run(&mut m, 2, expiring("a"));
-    run(&mut m, 5, expiring("b"));
-    let attributes = |m: &Metadata| {
-        m.collections
-            .iter()
-            .map(|e| e.collection.clone().unwrap().expiry_attribute)
-            .collect::<Vec<_>>()
-    };
-    run(&mut m, 6, update());
-    run(&mut m, 7, update());
-    assert_eq!((attributes(&m), m.version), (vec!["end".into(), "until".into()], 6));
+    run(&mut metadata, 2, expiring("a"));
+    run(&mut metadata, 5, expiring("b"));
+
+    run(&mut metadata, 6, update());
+    run(&mut metadata, 7, update());
+    let attributes: Vec<&str> = collections(&metadata)
+        .map(|collection| collection.expiry_attribute.as_str())
+        .collect();
+    assert_eq!(attributes, ["end", "until"]);
+    assert_eq!(metadata.version, 6);
 }
 
 #[test]
-fn the_version_grows_with_changes_only() {
-    let mut m = formed();
-    request(&mut m, 5, "a", "r");
-    assert_eq!(m.version, 5);
-    request(&mut m, 6, "a", "r");
-    run(
-        &mut m,
-        7,
-        Command::PutNode(PutNode {
-            node: Some(node(1, "a")),
-        }),
-    );
-    assert_eq!((m.version, m.epoch), (5, 1));
-    run(
-        &mut m,
-        8,
-        Command::PutNode(PutNode {
-            node: Some(node(1, "moved")),
-        }),
-    );
-    run(
-        &mut m,
-        9,
-        Command::PutNode(PutNode {
-            node: Some(node(3, "c")),
-        }),
-    );
-    assert_eq!((m.version, m.epoch, m.nodes.len()), (9, 3, 3));
+fn the_version_increases_only_when_the_metadata_change() {
+    let mut metadata = formed_cluster();
+    create_with_id(&mut metadata, 5, "a", "r");
+    assert_eq!(metadata.version, 5);
+    create_with_id(&mut metadata, 6, "a", "r");
+    run(&mut metadata, 7, put_node(1, "a"));
+    assert_eq!((metadata.version, metadata.epoch), (5, 1));
+    run(&mut metadata, 8, put_node(1, "moved"));
+    run(&mut metadata, 9, put_node(3, "c"));
+    assert_eq!((metadata.version, metadata.epoch, metadata.nodes.len()), (9, 3, 3));
 }
 
 #[test]
-fn nothing_happens_before_there_is_a_cluster() {
-    let mut m = Metadata::default();
-    assert_eq!(run(&mut m, 1, create("a")), refusal(MetadataRefusal::NoCluster));
-    assert_eq!(m, Metadata::default());
+fn commands_are_rejected_until_the_cluster_is_formed() {
+    let mut metadata = Metadata::default();
+    assert_eq!(run(&mut metadata, 1, create("a")), refusal(MetadataRefusal::NoCluster));
+    assert_eq!(metadata, Metadata::default());
 }
 
 #[test]
-fn invalid_commands_are_refused() {
-    let mut m = formed();
-    assert_eq!(run(&mut m, 2, create("Not Valid")), refusal(MetadataRefusal::Invalid));
+fn invalid_commands_are_rejected() {
+    let mut metadata = formed_cluster();
+    assert_eq!(
+        run(&mut metadata, 2, create("Not Valid")),
+        refusal(MetadataRefusal::Invalid)
+    );
+
     let no_field = Collection {
         name: "a".into(),
         ..Collection::default()
     };
     assert_eq!(
-        run(&mut m, 3, testing::create(no_field)),
+        run(&mut metadata, 3, testing::create(no_field)),
         refusal(MetadataRefusal::Invalid)
     );
+
     let no_space = testing::collection_of(
         "a",
         vec![omma_proto::v1::Field {
@@ -258,11 +237,11 @@ fn invalid_commands_are_refused() {
         }],
     );
     assert_eq!(
-        run(&mut m, 3, testing::create(no_space)),
+        run(&mut metadata, 3, testing::create(no_space)),
         refusal(MetadataRefusal::Invalid)
     );
     assert_eq!(
-        run(&mut m, 4, Command::PutNode(PutNode { node: None })),
+        run(&mut metadata, 4, Command::PutNode(PutNode { node: None })),
         refusal(MetadataRefusal::Invalid)
     );
 }

@@ -6,8 +6,6 @@ use rand::{RngExt, SeedableRng};
 
 use super::*;
 
-const ALL_SLOTS: (u32, u32) = (0, 4095);
-
 impl Cluster {
     fn update(&mut self, collection_uid: u64, update: &'static str) -> u64 {
         let start = StartUpdate {
@@ -62,16 +60,16 @@ fn apply_random_command(cluster: &mut Cluster, rng: &mut StdRng) {
     let open_jobs = cluster.0.jobs.iter().filter(|job| !has_ended(job));
     let open_ids: Vec<u64> = open_jobs.map(|job| job.id).collect();
     match (rng.random_range(0..9), open_ids.choose(rng).copied()) {
-        (0, Some(id)) => assert!(cluster.set(id, JobState::Paused).is_ok()),
-        (1 | 2, Some(id)) => assert!(cluster.set(id, JobState::Running).is_ok()),
-        (3, Some(id)) => assert!(cluster.set(id, JobState::Cancelled).is_ok()),
+        (0, Some(id)) => assert!(cluster.set_job_state(id, JobState::Paused).is_ok()),
+        (1 | 2, Some(id)) => assert!(cluster.set_job_state(id, JobState::Running).is_ok()),
+        (3, Some(id)) => assert!(cluster.set_job_state(id, JobState::Cancelled).is_ok()),
         (4, Some(id)) => cluster.fail(id),
         (5 | 6, Some(id)) => {
             if cluster.permits_step(id) {
                 cluster.finish(id, ALL_SLOTS, 0);
             }
         }
-        (7, _) => assert!(cluster.delete().is_ok()),
+        (7, _) => assert!(cluster.start_deletion().is_ok()),
         _ => {
             cluster.update(rng.random_range(1..=2), "update");
         }
@@ -83,7 +81,7 @@ fn only_the_oldest_open_job_by_filter_of_a_collection_takes_steps() {
     for seed in 0..50 {
         let mut rng = StdRng::seed_from_u64(seed);
         let mut cluster = Cluster::new();
-        let other = collection_of("other", vec![vector("old", false)]);
+        let other = collection_of("other", vec![model_field("old")]);
         cluster.run(create(other)).unwrap();
 
         for _ in 0..60 {
@@ -113,7 +111,7 @@ fn only_the_oldest_open_job_by_filter_of_a_collection_takes_steps() {
 fn repeating_a_failed_job_does_not_let_the_jobs_behind_it_overtake() {
     let mut cluster = Cluster::new();
     let mark = cluster.update(1, "mark the images to keep");
-    let delete_unmarked = cluster.delete().unwrap();
+    let delete_unmarked = cluster.start_deletion().unwrap();
     cluster.fail(mark);
 
     let repeated = cluster.update(1, "mark the images to keep");
@@ -125,8 +123,8 @@ fn repeating_a_failed_job_does_not_let_the_jobs_behind_it_overtake() {
 fn backfills_and_duplicates_do_not_wait_for_jobs_by_filter() {
     let mut cluster = Cluster::new();
     let ids = [
-        cluster.delete().unwrap(),
-        cluster.add(false).unwrap(),
+        cluster.start_deletion().unwrap(),
+        cluster.add_field(model_field("new")).unwrap(),
         cluster.find_duplicates(),
     ];
     assert_eq!(ids.map(|id| cluster.state(id)), [JobState::Running; 3]);
@@ -152,7 +150,7 @@ fn canceling_a_queued_search_for_duplicates_loses_no_progress() {
     let mut cluster = Cluster::new();
     let first = cluster.find_duplicates();
     let second = cluster.find_duplicates();
-    cluster.set(second, JobState::Cancelled).unwrap();
+    cluster.set_job_state(second, JobState::Cancelled).unwrap();
     cluster.complete_duplicates(first, 70);
 
     let third = cluster.find_duplicates();
@@ -164,7 +162,7 @@ fn a_request_for_duplicates_replaces_paused_and_failed_jobs() {
     let mut cluster = Cluster::new();
     let first = cluster.find_duplicates();
     let second = cluster.find_duplicates();
-    cluster.set(first, JobState::Paused).unwrap();
+    cluster.set_job_state(first, JobState::Paused).unwrap();
     assert_eq!(cluster.find_duplicates(), second);
     assert_eq!(cluster.state(first), JobState::Cancelled);
 

@@ -1,9 +1,10 @@
-//! What the simulation checks.
+//! The invariants that the simulation checks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use omma_common::ids::{METADATA_GROUP, NodeId};
-use omma_proto::internal::v1::DiskSpaceLevel;
+use omma_common::slot::SLOTS;
+use omma_proto::internal::v1::{DiskSpaceLevel, Group};
 use omma_proto::v1::NodeState;
 
 use super::world::World;
@@ -13,50 +14,59 @@ use crate::metadata::nodes::is_active;
 use crate::metadata::planner::{MAX_MOVES, first};
 
 impl World {
-    /// Checks what must always hold.
-    pub(super) fn check(&self) {
-        let mut owned: Vec<_> = self
+    /// Checks that every slot has exactly one owner, and that no group takes part in two slot moves.
+    fn check_slots(&self) {
+        let mut ranges: Vec<(u32, u32)> = self
             .metadata
             .groups
             .iter()
-            .flat_map(|g| g.slots.iter().map(|r| (r.first, r.last)))
+            .flat_map(|group| &group.slots)
+            .map(|range| (range.first, range.last))
             .collect();
-        owned.sort_unstable();
-        let ends = owned.iter().map(|(_, last)| last + 1);
-        let whole = std::iter::once(0)
-            .chain(ends)
-            .eq(owned.iter().map(|(first, _)| *first).chain([4096]));
-        assert!(whole, "each slot has one owner: {owned:?}");
-        let mut moving: Vec<_> = self
-            .metadata
-            .slot_moves
-            .iter()
-            .flat_map(|m| [m.from_group_id, m.to_group_id])
-            .collect();
-        moving.sort_unstable();
-        assert!(
-            moving.windows(2).all(|w| w[0] != w[1]),
-            "a group is in two moves: {moving:?}"
-        );
+        ranges.sort_unstable();
+        let mut next_slot = 0;
+        for (first, last) in &ranges {
+            assert_eq!(*first, next_slot, "each slot has one owner: {ranges:?}");
+            next_slot = last + 1;
+        }
+        assert_eq!(next_slot, u32::from(SLOTS), "each slot has one owner: {ranges:?}");
+
+        let mut moving_groups = BTreeSet::new();
+        for slot_move in &self.metadata.slot_moves {
+            for group_id in [slot_move.from_group_id, slot_move.to_group_id] {
+                assert!(moving_groups.insert(group_id), "group {group_id} is in two moves");
+            }
+        }
+    }
+
+    /// Checks what must hold at all times.
+    pub(super) fn check_invariants(&self) {
+        self.check_slots();
+
         for group in &self.metadata.groups {
             let model = &self.groups[&group.group_id];
             let distinct: BTreeSet<_> = group.replicas.iter().collect();
             assert_eq!(distinct.len(), self.replication, "{group:?}");
             assert_eq!(model.voters.len(), self.replication, "{model:?}");
-            if let Some(moving) = &group.r#move {
-                assert!(!group.replicas.contains(&moving.to_node_id) && group.replicas.contains(&moving.from_node_id));
+            if let Some(replica_move) = &group.r#move {
+                assert!(
+                    !group.replicas.contains(&replica_move.to_node_id)
+                        && group.replicas.contains(&replica_move.from_node_id)
+                );
             }
         }
         assert!(!self.groups[&METADATA_GROUP].voters.is_empty());
-        assert!(self.metadata.groups.iter().filter(|g| g.r#move.is_some()).count() <= MAX_MOVES);
+
+        let moving_groups = self.metadata.groups.iter().filter(|group| group.r#move.is_some());
+        assert!(moving_groups.count() <= MAX_MOVES);
     }
 
-    pub(super) fn active(&self) -> Vec<NodeId> {
+    pub(super) fn active_nodes(&self) -> Vec<NodeId> {
         self.metadata
             .nodes
             .iter()
-            .filter(|n| is_active(n))
-            .map(|n| n.node_id)
+            .filter(|node| is_active(node))
+            .map(|node| node.node_id)
             .collect()
     }
 
@@ -92,73 +102,109 @@ impl World {
 
     /// Checks what must hold once the cluster has had time to recover from all faults.
     pub(super) fn check_balanced(&self) {
-        let up = self.up();
-        let usable: BTreeSet<NodeId> = self.active().into_iter().filter(|id| up.contains(id)).collect();
-        let enough = usable.len() >= self.replication;
-        let zone = |id: &NodeId| self.zone(*id);
-        let zones: BTreeSet<_> = usable.iter().map(zone).collect();
-        let mut load: BTreeMap<NodeId, usize> = usable.iter().map(|id| (*id, 0)).collect();
+        let up = self.up_nodes();
+        let usable: BTreeSet<NodeId> = self.active_nodes().into_iter().filter(|id| up.contains(id)).collect();
+        let has_enough_nodes = usable.len() >= self.replication;
+
         for group in &self.metadata.groups {
-            let model = &self.groups[&group.group_id];
-            let replicas: BTreeSet<_> = group.replicas.iter().copied().collect();
-            assert_eq!((&model.voters, &model.learners), (&replicas, &BTreeSet::new()));
-            assert!(group.r#move.is_none());
-            if enough {
-                assert!(replicas.is_subset(&usable), "{group:?} on {usable:?}");
-                assert_eq!(
-                    replicas.iter().map(zone).collect::<BTreeSet<_>>().len(),
-                    zones.len().min(self.replication)
-                );
-                let disk_space = |id: &NodeId| self.nodes[id].disk_space;
-                let (leader, ample) = (model.leader.unwrap(), |id: &NodeId| {
-                    [DiskSpaceLevel::Ample, DiskSpaceLevel::Unspecified].contains(&disk_space(id))
-                });
-                assert!(
-                    disk_space(&leader) != DiskSpaceLevel::None || !replicas.iter().any(ample),
-                    "{leader} leads {group:?}"
-                );
-                let first = group.replicas.first().unwrap();
-                assert!(leader == *first || !ample(first), "{leader} leads {group:?}");
-            }
-            replicas.iter().for_each(|r| *load.entry(*r).or_default() += 1);
-            for (id, node) in self.nodes.iter().filter(|(_, n)| n.up) {
-                assert_eq!(
-                    node.groups_on_disk.contains(&group.group_id),
-                    replicas.contains(id),
-                    "node {id}, {group:?}"
-                );
+            self.check_matches_map(group);
+            if has_enough_nodes {
+                self.check_placement(group, &usable);
+                self.check_leader(group);
             }
         }
-        if enough && zones.len() == 1 {
-            assert!(
-                load.values().max().unwrap() - load.values().min().unwrap() <= 1,
-                "{load:?}"
-            );
+        if has_enough_nodes && self.zone_count(&usable) == 1 {
+            self.check_replica_counts(&usable);
         }
-        if self.metadata.wanted_groups != 0
-            && (enough || self.metadata.groups.len() >= target_group_count(&self.metadata))
-        {
-            assert_eq!(
-                self.metadata.groups.len(),
-                target_group_count(&self.metadata),
-                "{usable:?}"
-            );
-            let shares: Vec<_> = self.metadata.groups.iter().map(|g| slot_set(&g.slots).len()).collect();
-            assert!(
-                shares.iter().max().unwrap() - shares.iter().min().unwrap() <= 1,
-                "{shares:?}"
-            );
+
+        let needs_new_groups = self.metadata.groups.len() < target_group_count(&self.metadata);
+        if self.metadata.wanted_groups != 0 && (has_enough_nodes || !needs_new_groups) {
+            self.check_resharded();
         }
-        let size = first::metadata_size(self.active().len(), usable.iter().map(|id| self.zone(*id)));
+
+        let voter_count = first::metadata_size(self.active_nodes().len(), usable.iter().map(|id| self.zone(*id)));
+        if usable.len() < voter_count {
+            return;
+        }
         let voters = &self.groups[&METADATA_GROUP].voters;
-        if usable.len() >= size {
-            assert_eq!(voters.len(), size);
-            assert!(voters.is_subset(&usable), "{voters:?} vote, {usable:?} live");
-            self.check_voter_zones(&usable);
+        assert_eq!(voters.len(), voter_count);
+        assert!(voters.is_subset(&usable), "{voters:?} vote, {usable:?} are usable");
+        self.check_voter_zones(&usable);
+
+        if has_enough_nodes {
+            for node in &self.metadata.nodes {
+                let is_leaving = matches!(node.state(), NodeState::Draining | NodeState::Replaced);
+                assert!(!is_leaving, "{node:?} should have left");
+            }
         }
-        for node in &self.metadata.nodes {
-            let done = node.state() != NodeState::Draining && node.state() != NodeState::Replaced;
-            assert!(done || !enough || usable.len() < size, "{node:?} should be done");
+    }
+
+    fn zone_count(&self, nodes: &BTreeSet<NodeId>) -> usize {
+        let zones: BTreeSet<&str> = nodes.iter().map(|id| self.zone(*id)).collect();
+        zones.len()
+    }
+
+    /// Checks that a group has no move, and that its membership and the data on the nodes' disks match the map.
+    fn check_matches_map(&self, group: &Group) {
+        let model = &self.groups[&group.group_id];
+        let replicas: BTreeSet<NodeId> = group.replicas.iter().copied().collect();
+        assert_eq!(model.voters, replicas);
+        assert_eq!(model.learners, BTreeSet::new());
+        assert!(group.r#move.is_none());
+
+        for (id, node) in self.nodes.iter().filter(|(_, node)| node.up) {
+            let has_data = node.groups_on_disk.contains(&group.group_id);
+            assert_eq!(has_data, replicas.contains(id), "node {id}, {group:?}");
         }
+    }
+
+    /// Checks that a group's replicas are on usable nodes, in as many zones as possible.
+    fn check_placement(&self, group: &Group, usable: &BTreeSet<NodeId>) {
+        let replicas: BTreeSet<NodeId> = group.replicas.iter().copied().collect();
+        assert!(replicas.is_subset(usable), "{group:?} on {usable:?}");
+        assert_eq!(
+            self.zone_count(&replicas),
+            self.zone_count(usable).min(self.replication)
+        );
+    }
+
+    /// Checks that the preferred leader leads if it has ample disk space, and that a node with a full disk leads only if no
+    /// replica has ample space.
+    fn check_leader(&self, group: &Group) {
+        let leader = self.groups[&group.group_id].leader.unwrap();
+        let has_ample_space = |id: &NodeId| {
+            matches!(
+                self.nodes[id].disk_space,
+                DiskSpaceLevel::Ample | DiskSpaceLevel::Unspecified
+            )
+        };
+
+        if self.nodes[&leader].disk_space == DiskSpaceLevel::None {
+            assert!(!group.replicas.iter().any(has_ample_space), "{leader} leads {group:?}");
+        }
+        let preferred = group.replicas[0];
+        if has_ample_space(&preferred) {
+            assert_eq!(leader, preferred, "{group:?}");
+        }
+    }
+
+    /// Checks that the numbers of replicas on the usable nodes differ by at most one.
+    fn check_replica_counts(&self, usable: &BTreeSet<NodeId>) {
+        let mut counts: BTreeMap<NodeId, usize> = usable.iter().map(|id| (*id, 0)).collect();
+        for replica in self.metadata.groups.iter().flat_map(|group| &group.replicas) {
+            *counts.entry(*replica).or_default() += 1;
+        }
+        let spread = counts.values().max().unwrap() - counts.values().min().unwrap();
+        assert!(spread <= 1, "{counts:?}");
+    }
+
+    /// Checks that the cluster has its target number of groups, and that their numbers of slots differ by at most one.
+    fn check_resharded(&self) {
+        let groups = &self.metadata.groups;
+        assert_eq!(groups.len(), target_group_count(&self.metadata));
+
+        let slot_counts: Vec<usize> = groups.iter().map(|group| slot_set(&group.slots).len()).collect();
+        let spread = slot_counts.iter().max().unwrap() - slot_counts.iter().min().unwrap();
+        assert!(spread <= 1, "{slot_counts:?}");
     }
 }

@@ -1,8 +1,9 @@
-//! Simulates the planner and the metadata state machine with a model of groups and nodes. One seed determines everything.
-//! Nodes die, return, lose their disks, join, are drained and run out of disk space. The metadata leader dies between any
-//! two steps. Steps are lost, late and repeated.
+//! A deterministic simulation of the planner and the metadata state machine, with models of the Raft groups and nodes.
 //!
-//! `OMMA_SIM_SEED=SEED` repeats one run, `OMMA_SIM_RUNS=N` sets the number of runs.
+//! Nodes crash, restart, lose their disks, join, are drained and run out of disk space. The metadata leader may crash
+//! between any two steps, and steps are lost, delayed and duplicated. A single seed determines the whole run.
+//!
+//! Set `OMMA_SIM_SEED=SEED` to repeat one run, or `OMMA_SIM_RUNS=N` to change the number of runs.
 
 mod drive;
 mod inject_fault;
@@ -11,5 +12,5 @@ mod model;
 mod simulation;
 mod world;
 
-/// Ticks of silence after which a node counts as lost.
-const LOST_AFTER: u32 = 15;
+/// The number of ticks after which an unreachable node counts as lost.
+const LOST_AFTER_TICKS: u32 = 15;
