@@ -1,6 +1,7 @@
-//! The accounts of the tenants on this node: what each one stores ([`storage`]), and what its writes cause ([`write_cost`]).
+//! Per-tenant accounting on this node: how much each tenant stores ([`storage`]), and how expensive its writes are
+//! ([`write_cost`]).
 //!
-//! What a tenant has in the whole cluster, such as jobs, is counted by [`crate::metadata::quotas`].
+//! Cluster-wide resources, such as jobs, are counted by [`crate::metadata::quotas`].
 
 pub(crate) mod storage;
 pub(crate) mod write_cost;
@@ -18,17 +19,23 @@ use crate::metadata::MetadataStateMachine;
 use crate::metadata::subscriptions::has_uid;
 use crate::metrics::REFUSED;
 
-/// The report of a node counts for this long: it may have died.
+/// How long a node's report stays valid. Reports expire because the node may have failed.
 const REPORT_LIFETIME: Duration = Duration::from_secs(15);
 
-/// By the names of their tenants.
+/// The tenants that have reached a storage limit on a node, by name.
 pub(crate) type Overdrafts = BTreeMap<String, Overdraft>;
 
-/// Knows whose a collection is, and who may store no more.
+/// A node's list of the tenants that have reached a storage limit.
+struct Report {
+    received_at: Instant,
+    overdrafts: Overdrafts,
+}
+
+/// Maps collections to their tenants, and tracks which tenants have reached a storage limit on which node.
 pub(crate) struct Accounts {
     metadata: MetadataStateMachine,
-    /// The latest reports of this node and of its peers, unless they are empty.
-    reports: Mutex<BTreeMap<NodeId, (Instant, Overdrafts)>>,
+    /// The latest report of this node and of each peer. Empty reports are not kept.
+    reports: Mutex<BTreeMap<NodeId, Report>>,
 }
 
 impl Accounts {
@@ -48,38 +55,53 @@ impl Accounts {
             .map(read)
     }
 
-    /// The client as which work on a collection waits in queues.
+    /// Returns the client id under which work on a collection waits in fair queues: the id of its tenant, or `uid` if the
+    /// collection is unknown.
     pub(crate) fn client_of(&self, uid: u64) -> u64 {
         self.with_collection(uid, |entry| tenant::id(tenant::of(entry)))
             .unwrap_or(uid)
     }
 
+    /// Replaces the report of `node`, and removes all expired reports.
     pub(crate) fn report(&self, node: NodeId, overdrafts: Overdrafts) {
         let mut reports = self.reports.lock();
-        reports.insert(node, (Instant::now(), overdrafts));
-        reports.retain(|_, (time, overdrafts)| !overdrafts.is_empty() && time.elapsed() < REPORT_LIFETIME);
+        let received_at = Instant::now();
+        reports.insert(
+            node,
+            Report {
+                received_at,
+                overdrafts,
+            },
+        );
+        reports.retain(|_, report| !report.overdrafts.is_empty() && report.received_at.elapsed() < REPORT_LIFETIME);
     }
 
+    /// Returns the tenants that have reached a storage limit on `node`, according to its latest report.
     pub(crate) fn overdrafts_on(&self, node: NodeId) -> Overdrafts {
         self.reports
             .lock()
             .get(&node)
-            .map(|(_, overdrafts)| overdrafts.clone())
+            .map(|report| report.overdrafts.clone())
             .unwrap_or_default()
     }
 
-    /// Checks that the tenant of a collection may store more on all of these nodes.
-    pub(crate) fn check(&self, uid: u64, is_concerned: impl Fn(NodeId) -> bool) -> Result<(), ApiError> {
+    /// Checks that the tenant of a collection may store more on every node for which `is_affected` returns true.
+    ///
+    /// # Errors
+    /// `QUOTA_EXCEEDED`, `MEMORY_FULL` or `DISK_FULL` if the tenant has reached a limit on one of those nodes.
+    pub(crate) fn check(&self, uid: u64, is_affected: impl Fn(NodeId) -> bool) -> Result<(), ApiError> {
         let reports = self.reports.lock();
-        let refusal = reports.iter().find_map(|(node, (_, overdrafts))| {
-            let found = self.with_collection(uid, |entry| {
-                overdrafts.get_key_value(&entry.collection.as_ref()?.tenant)
+        for (node, report) in reports.iter() {
+            let over_limit = self.with_collection(uid, |entry| {
+                report.overdrafts.get_key_value(&entry.collection.as_ref()?.tenant)
             });
-            found
-                .flatten()
-                .filter(|_| is_concerned(*node))
-                .map(|(tenant, overdraft)| storage::refusal(tenant, overdraft))
-        });
-        refusal.inspect(|_| REFUSED.with(&["tenant"]).inc()).map_or(Ok(()), Err)
+            if let Some((tenant, overdraft)) = over_limit.flatten()
+                && is_affected(*node)
+            {
+                REFUSED.with(&["tenant"]).inc();
+                return Err(storage::limit_error(tenant, overdraft));
+            }
+        }
+        Ok(())
     }
 }

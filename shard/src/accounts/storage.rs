@@ -1,4 +1,7 @@
-//! Decides which tenants may store no more in the memory or on the disk of a node. Pure.
+//! Decides which tenants have reached a limit on the memory or the disk of a node.
+//!
+//! There are two limits: an optional fixed quota for each tenant, and a reserve of free space that large tenants must leave
+//! to small ones.
 
 use std::collections::BTreeMap;
 
@@ -8,87 +11,98 @@ use omma_proto::internal::v1::overdraft::Limit;
 
 use super::Overdrafts;
 
-/// Once only the reserve is left, a tenant may have this fraction of what is free. So the largest ones stop first.
-const SHARE_OF_RESERVE: u64 = 4;
+const MIB: u64 = 1 << 20;
+/// Once only the reserve is left, a tenant's limit is the free space divided by this, so the largest tenants stop first.
+const RESERVE_DIVISOR: u64 = 4;
+/// The reserve never limits a tenant that uses at most this much.
+const SMALL_TENANT_BYTES: u64 = MIB;
 
-/// The memory or the disk of a node, and its limits.
+/// The usage and the limits of a node's memory or disk.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Space {
     pub(crate) is_memory: bool,
-    /// Bytes that the node uses.
+    /// The bytes that the node uses.
     pub(crate) used: u64,
-    /// Bytes that are left until it refuses all images.
+    /// The bytes that are left until the node rejects the writes of all tenants.
     pub(crate) free: u64,
+    /// The most that one tenant may use.
     pub(crate) quota_mib: Option<u64>,
+    /// The percentage of the capacity that is reserved for small tenants.
     pub(crate) reserve_percent: u64,
 }
 
 impl Space {
-    fn is_scarce(self) -> bool {
-        self.free < self.used.saturating_add(self.free) / 100 * self.reserve_percent
+    fn is_within_reserve(self) -> bool {
+        let capacity = self.used.saturating_add(self.free);
+        self.free < capacity / 100 * self.reserve_percent
     }
 
-    /// The tenants that may store no more. `measure` gives the bytes of each, and is only called if they matter.
+    /// Returns the tenants that have reached a limit. `measure` returns the bytes that each tenant uses, and is called only
+    /// if a limit can apply. The empty name stands for collections without a tenant, which are never limited.
     pub(crate) fn overdrafts<'a>(self, measure: impl FnOnce() -> BTreeMap<&'a str, u64>) -> Overdrafts {
-        let tenants = if self.quota_mib.is_some() || self.is_scarce() {
-            measure()
-        } else {
-            BTreeMap::new()
-        };
-        let keeps_reserve = self.is_scarce() && tenants.len() > 1;
-        let overdraft = |(tenant, used_bytes): (&str, u64)| {
-            let quota = self
-                .quota_mib
-                .filter(|mib| used_bytes >> 20 >= *mib)
-                .map(Limit::QuotaMib);
-            let is_large = keeps_reserve && used_bytes > (self.free / SHARE_OF_RESERVE).max(1 << 20);
-            let limit = quota.or(is_large.then_some(Limit::ReservePercent(self.reserve_percent)))?;
-            Some((
-                tenant.to_owned(),
-                Overdraft {
-                    of_memory: self.is_memory,
-                    used_bytes,
-                    limit: Some(limit),
-                },
-            ))
-        };
-        tenants
-            .into_iter()
-            .filter(|(tenant, _)| !tenant.is_empty())
-            .filter_map(overdraft)
-            .collect()
+        let mut overdrafts = Overdrafts::new();
+        if self.quota_mib.is_none() && !self.is_within_reserve() {
+            return overdrafts;
+        }
+
+        let usage_by_tenant = measure();
+        let enforces_reserve = self.is_within_reserve() && usage_by_tenant.len() > 1;
+        let reserve_limit_bytes = (self.free / RESERVE_DIVISOR).max(SMALL_TENANT_BYTES);
+        for (tenant, used_bytes) in usage_by_tenant {
+            if tenant.is_empty() {
+                continue;
+            }
+            let limit = match self.quota_mib {
+                Some(quota_mib) if used_bytes / MIB >= quota_mib => Limit::QuotaMib(quota_mib),
+                _ if enforces_reserve && used_bytes > reserve_limit_bytes => {
+                    Limit::ReservePercent(self.reserve_percent)
+                }
+                _ => continue,
+            };
+            let overdraft = Overdraft {
+                of_memory: self.is_memory,
+                used_bytes,
+                limit: Some(limit),
+            };
+            overdrafts.insert(tenant.to_owned(), overdraft);
+        }
+        overdrafts
     }
 }
 
-/// The error for a write of this tenant.
-pub(super) fn refusal(tenant: &str, overdraft: &Overdraft) -> ApiError {
-    let (space, full, quota_flag) = match overdraft.of_memory {
-        true => ("memory", Reason::MemoryFull, "max-tenant-memory-mib"),
-        false => ("disk", Reason::DiskFull, "max-tenant-disk-mib"),
+/// Returns the error for a write by a tenant that has reached a limit.
+pub(super) fn limit_error(tenant: &str, overdraft: &Overdraft) -> ApiError {
+    let (resource, full_reason, quota_flag) = if overdraft.of_memory {
+        ("memory", Reason::MemoryFull, "max-tenant-memory-mib")
+    } else {
+        ("disk", Reason::DiskFull, "max-tenant-disk-mib")
     };
-    let (reason, why, flag, value) = match overdraft.limit.unwrap_or(Limit::QuotaMib(0)) {
-        Limit::QuotaMib(mib) => (Reason::QuotaExceeded, "may take no more", quota_flag, mib),
-        Limit::ReservePercent(percent) => (
-            full,
+    let used_mib = overdraft.used_bytes / MIB;
+    let error = |reason: Reason, explanation: &str, flag: &'static str, value: u64| {
+        let message = format!(
+            "the tenant {tenant:?} takes {used_mib} MiB of a node's {resource}, and {explanation} (--{flag} is {value}): \
+             delete images, fields or subscriptions, or add nodes"
+        );
+        ApiError::new(reason, message).with_limit(flag, value)
+    };
+
+    match overdraft.limit.unwrap_or(Limit::QuotaMib(0)) {
+        Limit::QuotaMib(mib) => error(Reason::QuotaExceeded, "may take no more", quota_flag, mib),
+        Limit::ReservePercent(percent) => error(
+            full_reason,
             "the rest is for smaller tenants",
             "tenant-reserve-percent",
             percent,
         ),
-    };
-    let text = format!(
-        "the tenant {tenant:?} takes {} MiB of a node's {space}, and {why} (--{flag} is {value}): delete images, fields or \
-         subscriptions, or add nodes",
-        overdraft.used_bytes >> 20
-    );
-    ApiError::new(reason, text).with_limit(flag, value)
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// The refused ones among `tenants`, on a node of 1,000 MiB.
-    fn refused(free: u64, quota_mib: Option<u64>, tenants: &[(&str, u64)]) -> Vec<String> {
+    /// Returns the `tenants` whose writes are rejected on a node with 1,000 MiB. All sizes are in MiB.
+    fn rejected(free: u64, quota_mib: Option<u64>, tenants: &[(&str, u64)]) -> Vec<String> {
         let space = Space {
             is_memory: true,
             used: (1000 - free) << 20,
@@ -105,14 +119,14 @@ mod tests {
     #[test]
     fn the_reserve_is_for_small_tenants() {
         let tenants = [("large", 700), ("medium", 20), ("new", 0)];
-        assert!(refused(151, None, &tenants).is_empty());
-        assert_eq!(refused(149, None, &tenants), ["large"]);
-        assert_eq!(refused(70, None, &tenants), ["large", "medium"]);
+        assert!(rejected(151, None, &tenants).is_empty());
+        assert_eq!(rejected(149, None, &tenants), ["large"]);
+        assert_eq!(rejected(70, None, &tenants), ["large", "medium"]);
     }
 
     #[test]
-    fn an_only_tenant_may_fill_the_node_unless_it_has_a_quota() {
-        assert!(refused(1, None, &[("only", 900)]).is_empty());
-        assert_eq!(refused(500, Some(400), &[("only", 400), ("", 400)]), ["only"]);
+    fn a_single_tenant_may_fill_the_node_unless_it_has_a_quota() {
+        assert!(rejected(1, None, &[("only", 900)]).is_empty());
+        assert_eq!(rejected(500, Some(400), &[("only", 400), ("", 400)]), ["only"]);
     }
 }

@@ -1,31 +1,41 @@
-//! What a command costs the replicas that apply it. Pure.
+//! Estimates how expensive a command is for the replicas that apply it.
 //!
-//! A group applies one command after the other. So a tenant may only have a [`BUDGET`] of them under way there: its further ones wait
-//! outside the log, where they delay nobody else. The unit is a KiB, or a key of the store.
+//! A group applies its commands sequentially, so a tenant may only have commands up to a [`BUDGET`] in flight in each group.
+//! Its other commands wait outside the log, where they do not delay other tenants. One unit of cost is a KiB of data or one
+//! key in the store.
 
 use omma_proto::internal::v1::PutRecord;
 use omma_proto::internal::v1::image_command::Command;
 
-/// Room for a few batches of embeddings, so that one is written while another is applied. A dearer command runs alone.
+/// The total cost that a tenant may have in flight in one group. It fits a few batches of embeddings, so that one can be
+/// written while another is applied. A command that costs more runs alone.
 pub(crate) const BUDGET: u32 = 8192;
-/// With this, a tenant gets at most a quarter of the places for proposals.
-const OF_COMMAND: usize = 32;
-/// Its keys, and its rows in the indexes.
-const OF_IMAGE: usize = 8;
-/// Its key and its digest.
-const OF_EVENT: usize = 2;
+/// The base cost of every command. It limits a tenant to a quarter of the proposal queue.
+const COMMAND_COST: usize = 32;
+/// The cost of an image's keys, and of its rows in the indexes.
+const IMAGE_COST: usize = 8;
+/// The cost of an event's key and digest.
+const EVENT_COST: usize = 2;
+const KIB: usize = 1024;
 
-/// The cost of a command that has so many `bytes`. An update also rewrites the `attribute_bytes` that an image usually has, and
-/// a deletion reads its `image_bytes`.
-pub(crate) fn of(command: Option<&Command>, bytes: usize, (attribute_bytes, image_bytes): (usize, usize)) -> usize {
-    let of_record = |record: &PutRecord| {
-        OF_IMAGE + OF_EVENT * record.matches.len() + usize::from(record.update.is_some()) * attribute_bytes / 1024
+/// Returns the cost of a command whose encoded size is `command_bytes`.
+///
+/// The last argument holds two averages per image: the `attribute_bytes` that an update rewrites, and the `image_bytes` that
+/// a deletion reads.
+pub(crate) fn estimate(
+    command: Option<&Command>,
+    command_bytes: usize,
+    (attribute_bytes, image_bytes): (usize, usize),
+) -> usize {
+    let record_cost = |record: &PutRecord| {
+        let rewritten_bytes = if record.update.is_some() { attribute_bytes } else { 0 };
+        IMAGE_COST + EVENT_COST * record.matches.len() + rewritten_bytes / KIB
     };
-    let keys = match command {
-        Some(Command::Put(put)) => put.records.iter().map(of_record).sum(),
-        Some(Command::Delete(delete)) => (OF_IMAGE + image_bytes / 1024) * delete.ids.len(),
-        Some(Command::ForgetEvents(forget)) => OF_EVENT * (forget.expired.len() + forget.orphaned.len()),
+    let store_cost = match command {
+        Some(Command::Put(put)) => put.records.iter().map(record_cost).sum(),
+        Some(Command::Delete(delete)) => (IMAGE_COST + image_bytes / KIB) * delete.ids.len(),
+        Some(Command::ForgetEvents(forget)) => EVENT_COST * (forget.expired.len() + forget.orphaned.len()),
         _ => 0,
     };
-    OF_COMMAND + keys + bytes / 1024
+    COMMAND_COST + store_cost + command_bytes / KIB
 }

@@ -142,7 +142,7 @@ impl LocalReplica {
         let (uid, bytes) = (command.collection_uid, command.encode_to_vec());
         // Many small images lower the mean.
         let (mean, largest) = (self.state.mean_bytes(uid), self.state.largest_bytes(uid));
-        let mut cost = write_cost::of(
+        let mut cost = write_cost::estimate(
             command.command.as_ref(),
             bytes.len(),
             (mean.0.max(largest), mean.1.max(largest)),
