@@ -254,7 +254,7 @@ impl ShardArgs {
         } else {
             self.peers.clone()
         };
-        let memory = MemoryShares::of(self.memory_limit_mib);
+        let memory = MemoryShares::from_limit_mib(self.memory_limit_mib);
         let disk_space = DiskSpace::new(&self.data_dir, self.min_free_disk << 20);
         let gauge = Memory::new(self.max_memory_mib.map(|mib| mib << 20));
         let affordable = gauge

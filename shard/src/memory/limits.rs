@@ -1,89 +1,140 @@
-//! Reads from Linux how much memory this process has taken, and how much it may still take. The page cache counts as free.
+//! Reads from procfs and cgroups how much memory this process uses, and how much cgroup_files it may use.
+//!
+//! The page cache counts as free, because the kernel can reclaim it.
 
 use std::path::Path;
 
-/// The bytes that may still be taken, and what sets them.
+/// The headroom under one memory limit. Limits are ordered by it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Limit {
+    /// The bytes that can still be allocated.
     pub(crate) free: u64,
+    /// What imposes the limit, as a phrase for error messages.
     pub(crate) cause: &'static str,
 }
 
-/// One measurement, in bytes.
+/// One measurement of the process's memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Usage {
-    /// By this process.
-    pub(super) taken: u64,
-    /// The lowest limit.
+    /// The anonymous resident memory of this process, in bytes.
+    pub(super) used: u64,
+    /// The lowest limit, in bytes.
     pub(super) total: u64,
-    /// The limit that leaves the least. Other processes may share it.
+    /// The limit with the least headroom, which other processes may share.
     pub(super) tightest: Limit,
 }
 
-/// The folder of a version of cgroups, its name in `/proc/self/cgroup`, its file with the limit, and its line of
-/// `memory.stat` with the memory that cannot be reclaimed.
-const CGROUPS: [[&str; 4]; 2] = [
-    ["/sys/fs/cgroup", "", "memory.max", "anon"],
-    ["/sys/fs/cgroup/memory", "memory", "memory.limit_in_bytes", "total_rss"],
-];
+/// The size of a limit in bytes, and the headroom under it.
+struct SizedLimit {
+    total: u64,
+    headroom: Limit,
+}
 
-/// The usage under the limits of the machine, the container and `max_bytes`; `None` if it is unknown. `read` returns a file's text.
-pub(super) fn usage(max_bytes: Option<u64>, read: impl Fn(&Path) -> Option<String>) -> Option<Usage> {
-    let number = |file: &Path, name: &str| -> Option<u64> {
-        let of_line = |line: &str| {
-            line.strip_prefix(name)?
-                .strip_prefix([' ', ':'])?
-                .split_whitespace()
-                .next()?
-                .parse()
-                .ok()
-        };
-        read(file)?.lines().find_map(of_line)
-    };
-    let in_kib = |file: &str, name: &str| number(Path::new(file), name).map(|kib| kib << 10);
-    let taken = in_kib("/proc/self/status", "RssAnon")?;
-    let of = |total: u64, used: u64, cause| {
-        (
+impl SizedLimit {
+    fn new(total: u64, free: u64, cause: &'static str) -> Self {
+        Self {
             total,
-            Limit {
-                free: total.saturating_sub(used),
-                cause,
-            },
-        )
-    };
-    let mut limits = Vec::from_iter(max_bytes.map(|total| of(total, taken, "its --max-memory-mib")));
-    let machine = in_kib("/proc/meminfo", "MemTotal").zip(in_kib("/proc/meminfo", "MemAvailable"));
-    limits.extend(machine.map(|(total, free)| {
-        (
-            total,
-            Limit {
-                free,
-                cause: "its machine",
-            },
-        )
-    }));
-    let memberships = read(Path::new("/proc/self/cgroup")).unwrap_or_default();
-    for [root, controller, limit, used] in CGROUPS {
-        let own = memberships
-            .lines()
-            .find_map(|line| line.split_once(':')?.1.strip_prefix(controller)?.strip_prefix(":/"));
-        // In a container, the root may be its own group.
-        for group in Path::new(own.unwrap_or_default())
-            .ancestors()
-            .map(|group| Path::new(root).join(group))
-        {
-            let total = read(&group.join(limit)).and_then(|text| text.trim().parse::<u64>().ok());
-            // The first version has a huge number for "no limit", and its statistics take long to read.
-            let total = total.filter(|total| *total < 1 << 60);
-            let used = || number(&group.join("memory.stat"), used).unwrap_or(0);
-            limits.extend(total.map(|total| of(total, used(), "the memory limit of its container")));
+            headroom: Limit { free, cause },
         }
     }
-    let (totals, limits): (Vec<_>, Vec<_>) = limits.into_iter().unzip();
+}
+
+/// Where one version of cgroups keeps its memory accounting.
+struct CgroupLayout {
+    mount_point: &'static str,
+    /// The name of the controller in `/proc/self/cgroup`.
+    controller: &'static str,
+    limit_file: &'static str,
+    /// The key in `memory.stat` for the memory that cannot be reclaimed.
+    used_key: &'static str,
+}
+
+const CGROUP_V2: CgroupLayout = CgroupLayout {
+    mount_point: "/sys/fs/cgroup",
+    controller: "",
+    limit_file: "memory.max",
+    used_key: "anon",
+};
+const CGROUP_V1: CgroupLayout = CgroupLayout {
+    mount_point: "/sys/fs/cgroup/memory",
+    controller: "memory",
+    limit_file: "memory.limit_in_bytes",
+    used_key: "total_rss",
+};
+/// cgroup v1 represents "no limit" by a number of at least this size.
+const UNLIMITED_BYTES: u64 = 1 << 60;
+
+/// Measures the usage under the limits of the machine, the container and `max_bytes`. Returns `None` if it is unknown.
+///
+/// `read` returns the contents of a file, so that tests can replace the file system.
+pub(super) fn usage(max_bytes: Option<u64>, read: impl Fn(&Path) -> Option<String>) -> Option<Usage> {
+    let procfs_bytes = |file: &str, key: &str| -> Option<u64> {
+        let kib = parse_value(&read(Path::new(file))?, key)?;
+        Some(kib << 10)
+    };
+    let used = procfs_bytes("/proc/self/status", "RssAnon")?;
+
+    let mut limits = Vec::new();
+    if let Some(total) = max_bytes {
+        limits.push(SizedLimit::new(
+            total,
+            total.saturating_sub(used),
+            "its --max-memory-mib",
+        ));
+    }
+    let machine_total = procfs_bytes("/proc/meminfo", "MemTotal");
+    let machine_free = procfs_bytes("/proc/meminfo", "MemAvailable");
+    if let Some((total, free)) = machine_total.zip(machine_free) {
+        limits.push(SizedLimit::new(total, free, "its machine"));
+    }
+    let memberships = read(Path::new("/proc/self/cgroup")).unwrap_or_default();
+    for layout in [CGROUP_V2, CGROUP_V1] {
+        limits.extend(layout.limits(&memberships, &read));
+    }
+
     Some(Usage {
-        taken,
-        total: totals.into_iter().min()?,
-        tightest: limits.into_iter().min()?,
+        used,
+        total: limits.iter().map(|limit| limit.total).min()?,
+        tightest: limits.iter().map(|limit| limit.headroom).min()?,
+    })
+}
+
+impl CgroupLayout {
+    /// Returns the limits of this process's cgroup and of its ancestors. `memberships` is the text of `/proc/self/cgroup`.
+    fn limits(&self, memberships: &str, read: &impl Fn(&Path) -> Option<String>) -> Vec<SizedLimit> {
+        // Each line has the form `hierarchy:controller:/path`.
+        let process_cgroup = memberships.lines().find_map(|line| {
+            let (_hierarchy, rest) = line.split_once(':')?;
+            rest.strip_prefix(self.controller)?.strip_prefix(":/")
+        });
+
+        let mut limits = Vec::new();
+        // The ancestors include the mount point itself, which in a container may be the process's cgroup.
+        for cgroup in Path::new(process_cgroup.unwrap_or_default()).ancestors() {
+            let directory = Path::new(self.mount_point).join(cgroup);
+            let total = read(&directory.join(self.limit_file)).and_then(|text| text.trim().parse::<u64>().ok());
+            // Skip unlimited cgroups, because the statistics of cgroup v1 are slow to read.
+            let Some(total) = total.filter(|total| *total < UNLIMITED_BYTES) else {
+                continue;
+            };
+
+            let statistics = read(&directory.join("memory.stat")).unwrap_or_default();
+            let used = parse_value(&statistics, self.used_key).unwrap_or(0);
+            limits.push(SizedLimit::new(
+                total,
+                total.saturating_sub(used),
+                "the memory limit of its container",
+            ));
+        }
+        limits
+    }
+}
+
+/// Finds the number for `key` in lines of the form `key value` or `key: value unit`.
+fn parse_value(text: &str, key: &str) -> Option<u64> {
+    text.lines().find_map(|line| {
+        let rest = line.strip_prefix(key)?.strip_prefix([' ', ':'])?;
+        rest.split_whitespace().next()?.parse().ok()
     })
 }
 
@@ -91,8 +142,9 @@ pub(super) fn usage(max_bytes: Option<u64>, read: impl Fn(&Path) -> Option<Strin
 mod tests {
     use super::*;
 
-    fn usage_with(max_bytes: Option<u64>, more: &[(&str, &str)]) -> (u64, u64, &'static str) {
-        let usual = [
+    /// Measures a machine with 8 MiB. Returns the lowest limit, the least headroom, and the cause of that headroom.
+    fn usage_with(max_bytes: Option<u64>, cgroup_files: &[(&str, &str)]) -> (u64, u64, &'static str) {
+        let procfs_files = [
             (
                 "/proc/meminfo",
                 "MemTotal: 8192 kB\nMemFree: 1 kB\nMemAvailable:   4096 kB",
@@ -100,42 +152,41 @@ mod tests {
             ("/proc/self/status", "VmRSS:\t 3000 kB\nRssAnon:\t 2048 kB"),
         ];
         let read = |path: &Path| {
-            Some(
-                usual
-                    .iter()
-                    .chain(more)
-                    .find(|(name, _)| Path::new(name) == path)?
-                    .1
-                    .to_owned(),
-            )
+            let (_, contents) = procfs_files
+                .iter()
+                .chain(cgroup_files)
+                .find(|(name, _)| Path::new(name) == path)?;
+            Some((*contents).to_owned())
         };
         let Usage { total, tightest, .. } = usage(max_bytes, read).unwrap();
         (total, tightest.free, tightest.cause)
     }
 
     #[test]
-    fn the_tightest_limit_counts() {
+    fn the_limit_with_the_least_headroom_applies() {
         assert_eq!(usage(Some(1), |_| None), None);
         assert_eq!(usage_with(Some(7 << 20), &[]), (7 << 20, 4 << 20, "its machine"));
         assert_eq!(
             usage_with(Some(5 << 20), &[]),
             (5 << 20, 3 << 20, "its --max-memory-mib")
         );
-        let second = [
+
+        let cgroup_v2 = [
             ("/proc/self/cgroup", "0::/pod/node"),
             ("/sys/fs/cgroup/pod/node/memory.max", "max\n"),
             ("/sys/fs/cgroup/pod/memory.max", "5000\n"),
             ("/sys/fs/cgroup/pod/memory.stat", "anon_thp 7\nanon 1000\nfile 3900"),
         ];
         assert_eq!(
-            usage_with(None, &second),
+            usage_with(None, &cgroup_v2),
             (5000, 4000, "the memory limit of its container")
         );
-        let first = [
+
+        let cgroup_v1 = [
             ("/proc/self/cgroup", "4:memory:/docker/1\n0::/"),
             ("/sys/fs/cgroup/memory/memory.limit_in_bytes", "900\n"),
             ("/sys/fs/cgroup/memory/memory.stat", "total_rss 200"),
         ];
-        assert_eq!(usage_with(None, &first).1, 700);
+        assert_eq!(usage_with(None, &cgroup_v1).1, 700);
     }
 }

@@ -1,7 +1,8 @@
-//! A node's memory: its [`limits`], the [`shares`] of its parts, and what may still be taken.
+//! A node's memory: its [`limits`], the [`shares`] of its components, and admission checks against the free memory.
 //!
-//! Indexes grow with the images, and a process that outgrows its limit is killed. So a node refuses images while less is free than a
-//! fifth of what it has taken. That reserve is for the images that are under way, for checkpoints, and for the rebuild of a part.
+//! Indexes grow with the number of images, and a process that exceeds its limit is killed. A node therefore rejects new
+//! images while its free memory is below a reserve of a fifth of what it uses. The reserve covers writes in flight,
+//! checkpoints, and rebuilding a part of an index.
 
 mod limits;
 mod shares;
@@ -16,137 +17,154 @@ pub(crate) use limits::Limit;
 use limits::Usage;
 pub(crate) use shares::{MIN_MEMORY_MIB, MemoryShares};
 
-/// A measurement is used for this long: it reads several files.
-const FRESH: Duration = Duration::from_millis(100);
-/// The least reserve.
-const MIN_RESERVE: u64 = 64 << 20;
+/// How long a measurement is cached, because taking one reads several files.
+const MEASUREMENT_TTL: Duration = Duration::from_millis(100);
+/// The reserve is the used memory divided by this, and at least [`MIN_RESERVE_BYTES`].
+const RESERVE_DIVISOR: u64 = 5;
+const MIN_RESERVE_BYTES: u64 = 64 << 20;
 
-/// Too little memory is free.
+/// The error that too little memory is free. All sizes are in bytes.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("it has taken {} MiB, {cause} leaves {} MiB more, and {} must stay free", taken >> 20, free >> 20, wanted >> 20)]
+#[error("it has taken {} MiB, {cause} leaves {} MiB more, and {} must stay free", used >> 20, free >> 20, required >> 20)]
 pub(crate) struct MemoryFull {
-    taken: u64,
+    used: u64,
     free: u64,
-    wanted: u64,
+    required: u64,
     cause: &'static str,
 }
 
-/// Measures the memory of this process. Only Linux tells; elsewhere all checks pass, as they do with the default.
+/// Measures the memory of this process.
+///
+/// This only works on Linux. On other systems, and with [`Memory::default`], all checks pass.
 #[derive(Debug, Clone, Default)]
 pub struct Memory(Option<Arc<Gauge>>);
 
 #[derive(Debug)]
 struct Gauge {
     max_bytes: Option<u64>,
-    last: Mutex<(Instant, Option<Usage>)>,
+    latest: Mutex<Measurement>,
 }
 
-fn measure(max_bytes: Option<u64>) -> Option<Usage> {
-    limits::usage(max_bytes, |path| std::fs::read_to_string(path).ok())
+#[derive(Debug)]
+struct Measurement {
+    time: Instant,
+    usage: Option<Usage>,
+}
+
+fn measure(max_bytes: Option<u64>) -> Measurement {
+    Measurement {
+        time: Instant::now(),
+        usage: limits::usage(max_bytes, |path| std::fs::read_to_string(path).ok()),
+    }
 }
 
 impl Memory {
-    /// The process may take what its container and its machine allow, and at most `max_bytes`.
+    /// Creates a gauge for a process that may use what its container and its machine allow, up to `max_bytes`.
     pub(crate) fn new(max_bytes: Option<u64>) -> Self {
-        Self(Some(Arc::new(Gauge {
-            max_bytes,
-            last: Mutex::new((Instant::now(), measure(max_bytes))),
-        })))
+        let latest = Mutex::new(measure(max_bytes));
+        Self(Some(Arc::new(Gauge { max_bytes, latest })))
     }
 
     fn usage(&self) -> Option<Usage> {
         let gauge = self.0.as_ref()?;
-        let mut last = gauge.last.lock();
-        if last.0.elapsed() > FRESH {
-            *last = (Instant::now(), measure(gauge.max_bytes));
+        let mut latest = gauge.latest.lock();
+        if latest.time.elapsed() > MEASUREMENT_TTL {
+            *latest = measure(gauge.max_bytes);
         }
-        last.1
+        latest.usage
     }
 
-    /// The limit that leaves the least.
+    /// Returns the limit with the least headroom.
     pub(crate) fn tightest(&self) -> Option<Limit> {
         self.usage().map(|usage| usage.tightest)
     }
 
-    /// The lowest limit in bytes, whatever is taken.
+    /// Returns the lowest limit in bytes, regardless of how much is in use.
     pub(crate) fn total(&self) -> Option<u64> {
         self.usage().map(|usage| usage.total)
     }
 
-    /// Whether less is free than this process has taken.
+    /// Whether less memory is free than this process uses.
     pub(crate) fn is_half_full(&self) -> bool {
-        self.usage().is_some_and(|usage| usage.tightest.free < usage.taken)
+        self.usage().is_some_and(|usage| usage.tightest.free < usage.used)
     }
 
-    /// Whether this process would be well short of [`Memory::is_half_full`] even with `bytes` more.
+    /// Whether the free memory would still be at least 1.25 times the used memory after allocating `bytes`. This leaves a
+    /// margin to [`Memory::is_half_full`].
     pub(crate) fn has_plenty_for(&self, bytes: usize) -> bool {
-        let bytes = bytes as u64;
-        self.usage()
-            .is_none_or(|usage| usage.tightest.free.saturating_sub(bytes) >= (usage.taken + bytes) / 4 * 5)
+        let Some(usage) = self.usage() else { return true };
+        let free_after = usage.tightest.free.saturating_sub(bytes as u64);
+        let used_after = usage.used + bytes as u64;
+        free_after >= used_after / 4 * 5
     }
 
-    /// The bytes that this process has taken, and those that it may take until it refuses images.
+    /// Returns the bytes that this process uses, and the bytes that it can still allocate before it rejects images.
     pub(crate) fn used_and_free(&self) -> Option<(u64, u64)> {
-        self.usage()
-            .map(|usage| (usage.taken, usage.tightest.free.saturating_sub(reserve(usage))))
+        self.usage().map(|usage| (usage.used, free_above_reserve(usage)))
     }
 
-    /// Checks whether new images may be stored.
+    /// Checks that new images may be stored.
+    ///
+    /// # Errors
+    /// Fails if less than the reserve is free.
     pub(crate) fn check_for_images(&self) -> Result<(), MemoryFull> {
-        self.usage().map_or(Ok(()), |usage| check(usage, reserve(usage)))
+        let Some(usage) = self.usage() else { return Ok(()) };
+        require_free(usage, reserve(usage))
     }
 
-    /// Checks whether work that can wait may take `bytes` for a while, also from the reserve.
+    /// Checks that deferrable work may temporarily allocate `bytes`, which may come out of the reserve.
+    ///
+    /// # Errors
+    /// Fails if less than half of [`MIN_RESERVE_BYTES`] would remain free.
     pub(crate) fn check_for_work(&self, bytes: usize) -> Result<(), MemoryFull> {
-        self.usage()
-            .map_or(Ok(()), |usage| check(usage, bytes as u64 + MIN_RESERVE / 2))
+        let Some(usage) = self.usage() else { return Ok(()) };
+        require_free(usage, bytes as u64 + MIN_RESERVE_BYTES / 2)
     }
 
-    /// Checks whether `bytes` are free above the reserve, so that a job can take them and nobody's images are refused.
+    /// Checks that a job can allocate `bytes` without causing new images to be rejected.
+    ///
+    /// # Errors
+    /// Fails if less than the reserve would remain free.
     pub(crate) fn check_for_job(&self, bytes: usize) -> Result<(), MemoryFull> {
-        self.usage()
-            .map_or(Ok(()), |usage| check(usage, bytes as u64 + reserve(usage)))
+        let Some(usage) = self.usage() else { return Ok(()) };
+        require_free(usage, bytes as u64 + reserve(usage))
     }
 
+    /// Writes the memory metrics, if the usage is known.
     pub(crate) fn scrape(&self, out: &mut Scrape) {
-        if let Some(usage) = self.usage() {
-            let left = usage.tightest.free.saturating_sub(reserve(usage));
-            out.gauge(
-                "omma_memory_limit_bytes",
-                "Memory that this node may take.",
-                &[],
-                usage.total as f64,
-            );
-            out.gauge(
-                "omma_memory_free_bytes",
-                "Free memory above the reserve; at 0, images are refused.",
-                &[],
-                left as f64,
-            );
-        }
+        let Some(usage) = self.usage() else { return };
+        out.gauge(
+            "omma_memory_limit_bytes",
+            "Memory that this node may take.",
+            &[],
+            usage.total as f64,
+        );
+        out.gauge(
+            "omma_memory_free_bytes",
+            "Free memory above the reserve; at 0, images are refused.",
+            &[],
+            free_above_reserve(usage) as f64,
+        );
     }
 }
 
 fn reserve(usage: Usage) -> u64 {
-    MIN_RESERVE.max(usage.taken / 5)
+    MIN_RESERVE_BYTES.max(usage.used / RESERVE_DIVISOR)
 }
 
-fn check(
-    Usage {
-        taken,
-        tightest: Limit { free, cause },
-        ..
-    }: Usage,
-    wanted: u64,
-) -> Result<(), MemoryFull> {
-    if free < wanted {
-        Err(MemoryFull {
-            taken,
+fn free_above_reserve(usage: Usage) -> u64 {
+    usage.tightest.free.saturating_sub(reserve(usage))
+}
+
+fn require_free(usage: Usage, required: u64) -> Result<(), MemoryFull> {
+    let Limit { free, cause } = usage.tightest;
+    if free < required {
+        return Err(MemoryFull {
+            used: usage.used,
             free,
-            wanted,
+            required,
             cause,
-        })
-    } else {
-        Ok(())
+        });
     }
+    Ok(())
 }

@@ -1,28 +1,30 @@
-//! Divides `--memory-limit-mib`, the planned memory of a shard node, among its parts. Pure.
+//! Divides `--memory-limit-mib`, the memory budget of a shard node, among its components.
 
 use omma_encoder::{EncoderConfig, MAX_DECODE_BYTES_PER_PIXEL, max_picture_memory};
 
-/// Smallest memory limit. With less, the shares would be too small.
+/// The lowest supported memory limit. Below it, the shares would be too small.
 pub(crate) const MIN_MEMORY_MIB: u64 = 512;
 
-/// Shares of the process's memory limit. The remaining three sixteenths are for the process itself, the model's sessions and
-/// messages. Indexes have no share: they grow with the data, into what the plan leaves free.
+/// The shares of the memory budget.
+///
+/// They add up to 13/16. The rest is for the process itself, inference sessions and messages. Indexes have no share: they grow
+/// with the data, into the memory that the budget leaves free.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct MemoryShares {
-    /// Cache of the store, and of the embeddings that searches read, in bytes: a 16th for each.
+    /// The bytes for each of two caches, one of the store and one of the embeddings that searches read: 1/16 each.
     pub(crate) cache: usize,
-    /// Memory for decoding, in bytes: a half.
+    /// The bytes for decoding images: 1/2.
     pub(crate) decode: u64,
-    /// Pictures that wait to be decoded, in bytes: an eighth.
+    /// The bytes for image files that are waiting to be decoded: 1/8.
     pub(crate) waiting: usize,
-    /// Responses to reads until they are sent, in bytes: a 16th.
+    /// The bytes for read responses that have not been sent yet: 1/16.
     pub(crate) answers: usize,
 }
 
 impl MemoryShares {
-    /// The shares of `limit` MiB, or the usual sizes if there is no limit.
-    pub(crate) fn of(limit: Option<u64>) -> Self {
-        let Some(limit) = limit else {
+    /// Divides a budget of `limit_mib`, or returns the default sizes if there is no limit.
+    pub(crate) fn from_limit_mib(limit_mib: Option<u64>) -> Self {
+        let Some(limit_mib) = limit_mib else {
             let EncoderConfig {
                 decode_memory,
                 waiting_bytes,
@@ -35,20 +37,21 @@ impl MemoryShares {
                 answers: 256 << 20,
             };
         };
-        let bytes = limit.max(MIN_MEMORY_MIB) << 20;
-        let part = |n: u64| usize::try_from(bytes / n).unwrap_or(usize::MAX);
+
+        let bytes = limit_mib.max(MIN_MEMORY_MIB) << 20;
+        let fraction = |divisor: u64| usize::try_from(bytes / divisor).unwrap_or(usize::MAX);
         Self {
-            cache: part(16),
+            cache: fraction(16),
             decode: bytes / 2,
-            waiting: part(8),
-            answers: part(16),
+            waiting: fraction(8),
+            answers: fraction(16),
         }
     }
 
-    /// Pixels of the largest accepted picture: the share for decoding must hold it, whatever its format.
+    /// Returns the maximum number of pixels of an accepted image. The decoding share must fit such an image in any format.
     pub(crate) fn pixels(&self) -> u64 {
-        let held = max_picture_memory(self.decode) / MAX_DECODE_BYTES_PER_PIXEL;
-        held.min(EncoderConfig::default().max_picture_pixels)
+        let decodable_pixels = max_picture_memory(self.decode) / MAX_DECODE_BYTES_PER_PIXEL;
+        decodable_pixels.min(EncoderConfig::default().max_picture_pixels)
     }
 }
 
@@ -59,14 +62,15 @@ mod tests {
     #[test]
     fn the_shares_fit_into_the_limit() {
         for limit in [0, 512, 1024, 65_536] {
-            let (shares, whole) = (MemoryShares::of(Some(limit)), limit.max(MIN_MEMORY_MIB) << 20);
+            let shares = MemoryShares::from_limit_mib(Some(limit));
+            let budget = limit.max(MIN_MEMORY_MIB) << 20;
             let sum = 2 * shares.cache as u64 + shares.decode + (shares.waiting + shares.answers) as u64;
-            assert!(sum <= whole / 16 * 13 && sum > whole / 16 * 13 - 8, "{limit}");
+            assert!(sum <= budget / 16 * 13 && sum > budget / 16 * 13 - 8, "{limit}");
             assert!(shares.pixels() * MAX_DECODE_BYTES_PER_PIXEL <= shares.decode);
         }
         assert!(
-            MemoryShares::of(Some(1024)).pixels() > 33_000_000,
-            "most cameras' pictures fit"
+            MemoryShares::from_limit_mib(Some(1024)).pixels() > 33_000_000,
+            "the images of most cameras fit"
         );
     }
 }
