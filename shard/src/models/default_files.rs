@@ -1,4 +1,6 @@
-//! The files of the model that this node was started with. They stay in its folder, from which encoder nodes get them.
+//! The files of the default model, which this node was started with.
+//!
+//! They are not copied into the model store. Encoder nodes download them from their original directory.
 
 use std::fs::File;
 use std::path::Path;
@@ -11,39 +13,50 @@ use super::{ModelFiles, Models};
 use crate::runtime::blocking;
 
 impl Models {
-    /// None for a built-in model, or if they cannot be read. The first call reads them all.
+    /// Returns the files of the default model, or an empty list if it is built in or cannot be read.
+    ///
+    /// The first call hashes all files, and later calls return the cached list.
     pub(crate) async fn default_files(&self, source: &ModelSource) -> Vec<ModelFile> {
-        let ModelSource::Directory(folder) = source.clone() else {
+        let ModelSource::Directory(directory) = source.clone() else {
             return Vec::new();
         };
-        let (files, listed) = (self.files(), self.default_files.clone().lock_owned().await);
-        // It goes on if the caller gives up.
+        let files = self.files();
+        let mut cached = self.default_files.clone().lock_owned().await;
+
+        // The task owns the lock, so it finishes and fills the cache even if the caller is canceled.
         blocking(move || {
-            let failed = |error: &BoxError| tracing::warn!(%error, "encoder nodes cannot get this node's --model");
-            { listed }
-                .get_or_insert_with(|| list(&folder, &files).inspect_err(failed).unwrap_or_default())
-                .clone()
+            let list = cached.get_or_insert_with(|| {
+                hash_and_serve(&directory, &files).unwrap_or_else(|error| {
+                    tracing::warn!(%error, "encoder nodes cannot get this node's --model");
+                    Vec::new()
+                })
+            });
+            list.clone()
         })
         .await
     }
 }
 
-fn list(folder: &Path, files: &ModelFiles) -> Result<Vec<ModelFile>, BoxError> {
-    let mut listed = Vec::new();
-    for path in omma_encoder::model_files(folder)? {
+/// Hashes the model files in `directory`, and makes them readable through `files`.
+fn hash_and_serve(directory: &Path, files: &ModelFiles) -> Result<Vec<ModelFile>, BoxError> {
+    let mut list = Vec::new();
+    for path in omma_encoder::model_files(directory)? {
         let mut hasher = blake3::Hasher::new();
-        let digest = hasher.update_reader(File::open(&path)?)?.finalize();
-        let within = path
-            .strip_prefix(folder)?
+        hasher.update_reader(File::open(&path)?)?;
+        let digest = hasher.finalize();
+
+        let components: Vec<_> = path
+            .strip_prefix(directory)?
             .components()
-            .map(|part| part.as_os_str().to_string_lossy());
-        let within = Vec::from_iter(within).join("/");
-        listed.push(ModelFile {
-            path: within,
+            .map(|component| component.as_os_str().to_string_lossy())
+            .collect();
+        let relative_path = components.join("/");
+        list.push(ModelFile {
+            path: relative_path,
             digest: digest.as_bytes().to_vec(),
             size_bytes: hasher.count(),
         });
         files.serve_from(digest.into(), path);
     }
-    Ok(listed)
+    Ok(list)
 }

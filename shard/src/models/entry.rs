@@ -1,4 +1,4 @@
-//! One model that this node has loaded, or tries to load.
+//! The state of one model that this node has loaded or is trying to load.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,74 +11,76 @@ use tokio::task::AbortHandle;
 
 use super::loader::{Installed, Loaded, Loader};
 
-/// The first and the longest pause before another attempt.
-const RETRY_AFTER: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(60)];
+/// The delay before the first retry of a failed load.
+const MIN_RETRY_DELAY: Duration = Duration::from_millis(500);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 
-/// Dropping it ends the attempt, and unloads the model.
+/// A model on this node. Dropping the entry aborts a running load and unloads the model.
 pub(super) struct Entry {
-    /// Its name and its files.
-    wanted: Model,
-    /// Until when it is kept although the metadata do not list it.
+    /// The name and the files of the model.
+    model: Model,
+    /// Until when the entry is kept although the model is not registered in the metadata.
     pub(super) prepared_until: Option<Instant>,
-    /// The result of the latest attempt that has ended.
+    /// The result of the latest attempt that has finished.
     outcome: Arc<Mutex<Option<Result<Installed, ApiError>>>>,
-    attempt: Option<AbortHandle>,
+    /// The task of the latest attempt.
+    task: Option<AbortHandle>,
     backoff: Backoff,
     retry_at: Option<Instant>,
 }
 
 impl Entry {
-    /// Begins the first attempt.
-    pub(super) fn start(loader: &Arc<Loader>, wanted: &Model, prepared_until: Option<Instant>) -> Self {
-        let (wanted, backoff) = (wanted.clone(), Backoff::new(RETRY_AFTER[0], RETRY_AFTER[1]));
+    /// Creates an entry, and starts loading its model in the background.
+    pub(super) fn start(loader: &Arc<Loader>, model: &Model, prepared_until: Option<Instant>) -> Self {
         let mut entry = Self {
-            wanted,
+            model: model.clone(),
             prepared_until,
             outcome: Arc::default(),
-            attempt: None,
-            backoff,
+            task: None,
+            backoff: Backoff::new(MIN_RETRY_DELAY, MAX_RETRY_DELAY),
             retry_at: None,
         };
-        entry.attempt(loader);
+        entry.spawn_load(loader);
         entry
     }
 
-    fn attempt(&mut self, loader: &Arc<Loader>) {
-        let (name, outcome) = (self.wanted.name.clone(), self.outcome.clone());
-        let install = loader.clone().install(self.wanted.clone());
+    fn spawn_load(&mut self, loader: &Arc<Loader>) {
+        let name = self.model.name.clone();
+        let outcome = self.outcome.clone();
+        let install = loader.clone().install(self.model.clone());
         let task = tokio::spawn(async move {
-            let installed = install
-                .await
-                .inspect_err(|error| tracing::warn!(model = name, %error, "a model is not loaded"));
-            *outcome.lock() = Some(installed);
+            let result = install.await;
+            if let Err(error) = &result {
+                tracing::warn!(model = name, %error, "a model is not loaded");
+            }
+            *outcome.lock() = Some(result);
         });
-        self.attempt = Some(task.abort_handle());
+        self.task = Some(task.abort_handle());
     }
 
-    pub(super) fn is(&self, model: &Model) -> bool {
-        self.wanted.name == model.name && self.wanted.files == model.files
+    /// Whether this entry is for a model with the same name and files.
+    pub(super) fn matches(&self, model: &Model) -> bool {
+        self.model.name == model.name && self.model.files == model.files
     }
 
-    pub(super) fn wanted(&self) -> &Model {
-        &self.wanted
+    pub(super) fn model(&self) -> &Model {
+        &self.model
     }
 
-    /// The model, or why the latest attempt has failed. `None` until the first attempt ends.
+    /// Returns the loaded model, or the error of the latest attempt. Returns `None` until the first attempt has finished.
     pub(super) fn outcome(&self) -> Option<Result<Loaded, ApiError>> {
-        Some(
-            self.outcome
-                .lock()
-                .as_ref()?
-                .as_ref()
-                .map(|installed| installed.model.clone())
-                .map_err(Clone::clone),
-        )
+        let outcome = self.outcome.lock();
+        match outcome.as_ref()? {
+            Ok(installed) => Some(Ok(installed.model.clone())),
+            Err(error) => Some(Err(error.clone())),
+        }
     }
 
-    /// The metadata list the model with `space`: unloads it if it has another one here, and tries again after a failure.
-    pub(super) fn keep_loaded(&mut self, loader: &Arc<Loader>, space: &VectorSpace, now: Instant) {
+    /// Reconciles the entry of a model that is registered with the vector space `space`. Unloads the model if it has a
+    /// different space on this node, and retries a failed load with backoff.
+    pub(super) fn reconcile(&mut self, loader: &Arc<Loader>, space: &VectorSpace, now: Instant) {
         self.prepared_until = None;
-        let has_ended = self.attempt.as_ref().is_none_or(AbortHandle::is_finished);
+        let is_idle = self.task.as_ref().is_none_or(AbortHandle::is_finished);
         match self.outcome() {
             Some(Ok(model)) if model.space().id == space.id => {}
             Some(Ok(model)) => {
@@ -89,9 +91,12 @@ impl Entry {
                 );
                 *self.outcome.lock() = Some(Err(ApiError::new(Reason::UnusableModel, message)));
             }
-            _ if has_ended && now >= *self.retry_at.get_or_insert_with(|| now + self.backoff.next_wait()) => {
-                self.retry_at = None;
-                self.attempt(loader);
+            _ if is_idle => {
+                let retry_at = *self.retry_at.get_or_insert_with(|| now + self.backoff.next_wait());
+                if now >= retry_at {
+                    self.retry_at = None;
+                    self.spawn_load(loader);
+                }
             }
             _ => {}
         }
@@ -100,6 +105,8 @@ impl Entry {
 
 impl Drop for Entry {
     fn drop(&mut self) {
-        self.attempt.iter().for_each(AbortHandle::abort);
+        if let Some(task) = &self.task {
+            task.abort();
+        }
     }
 }

@@ -1,7 +1,10 @@
-//! The files of models on this node's disk. All methods block.
+//! A content-addressed store for model files on this node's disk. All methods block.
 //!
-//! `files/DIGEST` has its digest and is on disk before it gets that name. What is in `partial` is still being received, from a
-//! client or a peer. `folders/RANDOM/NAME` is a model's folder, which consists of links. Only `files` outlasts a restart.
+//! - `files/DIGEST` is a complete file. It gets this name only after it has been verified and synced.
+//! - `partial/` holds the files that are still being received from a client or a peer.
+//! - `folders/RANDOM/NAME` is the directory of a loaded model, which consists of symlinks into `files`.
+//!
+//! Only `files` survives a restart. A file is *registered* if a model or a projection in the metadata refers to it.
 
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, File};
@@ -20,17 +23,22 @@ use tempfile::TempDir;
 
 use crate::disk_space::DiskSpace;
 
-/// How long a file that no model has is kept after its last use.
-const KEEP_UNUSED: Duration = Duration::from_secs(3600);
-/// Most unfinished files, and the most bytes that they have once they are finished.
-const MAX_PARTIAL: (usize, u64) = (16, 2 * MAX_MODEL_FILE_BYTES);
-/// An unfinished file makes room for another one after this time without data.
+/// How long an unregistered file is kept after its last use.
+const UNUSED_TTL: Duration = Duration::from_secs(3600);
+/// Maximum number of partial files.
+const MAX_PARTIAL_FILES: usize = 16;
+/// Maximum total size that the partial files will have once they are complete.
+const MAX_PARTIAL_BYTES: u64 = 2 * MAX_MODEL_FILE_BYTES;
+/// After this time without new data, a partial file may be deleted to make room for another.
 const ABANDONED_AFTER: Duration = Duration::from_secs(60);
-/// Maximum number of finished files that the metadata do not list. Quotas bound the listed ones.
-const MAX_FILES: usize = 2 * MAX_MODELS * MAX_MODEL_FILES;
-/// Most projections of one client that no field has, and most unfinished ones among them. Cancelled requests leave them behind.
-const MAX_OF_CLIENT: (usize, usize) = (2 * MAX_VECTOR_FIELDS, MAX_PARTIAL.0 / 4);
+/// Maximum number of complete files that are not registered. Quotas limit the registered ones.
+const MAX_UNREGISTERED_FILES: usize = 2 * MAX_MODELS * MAX_MODEL_FILES;
+/// Maximum number of unregistered projections from one client. Canceled requests leave such files behind.
+const MAX_FILES_PER_CLIENT: usize = 2 * MAX_VECTOR_FIELDS;
+/// Maximum number of one client's projections that are still being received.
+const MAX_PARTIAL_FILES_PER_CLIENT: usize = MAX_PARTIAL_FILES / 4;
 
+/// The model files of this node.
 pub(crate) struct ModelFiles {
     root: PathBuf,
     disk_space: DiskSpace,
@@ -39,49 +47,68 @@ pub(crate) struct ModelFiles {
 
 #[derive(Default)]
 struct State {
-    /// The finished files, and until when each is kept although no model has it.
-    finished: HashMap<Digest, Option<Instant>>,
-    partial: HashMap<Digest, Partial>,
-    /// The files of the cluster's models at the last sweep.
-    listed: HashSet<Digest>,
-    /// The clients who have sent the projections that are not listed.
+    /// The complete files, each with the time until which it is kept while unregistered. The time is `None` once the file
+    /// has been registered.
+    complete: HashMap<Digest, Option<Instant>>,
+    partial: HashMap<Digest, PartialFile>,
+    /// The files that were registered at the last sweep.
+    registered: HashSet<Digest>,
+    /// The client that sent each unregistered projection.
     senders: HashMap<Digest, u64>,
-    /// Files outside this folder that peers may read.
-    elsewhere: HashMap<Digest, PathBuf>,
+    /// Files outside the store that peers may read.
+    external: HashMap<Digest, PathBuf>,
 }
 
-struct Partial {
-    /// Deletes the file when it is dropped.
+/// A file that is being received. Dropping it deletes it.
+struct PartialFile {
     file: tempfile::NamedTempFile,
+    /// The size of the complete file, in bytes.
     size: u64,
-    /// Of the bytes so far; it also counts them.
+    /// Hashes and counts the bytes received so far.
     hasher: blake3::Hasher,
-    last_data: Instant,
+    last_write: Instant,
+}
+
+impl PartialFile {
+    fn received_bytes(&self) -> u64 {
+        self.hasher.count()
+    }
+
+    fn is_active(&self, now: Instant) -> bool {
+        now < self.last_write + ABANDONED_AFTER
+    }
+
+    /// Appends and syncs `data`. Syncing gigabytes at the end instead would stall the Raft logs on the same disk.
+    fn append(&mut self, data: &[u8], now: Instant) -> io::Result<()> {
+        let file = self.file.as_file();
+        file.write_all_at(data, self.received_bytes())?;
+        file.sync_data()?;
+        self.hasher.update(data);
+        self.last_write = now;
+        Ok(())
+    }
 }
 
 impl ModelFiles {
-    /// Opens the folder `root`, which need not exist: it is created with the first file.
+    /// Opens the store in the directory `root`, which is created along with the first file.
     pub(crate) fn open(root: &Path, disk_space: DiskSpace) -> Self {
         let root = std::path::absolute(root).unwrap_or_else(|_| root.to_owned());
-        for left_over in ["partial", "folders"] {
-            let _ = fs::remove_dir_all(root.join(left_over));
+        for temporary in ["partial", "folders"] {
+            let _ = fs::remove_dir_all(root.join(temporary));
         }
-        let digest = |file: fs::DirEntry| blake3::Hash::from_hex(file.file_name().as_encoded_bytes()).ok();
-        let found = fs::read_dir(root.join("files"))
-            .into_iter()
-            .flatten()
-            .flatten()
-            .filter_map(digest);
-        let finished = found
-            .map(|digest| (digest.into(), Some(Instant::now() + KEEP_UNUSED)))
-            .collect();
+
+        let mut state = State::default();
+        if let Ok(entries) = fs::read_dir(root.join("files")) {
+            for entry in entries.flatten() {
+                if let Ok(hash) = blake3::Hash::from_hex(entry.file_name().as_encoded_bytes()) {
+                    state.complete.insert(hash.into(), Some(Instant::now() + UNUSED_TTL));
+                }
+            }
+        }
         Self {
             root,
             disk_space,
-            state: Mutex::new(State {
-                finished,
-                ..State::default()
-            }),
+            state: Mutex::new(state),
         }
     }
 
@@ -91,219 +118,266 @@ impl ModelFiles {
             .join(blake3::Hash::from(digest).to_hex().as_str())
     }
 
-    fn folder(&self, name: &str) -> io::Result<PathBuf> {
-        let folder = self.root.join(name);
-        fs::create_dir_all(&folder).map(|()| folder)
+    fn ensure_directory(&self, name: &str) -> io::Result<PathBuf> {
+        let directory = self.root.join(name);
+        fs::create_dir_all(&directory)?;
+        Ok(directory)
     }
 
-    /// Whether there is a finished file of this digest and size. It may have been damaged since.
+    /// Whether there is a complete file with this digest and size. Its contents are not verified.
     pub(super) fn has(&self, digest: Digest, size: u64) -> bool {
         self.path(digest).metadata().is_ok_and(|file| file.len() == size)
     }
 
-    /// Appends a part to its file, if that ends at the part's offset. Returns the bytes that the file has.
+    /// Appends a part to its file, and returns how many bytes of the file are stored. A part that does not start at the
+    /// current end of the file is ignored, so the result tells the sender where to resume.
     ///
     /// # Errors
-    /// If the part is invalid, or there is no room. If the finished file has another digest, it is deleted.
+    /// Fails if the part is invalid, if there is no room, or on a disk error. If the complete file does not match its
+    /// digest, it is deleted and this fails.
     pub(crate) fn store(&self, part: &UploadModelFileRequest) -> Result<u64, ApiError> {
         self.store_for(None, part)
     }
 
-    /// As [`ModelFiles::store`], and charges `client` with the file until it is listed.
+    /// Stores a part like [`ModelFiles::store`], and counts the file toward the limits of `client` until it is registered.
+    ///
+    /// # Errors
+    /// `QUOTA_EXCEEDED` if the client has too many unregistered files, and the errors of [`ModelFiles::store`].
     pub(crate) fn store_for(&self, client: Option<u64>, part: &UploadModelFileRequest) -> Result<u64, ApiError> {
-        let (digest, size, now) = (model_files::check_part(part)?, part.size_bytes, Instant::now());
+        let digest = model_files::check_part(part)?;
+        let size = part.size_bytes;
+        let now = Instant::now();
+
         let mut state = self.state.lock();
-        client.map_or(Ok(()), |client| state.charge(client, digest, now))?;
+        if let Some(client) = client {
+            state.charge(client, digest, now)?;
+        }
         if self.has(digest, size) {
-            state.finished.insert(digest, Some(now + KEEP_UNUSED));
+            state.complete.insert(digest, Some(now + UNUSED_TTL));
             return Ok(size);
         }
+
         let received = state
             .partial
             .get(&digest)
             .filter(|file| file.size == size)
-            .map_or(0, |file| file.hasher.count());
+            .map_or(0, PartialFile::received_bytes);
         self.disk_space
             .check_for_model(size - received)
             .map_err(|full| ApiError::new(Reason::DiskFull, full.to_string()))?;
-        if part.offset != received || part.data.is_empty() && size > 0 {
+        if part.offset != received || (part.data.is_empty() && size > 0) {
             return Ok(received);
         }
-        // After an error the file is dropped, since it may have got a piece of the part.
+
+        // The file is taken out of the map, so that an error deletes it: it may then contain only some of the part.
         let mut partial = match state.partial.remove(&digest).filter(|file| file.size == size) {
             Some(partial) => partial,
             None => {
                 state.make_room(size, now)?;
-                let file = self
-                    .folder("partial")
-                    .and_then(tempfile::NamedTempFile::new_in)
-                    .map_err(failed)?;
-                Partial {
-                    file,
-                    size,
-                    hasher: blake3::Hasher::new(),
-                    last_data: now,
-                }
+                self.create_partial(size, now).map_err(disk_error)?
             }
         };
-        // Each part is synced: gigabytes at once would hold up the Raft logs on the same disk.
-        let file = partial.file.as_file();
-        file.write_all_at(&part.data, received)
-            .and_then(|()| file.sync_data())
-            .map_err(failed)?;
-        let received = partial.hasher.update(&part.data).count();
+        partial.append(&part.data, now).map_err(disk_error)?;
+
+        let received = partial.received_bytes();
         if received < size {
-            state.partial.insert(
-                digest,
-                Partial {
-                    last_data: now,
-                    ..partial
-                },
-            );
+            state.partial.insert(digest, partial);
             return Ok(received);
         }
+        self.commit(&mut state, digest, partial, now)?;
+        Ok(size)
+    }
+
+    fn create_partial(&self, size: u64, now: Instant) -> io::Result<PartialFile> {
+        let directory = self.ensure_directory("partial")?;
+        Ok(PartialFile {
+            file: tempfile::NamedTempFile::new_in(directory)?,
+            size,
+            hasher: blake3::Hasher::new(),
+            last_write: now,
+        })
+    }
+
+    /// Verifies a fully received file, and durably moves it into `files`.
+    fn commit(&self, state: &mut State, digest: Digest, partial: PartialFile, now: Instant) -> Result<(), ApiError> {
         if partial.hasher.finalize() != digest {
             return Err(ApiError::field(
                 "digest",
                 "is not the BLAKE3-256 of the file's bytes: hash and upload it again",
             ));
         }
-        let folder = self.folder("files").map_err(failed)?;
+
+        let directory = self.ensure_directory("files").map_err(disk_error)?;
         partial
             .file
             .persist(self.path(digest))
-            .map_err(|refused| failed(refused.error))?;
-        // Its model may be dropped before the next sweep.
-        let keep_until = (!state.listed.contains(&digest)).then_some(now + KEEP_UNUSED);
-        state.finished.insert(digest, keep_until);
-        for folder in folder.ancestors().take(3) {
-            File::open(folder)
-                .and_then(|folder| folder.sync_all())
-                .map_err(failed)?;
+            .map_err(|failure| disk_error(failure.error))?;
+        // A registered file gets no grace period, because its model may be deleted before the next sweep.
+        let keep_until = (!state.registered.contains(&digest)).then_some(now + UNUSED_TTL);
+        state.complete.insert(digest, keep_until);
+
+        // Sync `files`, the root and the root's parent, because the first two may have just been created.
+        for directory in directory.ancestors().take(3) {
+            File::open(directory)
+                .and_then(|directory| directory.sync_all())
+                .map_err(disk_error)?;
         }
-        Ok(size)
+        Ok(())
     }
 
-    /// Lets [`ModelFiles::read`] read a file outside this folder.
+    /// Makes a file outside the store available to [`ModelFiles::read`].
     pub(super) fn serve_from(&self, digest: Digest, path: PathBuf) {
-        self.state.lock().elsewhere.insert(digest, path);
+        self.state.lock().external.insert(digest, path);
     }
 
-    /// Reads the part of a finished file that begins at `offset`; it is empty at the end.
+    /// Reads up to [`MAX_MODEL_PART_BYTES`] of a complete file, starting at `offset`. Returns no bytes at the end of the file.
+    ///
+    /// # Errors
+    /// `MODEL_NOT_FOUND` if this node does not have the file. Also fails on a disk error.
     pub(crate) fn read(&self, digest: Digest, offset: u64) -> Result<Bytes, ApiError> {
-        let elsewhere = |missing| {
-            self.state
-                .lock()
-                .elsewhere
-                .get(&digest)
-                .ok_or(missing)
-                .and_then(File::open)
-        };
-        let file = File::open(self.path(digest))
-            .or_else(elsewhere)
-            .map_err(|error| match error.kind() {
-                io::ErrorKind::NotFound => ApiError::new(Reason::ModelNotFound, "it does not have the file"),
-                _ => failed(error),
-            })?;
-        let left = file.metadata().map_err(failed)?.len().saturating_sub(offset);
-        let mut data = vec![0; left.min(MAX_MODEL_PART_BYTES as u64) as usize];
-        file.read_exact_at(&mut data, offset).map_err(failed)?;
+        let file = self.open_file(digest).map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound => ApiError::new(Reason::ModelNotFound, "it does not have the file"),
+            _ => disk_error(error),
+        })?;
+
+        let remaining = file.metadata().map_err(disk_error)?.len().saturating_sub(offset);
+        let mut data = vec![0; remaining.min(MAX_MODEL_PART_BYTES as u64) as usize];
+        file.read_exact_at(&mut data, offset).map_err(disk_error)?;
         Ok(data.into())
     }
 
-    /// Whether the file is there and has its digest. A damaged one is deleted.
+    /// Opens a complete file in the store, or else an external file with this digest.
+    fn open_file(&self, digest: Digest) -> io::Result<File> {
+        File::open(self.path(digest)).or_else(|error| match self.state.lock().external.get(&digest) {
+            Some(path) => File::open(path),
+            None => Err(error),
+        })
+    }
+
+    /// Returns whether the file exists and matches its digest. A corrupt file is deleted.
+    ///
+    /// # Errors
+    /// Fails on a disk error.
     pub(super) fn verify(&self, digest: Digest) -> Result<bool, ApiError> {
-        let (path, mut hasher) = (self.path(digest), blake3::Hasher::new());
-        match File::open(&path) {
+        let path = self.path(digest);
+        let file = match File::open(&path) {
+            Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
-            opened => hasher.update_reader(opened.map_err(failed)?).map_err(failed)?,
+            Err(error) => return Err(disk_error(error)),
         };
+
+        let mut hasher = blake3::Hasher::new();
+        hasher.update_reader(file).map_err(disk_error)?;
         let is_intact = hasher.finalize() == digest;
         if !is_intact {
             tracing::warn!(path = %path.display(), "a file of a model is damaged; it is fetched again from another node");
-            fs::remove_file(&path).map_err(failed)?;
+            fs::remove_file(&path).map_err(disk_error)?;
         }
         Ok(is_intact)
     }
 
-    /// Creates a folder `name` with `files`, which have been checked, and nothing else. It is in the returned one.
+    /// Returns a temporary directory with a subdirectory `name`, which contains only symlinks to `files`. The caller must
+    /// have validated `files`.
+    ///
+    /// # Errors
+    /// Fails if a digest is malformed, or on a disk error.
     pub(super) fn link(&self, name: &str, files: &[ModelFile]) -> Result<TempDir, ApiError> {
-        let outer = self.folder("folders").and_then(TempDir::new_in).map_err(failed)?;
+        let directory = self
+            .ensure_directory("folders")
+            .and_then(TempDir::new_in)
+            .map_err(disk_error)?;
         for file in files {
-            let (link, digest) = (
-                outer.path().join(name).join(&file.path),
-                model_files::digest("digest", &file.digest)?,
-            );
-            link.parent()
-                .map_or(Ok(()), fs::create_dir_all)
-                .and_then(|()| symlink(self.path(digest), &link))
-                .map_err(failed)?;
+            let link = directory.path().join(name).join(&file.path);
+            let digest = model_files::digest("digest", &file.digest)?;
+            if let Some(parent) = link.parent() {
+                fs::create_dir_all(parent).map_err(disk_error)?;
+            }
+            symlink(self.path(digest), &link).map_err(disk_error)?;
         }
-        Ok(outer)
+        Ok(directory)
     }
 
-    /// Deletes the files that are neither `listed` in the metadata nor `prepared`: at once if they have been listed, and
-    /// otherwise an hour after their last use.
-    pub(super) fn sweep(&self, listed: &HashSet<Digest>, prepared: &HashSet<Digest>, now: Instant) {
+    /// Deletes the files that are neither `registered` nor `prepared`. A file that used to be registered is deleted at once,
+    /// and any other file [`UNUSED_TTL`] after its last use.
+    pub(super) fn sweep(&self, registered: &HashSet<Digest>, prepared: &HashSet<Digest>, now: Instant) {
         let mut state = self.state.lock();
-        state.partial.retain(|_, file| now < file.last_data + KEEP_UNUSED);
-        state.listed.clone_from(listed);
-        state.finished.retain(|digest, keep_until| {
-            if listed.contains(digest) {
+        state.partial.retain(|_, file| now < file.last_write + UNUSED_TTL);
+        state.registered.clone_from(registered);
+
+        state.complete.retain(|digest, keep_until| {
+            if registered.contains(digest) {
                 *keep_until = None;
+                return true;
             }
-            let keeps =
-                listed.contains(digest) || prepared.contains(digest) || keep_until.is_some_and(|until| now < until);
-            keeps || fs::remove_file(self.path(*digest)).is_err_and(|error| error.kind() != io::ErrorKind::NotFound)
+            if prepared.contains(digest) || keep_until.is_some_and(|until| now < until) {
+                return true;
+            }
+            // If the deletion fails, the entry stays, and the next sweep tries again.
+            fs::remove_file(self.path(*digest)).is_err_and(|error| error.kind() != io::ErrorKind::NotFound)
         });
+
+        // A file stops counting toward its sender's limits once it is registered or deleted.
         let State {
             senders,
-            finished,
+            complete,
             partial,
             ..
         } = &mut *state;
-        senders.retain(|digest, _| partial.contains_key(digest) || finished.get(digest).is_some_and(Option::is_some));
+        senders.retain(|digest, _| partial.contains_key(digest) || complete.get(digest).is_some_and(Option::is_some));
     }
 }
 
 impl State {
+    /// Records `client` as the sender of a file, unless its other files have already reached a limit.
     fn charge(&mut self, client: u64, digest: Digest, now: Instant) -> Result<(), ApiError> {
-        let others = self
+        let other_files = self
             .senders
             .iter()
             .filter(|(other, sender)| **sender == client && **other != digest);
-        let unfinished = others.clone().filter_map(|(other, _)| self.partial.get(other));
-        if others.count() >= MAX_OF_CLIENT.0
-            || unfinished.filter(|file| now < file.last_data + ABANDONED_AFTER).count() >= MAX_OF_CLIENT.1
-        {
-            let text =
+        let active_uploads = other_files
+            .clone()
+            .filter_map(|(other, _)| self.partial.get(other))
+            .filter(|file| file.is_active(now))
+            .count();
+        if other_files.count() >= MAX_FILES_PER_CLIENT || active_uploads >= MAX_PARTIAL_FILES_PER_CLIENT {
+            let message =
                 "too many requests of this client have left projections behind: these are deleted within an hour";
-            return Err(ApiError::new(Reason::QuotaExceeded, text).with_limit("unused projections", MAX_OF_CLIENT.0));
+            return Err(
+                ApiError::new(Reason::QuotaExceeded, message).with_limit("unused projections", MAX_FILES_PER_CLIENT)
+            );
         }
+
         self.senders.insert(digest, client);
         Ok(())
     }
 
-    /// Checks that another file of `size` may begin. If there are too many, it drops the abandoned ones.
+    fn has_room_for_partial(&self, size: u64) -> bool {
+        self.partial.len() < MAX_PARTIAL_FILES
+            && size + self.partial.values().map(|file| file.size).sum::<u64>() <= MAX_PARTIAL_BYTES
+    }
+
+    /// Checks that a new file of `size` bytes may be received, after deleting abandoned partial files if necessary.
     fn make_room(&mut self, size: u64, now: Instant) -> Result<(), ApiError> {
-        let fits = |partial: &HashMap<Digest, Partial>| {
-            partial.len() < MAX_PARTIAL.0 && size + partial.values().map(|file| file.size).sum::<u64>() <= MAX_PARTIAL.1
-        };
-        if !fits(&self.partial) {
-            self.partial.retain(|_, file| now < file.last_data + ABANDONED_AFTER);
+        if !self.has_room_for_partial(size) {
+            self.partial.retain(|_, file| file.is_active(now));
         }
-        let unlisted = self.finished.keys().filter(|digest| !self.listed.contains(*digest));
-        match fits(&self.partial) && unlisted.count() < MAX_FILES {
-            true => Ok(()),
-            false => Err(ApiError::new(
+
+        let unregistered_count = self
+            .complete
+            .keys()
+            .filter(|digest| !self.registered.contains(*digest))
+            .count();
+        if !self.has_room_for_partial(size) || unregistered_count >= MAX_UNREGISTERED_FILES {
+            return Err(ApiError::new(
                 Reason::Overloaded,
                 "too many files of models are unfinished or unused: try again later",
-            )),
+            ));
         }
+        Ok(())
     }
 }
 
-fn failed(error: io::Error) -> ApiError {
+fn disk_error(error: io::Error) -> ApiError {
     let reason = if error.kind() == io::ErrorKind::StorageFull {
         Reason::DiskFull
     } else {

@@ -1,4 +1,4 @@
-//! Gets a model's files from other nodes, checks them, and loads the model.
+//! Downloads a model's files from other nodes, verifies them, and loads the model if enough memory is free.
 
 use std::collections::HashSet;
 use std::future::ready;
@@ -28,69 +28,75 @@ use super::files::ModelFiles;
 use crate::memory::{Limit, Memory};
 use crate::runtime::blocking;
 
-/// Time limits for asking a peer whether it has a file, and for a part of it.
-const ASK_TIMEOUT: Duration = Duration::from_secs(3);
+/// The timeout for checking whether a peer has a file.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The timeout for downloading one part of a file.
 const PART_TIMEOUT: Duration = Duration::from_secs(30);
+const MIB: u64 = 1 << 20;
 
 /// A model that is ready to run.
 #[derive(Clone)]
 pub(super) enum Loaded {
-    Embeds(LoadedModel),
-    Reads(Arc<OcrEngine>),
+    Embedding(LoadedModel),
+    Ocr(Arc<OcrEngine>),
 }
 
 impl Loaded {
     pub(super) fn space(&self) -> VectorSpace {
         match self {
-            Self::Embeds(model) => VectorSpace {
+            Self::Embedding(model) => VectorSpace {
                 id: model.info().space_id.clone(),
                 dimension: model.info().dimension,
             },
-            Self::Reads(reader) => reader.space().clone(),
+            Self::Ocr(engine) => engine.space().clone(),
         }
     }
 }
 
-/// A loaded model, and its folder of links: jobs open sessions from it later.
+/// A loaded model, with the resources that must live as long as it does.
 pub(super) struct Installed {
     pub(super) model: Loaded,
-    _folder: Option<TempDir>,
-    /// Its estimated memory, in bytes.
+    /// The directory of symlinks to the files, from which jobs open more sessions later.
+    _directory: Option<TempDir>,
+    /// The model's estimated memory in bytes. It counts toward the loader's total until this is dropped.
     memory: Arc<u64>,
 }
 
-/// What it takes to load models.
+/// Downloads and loads models.
 pub(crate) struct Loader {
     pub(crate) encoder: Encoder,
     pub(crate) files: Arc<ModelFiles>,
-    /// An encoder node knows only the nodes and the models.
+    /// The cluster metadata. On an encoder node, they contain only nodes and models.
     pub(crate) metadata: watch::Receiver<Arc<Metadata>>,
     pub(crate) dialer: Dialer,
     pub(crate) node_id: NodeId,
-    /// This node's address, for messages.
+    /// This node's address, for error messages.
     pub(crate) address: String,
     pub(crate) memory_limit_mib: Option<u64>,
     pub(crate) node_memory: Memory,
-    /// The memory of each installed model. It is locked while one is loaded, so that each finds what the others have left.
+    /// The estimated bytes of each installed model. The lock is held during a load, so that concurrent loads cannot claim
+    /// the same free memory.
     pub(crate) memory: Mutex<Vec<Weak<u64>>>,
 }
 
 type Peer = ShardServiceClient<Channel>;
 
 impl Loader {
-    pub(super) fn current(&self) -> Arc<Metadata> {
+    pub(super) fn current_metadata(&self) -> Arc<Metadata> {
         self.metadata.borrow().clone()
     }
 
-    /// Gets and loads `model`.
+    /// Downloads the missing files of `model`, and loads it.
     ///
     /// # Errors
-    /// `MODEL_NOT_READY` if no peer has sent a file; `UNUSABLE_MODEL`; or those of the disk.
+    /// `MODEL_NOT_READY` if no peer has sent a file, and `UNUSABLE_MODEL` if the model cannot be loaded or needs too much
+    /// memory. Also fails if the list of files is invalid, or on a disk error.
     pub(super) async fn install(self: Arc<Self>, model: Model) -> Result<Installed, ApiError> {
         model_files::check_files(&model.files)?;
         for file in &model.files {
-            self.provide(file).await?;
+            self.ensure_local(file).await?;
         }
+
         blocking(move || self.load(&model))
             .await
             .map_err(|error| match error.reason {
@@ -99,138 +105,158 @@ impl Loader {
             })
     }
 
-    /// Gets `file` from a peer, unless this node has it intact.
-    pub(super) async fn provide(&self, file: &ModelFile) -> Result<(), ApiError> {
-        let (files, digest) = (self.files.clone(), model_files::digest("digest", &file.digest)?);
-        if blocking(move || files.verify(digest)).await? {
-            Ok(())
-        } else {
-            self.fetch(file).await
+    /// Downloads `file` from a peer, unless this node has an intact copy.
+    ///
+    /// # Errors
+    /// `MODEL_NOT_READY` if no peer has sent the file. Also fails if the digest is malformed, or on a disk error.
+    pub(super) async fn ensure_local(&self, file: &ModelFile) -> Result<(), ApiError> {
+        let files = self.files.clone();
+        let digest = model_files::digest("digest", &file.digest)?;
+        let is_intact = blocking(move || files.verify(digest)).await?;
+        if is_intact {
+            return Ok(());
         }
+        self.download(file).await
     }
 
+    /// Loads a model whose files are on this node. A model without files is built in. Blocks.
     fn load(&self, Model { name, files, .. }: &Model) -> Result<Installed, ApiError> {
-        let folder = if files.is_empty() {
+        let directory = if files.is_empty() {
             None
         } else {
             Some(self.files.link(name, files)?)
         };
-        let source = match &folder {
-            Some(folder) => ModelSource::Directory(folder.path().join(name)),
+        let source = match &directory {
+            Some(directory) => ModelSource::Directory(directory.path().join(name)),
             None => built_in(name)?,
         };
-        let mut memory = self.memory.lock();
-        memory.retain(|bytes| bytes.strong_count() > 0);
-        let taken = memory
-            .iter()
-            .filter_map(|bytes| bytes.upgrade().map(|bytes| *bytes))
-            .sum();
-        let of_reader = folder
+
+        let mut reservations = self.memory.lock();
+        reservations.retain(|bytes| bytes.strong_count() > 0);
+        let reserved_bytes = reservations.iter().filter_map(Weak::upgrade).map(|bytes| *bytes).sum();
+        let ocr_files = directory
             .as_ref()
-            .and_then(|folder| omma_ocr::ModelFiles::find(&folder.path().join(name)));
-        let needed = of_reader.as_ref().map_or_else(
-            || self.encoder.memory_needed(&source),
-            |own| Ok(OcrEngine::memory_needed(own)),
-        )?;
-        let share = |mib: u64| (mib.saturating_mul(1 << 20) / 2).saturating_sub(taken);
-        let share = self.memory_limit_mib.map(|mib| Limit {
-            free: share(mib),
-            cause: "half of its --memory-limit-mib",
-        });
-        let tightest = share.into_iter().chain(self.node_memory.tightest()).min();
-        if let Some(Limit { free, cause }) = tightest.filter(|limit| needed > limit.free) {
-            let (needed, free, node) = (needed.div_ceil(1 << 20), free >> 20, &self.address);
-            let message = format!(
-                "the model {name} needs about {needed} MiB of memory on the node {node}, and {cause} leaves {free} MiB: give \
-                 the nodes more memory, drop another model, or take a smaller one"
-            );
-            return Err(ApiError::new(Reason::UnusableModel, message));
-        }
-        let model = match of_reader {
-            Some(files) => Loaded::Reads(Arc::new(OcrEngine::load(self.encoder.graphs(), files)?)),
-            None => Loaded::Embeds(self.encoder.load(&source)?),
+            .and_then(|directory| omma_ocr::ModelFiles::find(&directory.path().join(name)));
+        let needed_bytes = match &ocr_files {
+            Some(ocr_files) => OcrEngine::memory_needed(ocr_files),
+            None => self.encoder.memory_needed(&source)?,
+        };
+        self.check_memory(name, needed_bytes, reserved_bytes)?;
+
+        let model = match ocr_files {
+            Some(files) => Loaded::Ocr(Arc::new(OcrEngine::load(self.encoder.graphs(), files)?)),
+            None => Loaded::Embedding(self.encoder.load(&source)?),
         };
         let installed = Installed {
             model,
-            _folder: folder,
-            memory: Arc::new(needed),
+            _directory: directory,
+            memory: Arc::new(needed_bytes),
         };
-        memory.push(Arc::downgrade(&installed.memory));
+        reservations.push(Arc::downgrade(&installed.memory));
         Ok(installed)
     }
 
-    /// Checks that each file of `model` is on this node or on a peer that answers.
+    /// Checks that a model fits into the node's free memory, and that together with the `reserved_bytes` of the installed
+    /// models it fits into half of `--memory-limit-mib`.
+    fn check_memory(&self, name: &str, needed_bytes: u64, reserved_bytes: u64) -> Result<(), ApiError> {
+        let budget = self.memory_limit_mib.map(|limit_mib| Limit {
+            free: (limit_mib.saturating_mul(MIB) / 2).saturating_sub(reserved_bytes),
+            cause: "half of its --memory-limit-mib",
+        });
+        let tightest = budget.into_iter().chain(self.node_memory.tightest()).min();
+        let Some(Limit { free, cause }) = tightest.filter(|limit| needed_bytes > limit.free) else {
+            return Ok(());
+        };
+
+        let needed_mib = needed_bytes.div_ceil(MIB);
+        let free_mib = free / MIB;
+        let node = &self.address;
+        let message = format!(
+            "the model {name} needs about {needed_mib} MiB of memory on the node {node}, and {cause} leaves {free_mib} MiB: \
+             give the nodes more memory, drop another model, or take a smaller one"
+        );
+        Err(ApiError::new(Reason::UnusableModel, message))
+    }
+
+    /// Checks that `model` is built in, or that each of its files is on this node or on a reachable peer.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT` if it is not.
     pub(super) async fn check_available(&self, model: &Model) -> Result<(), ApiError> {
         if model.files.is_empty() {
-            return built_in(&model.name).map(drop);
+            built_in(&model.name)?;
+            return Ok(());
         }
-        for (i, file) in model.files.iter().enumerate() {
-            let (files, digest, size) = (
-                self.files.clone(),
-                model_files::digest("digest", &file.digest)?,
-                file.size_bytes,
-            );
-            if !blocking(move || files.has(digest, size)).await && self.peers_with(file).next().await.is_none() {
+
+        for (index, file) in model.files.iter().enumerate() {
+            let files = self.files.clone();
+            let digest = model_files::digest("digest", &file.digest)?;
+            let size = file.size_bytes;
+            let is_local = blocking(move || files.has(digest, size)).await;
+            if !is_local && self.peers_with(file).next().await.is_none() {
                 let problem = format!("({}) is on no shard node that answers: upload it again", file.path);
-                return Err(ApiError::field(format!("files[{i}]"), problem));
+                return Err(ApiError::field(format!("files[{index}]"), problem));
             }
         }
         Ok(())
     }
 
-    /// The peers that have `file`, the quickest first.
+    /// Probes all peers concurrently, and yields the address and a client of each that has `file`, the fastest first.
     fn peers_with(&self, file: &ModelFile) -> impl futures::Stream<Item = (String, Peer)> + Unpin + use<> {
-        let metadata = self.current();
-        let ask = |address: &String| {
+        let metadata = self.current_metadata();
+        let probe = |address: &String| {
             let channel = self.dialer.node_channel(address, PART_TIMEOUT);
-            let (address, file) = (address.clone(), file.clone());
+            let address = address.clone();
+            let file = file.clone();
             async move {
                 let mut peer = Peer::new(channel.ok()?).max_decoding_message_size(MAX_MESSAGE_BYTES);
-                // Its last byte also shows that the size is right.
-                let last = read(&mut peer, &file, file.size_bytes.saturating_sub(1), ASK_TIMEOUT)
-                    .await
-                    .ok()?;
-                (last.len() as u64 == file.size_bytes.min(1)).then_some((address, peer))
+                // Reading from the last byte also verifies the size.
+                let last_offset = file.size_bytes.saturating_sub(1);
+                let tail = read_part(&mut peer, &file, last_offset, PROBE_TIMEOUT).await.ok()?;
+                let has_expected_size = tail.len() as u64 == file.size_bytes.min(1);
+                has_expected_size.then_some((address, peer))
             }
         };
-        let others = metadata
+
+        let peers = metadata
             .nodes
             .iter()
             .filter(|node| node.node_id != self.node_id && node.address != self.address);
-        others
-            .map(|node| ask(&node.address))
+        peers
+            .map(|node| probe(&node.address))
             .collect::<FuturesUnordered<_>>()
             .filter_map(ready)
     }
 
-    /// Copies `file` from a peer. If that one fails, the next one goes on where it has ended.
-    async fn fetch(&self, file: &ModelFile) -> Result<(), ApiError> {
-        let mut why = "no node that answers has it; `omma model add` hands it over again".to_owned();
-        let mut asked = HashSet::new();
-        // Asks anew each time: the other answers would have timed out during a long copy.
+    /// Downloads `file` from a peer. If that peer fails, the download resumes from the next one.
+    async fn download(&self, file: &ModelFile) -> Result<(), ApiError> {
+        let mut last_failure = "no node that answers has it; `omma model add` hands it over again".to_owned();
+        let mut tried = HashSet::new();
+        // Probe again in each round, because the other probes would time out during a long download.
         while let Some((address, peer)) = self
             .peers_with(file)
-            .filter(|(address, _)| ready(!asked.contains(address)))
+            .filter(|(address, _)| ready(!tried.contains(address)))
             .next()
             .await
         {
-            match self.copy(peer, file).await {
+            match self.download_from(peer, file).await {
                 Err(error) if matches!(error.reason, Reason::NodeUnreachable | Reason::InvalidArgument) => {
                     tracing::warn!(address, file = file.path, %error, "a node has not sent a file of a model");
-                    why = format!("from {address}: {}", error.message);
+                    last_failure = format!("from {address}: {}", error.message);
                 }
-                copied => return copied,
+                result => return result,
             }
-            asked.insert(address);
+            tried.insert(address);
         }
-        Err(ApiError::new(
-            Reason::ModelNotReady,
-            format!("cannot get its file {}: {why}", file.path),
-        ))
+
+        let message = format!("cannot get its file {}: {last_failure}", file.path);
+        Err(ApiError::new(Reason::ModelNotReady, message))
     }
 
-    async fn copy(&self, mut peer: Peer, file: &ModelFile) -> Result<(), ApiError> {
-        let (mut offset, mut data) = (0, Bytes::new());
+    async fn download_from(&self, mut peer: Peer, file: &ModelFile) -> Result<(), ApiError> {
+        // The first part is empty. Storing it returns the offset at which to resume.
+        let mut offset = 0;
+        let mut data = Bytes::new();
         loop {
             let part = UploadModelFileRequest {
                 digest: file.digest.clone(),
@@ -243,7 +269,8 @@ impl Loader {
             if offset == file.size_bytes {
                 return Ok(());
             }
-            data = read(&mut peer, file, offset, PART_TIMEOUT).await?;
+
+            data = read_part(&mut peer, file, offset, PART_TIMEOUT).await?;
             if data.is_empty() {
                 return Err(ApiError::new(Reason::NodeUnreachable, "its copy ends early"));
             }
@@ -251,25 +278,22 @@ impl Loader {
     }
 }
 
-async fn read(peer: &mut Peer, file: &ModelFile, offset: u64, time: Duration) -> Result<Bytes, ApiError> {
-    let (request, deadline) = (
-        ReadModelFileRequest {
-            digest: file.digest.clone().into(),
-            offset,
-        },
-        Deadline::after(time),
-    );
-    let failed = |message: &str| ApiError::new(Reason::NodeUnreachable, message);
-    let answer = deadline
-        .run(
-            "reading a model's file",
-            peer.read_model_file(deadline.request(request)),
-        )
-        .await;
-    let answer = answer
-        .map_err(|late| failed(&late.message))?
-        .map_err(|status| failed(status.message()))?;
-    Ok(answer.into_inner().data)
+/// Ocr the part of `file` that starts at `offset` from a peer. Every failure is reported as `NODE_UNREACHABLE`.
+async fn read_part(peer: &mut Peer, file: &ModelFile, offset: u64, timeout: Duration) -> Result<Bytes, ApiError> {
+    let request = ReadModelFileRequest {
+        digest: file.digest.clone().into(),
+        offset,
+    };
+    let deadline = Deadline::after(timeout);
+    let unreachable = |message: &str| ApiError::new(Reason::NodeUnreachable, message);
+
+    let call = peer.read_model_file(deadline.request(request));
+    let response = deadline
+        .run("reading a model's file", call)
+        .await
+        .map_err(|timeout| unreachable(&timeout.message))?
+        .map_err(|status| unreachable(status.message()))?;
+    Ok(response.into_inner().data)
 }
 
 fn built_in(name: &str) -> Result<ModelSource, ApiError> {

@@ -1,7 +1,12 @@
-//! The cluster's models on this node. It loads those that the metadata list, and those that are about to be listed.
+//! The cluster's models on this node.
 //!
-//! `files` keeps their files by digest, `loader` gets missing ones from other nodes and loads a model if the free memory allows
-//! it, and an `entry` holds the result. `projections` keeps the weights of learned fields among the same files.
+//! A node loads every model that is *registered* in the metadata. It also loads *prepared* models, which a client is about
+//! to register, to check that they work and to find their vector space.
+//!
+//! - `files` stores model files by digest.
+//! - `loader` downloads missing files from other nodes, and loads a model if enough memory is free.
+//! - `entry` holds the result for one model, and retries failures.
+//! - `projections` caches the weights of learned fields, which are stored like model files.
 
 mod default_files;
 mod entry;
@@ -33,23 +38,24 @@ use tokio::sync::watch;
 use crate::metadata::fields;
 use crate::runtime::blocking;
 
-/// How often failed attempts and unused files are looked at.
-const TICK: Duration = Duration::from_millis(500);
-/// A model that the metadata do not list is forgotten after this time without a call that prepares it.
-const KEEP_PREPARED: Duration = Duration::from_secs(120);
-/// Most such models.
+/// How often failed loads and unused files are checked.
+const RECONCILE_INTERVAL: Duration = Duration::from_millis(500);
+/// A prepared model that is not registered is unloaded this long after the last call to [`Models::prepare`].
+const PREPARED_TTL: Duration = Duration::from_secs(120);
+/// Maximum number of prepared models.
 const MAX_PREPARED: usize = 4;
-/// Longest time for which its models keep a starting node from being ready.
+/// The longest time for which loading models can delay the readiness of a starting node.
 const MAX_STARTUP_TIME: Duration = Duration::from_secs(120);
 
 /// The models of this node.
 pub(crate) struct Models {
     loader: Arc<Loader>,
     pub(crate) projections: Projections,
-    /// All but the default model.
+    /// One entry for each model except the default model.
     entries: RwLock<Vec<Entry>>,
-    /// The node has tried to load the models that were listed at its start.
+    /// Whether the node has tried to load all models that were registered when it started.
     has_started: AtomicBool,
+    /// The cached result of [`Models::default_files`].
     default_files: Arc<tokio::sync::Mutex<Option<Vec<ModelFile>>>>,
 }
 
@@ -65,9 +71,9 @@ impl Models {
         }
     }
 
-    /// What this node knows of its cluster.
+    /// Returns this node's copy of the cluster metadata.
     pub(crate) fn metadata(&self) -> Arc<Metadata> {
-        self.loader.current()
+        self.loader.current_metadata()
     }
 
     pub(crate) fn watch(&self) -> watch::Receiver<Arc<Metadata>> {
@@ -78,228 +84,265 @@ impl Models {
         self.loader.files.clone()
     }
 
-    /// The loaded model of this vector space, as it sees the picture of a query.
+    /// Returns the loaded model for a vector space, with the framing that applies to query images.
     pub(crate) fn get(&self, space_id: &str) -> Option<LoadedModel> {
         self.for_parts(space_id, PictureParts::Unspecified, &[])
     }
 
-    /// The same, as it embeds these `parts` of a picture. `boxes` are those that its sender has named.
+    /// Returns the loaded model for a vector space, with the framing that embeds these `parts` of an image. `boxes` are the
+    /// regions that the client has specified.
     pub(crate) fn for_parts(&self, space_id: &str, parts: PictureParts, boxes: &[BoundingBox]) -> Option<LoadedModel> {
-        let own_id = own_space_id(space_id);
+        let model_space_id = own_space_id(space_id);
         let framing = match parts {
             PictureParts::Regions => Framing::regions(boxes),
-            _ if own_id == space_id => Framing::Published,
+            _ if model_space_id == space_id => Framing::Published,
             PictureParts::Views => Framing::Views,
             PictureParts::Unspecified => Framing::Whole,
         };
-        let (default, fits) = (self.loader.encoder.default_model(), |model: &LoadedModel| {
-            model.info().space_id == own_id
-        });
-        if fits(default) {
-            return Some(default.framed(framing));
+
+        let has_space = |model: &LoadedModel| model.info().space_id == model_space_id;
+        let default_model = self.loader.encoder.default_model();
+        if has_space(default_model) {
+            return Some(default_model.framed(framing));
         }
-        self.loaded().into_iter().find(fits).map(|model| model.framed(framing))
+        self.embedding_models()
+            .into_iter()
+            .find(has_space)
+            .map(|model| model.framed(framing))
     }
 
-    /// The cluster's model of this name, if it is loaded and reads text.
+    /// Returns the registered OCR model with this name, if it is loaded.
     pub(crate) fn reader(&self, name: &str) -> Option<Arc<OcrEngine>> {
-        match self.outcome(self.metadata().models.iter().find(|model| model.name == name)?)? {
-            Ok(Loaded::Reads(reader)) => Some(reader),
+        let metadata = self.metadata();
+        let model = metadata.models.iter().find(|model| model.name == name)?;
+        match self.outcome(model)? {
+            Ok(Loaded::Ocr(engine)) => Some(engine),
             _ => None,
         }
     }
 
-    /// The default model, the listed ones, and then those that are only prepared: a refused copy of a model has its vector
-    /// space, but may have another calibration or text tower.
-    fn loaded(&self) -> Vec<LoadedModel> {
-        let (entries, metadata) = (self.entries.read(), self.loader.current());
-        let (listed, prepared): (Vec<_>, Vec<_>) = entries
-            .iter()
-            .partition(|entry| metadata.models.iter().any(|model| entry.is(model)));
-        let added = listed
-            .into_iter()
-            .chain(prepared)
-            .filter_map(|entry| match entry.outcome()? {
-                Ok(Loaded::Embeds(model)) => Some(model),
-                _ => None,
-            });
-        [self.loader.encoder.default_model().clone()]
-            .into_iter()
-            .chain(added)
-            .collect()
+    /// Returns the loaded embedding models in order of precedence: the default model, registered models, prepared models.
+    ///
+    /// The order matters because a rejected duplicate of a model has the same vector space, but may have a different
+    /// calibration or text encoder.
+    fn embedding_models(&self) -> Vec<LoadedModel> {
+        let entries = self.entries.read();
+        let metadata = self.metadata();
+        let (registered, prepared): (Vec<&Entry>, Vec<&Entry>) =
+            entries.iter().partition(|entry| is_registered(entry, &metadata));
+
+        let mut models = vec![self.loader.encoder.default_model().clone()];
+        for entry in registered.into_iter().chain(prepared) {
+            if let Some(Ok(Loaded::Embedding(model))) = entry.outcome() {
+                models.push(model);
+            }
+        }
+        models
     }
 
-    /// Those of the cluster's models that are loaded.
+    /// Returns the registered embedding models that are loaded.
     pub(crate) fn listed(&self) -> impl Iterator<Item = LoadedModel> + use<> {
-        let loaded = |model: &Model| self.get(&model.vector_space.as_ref()?.id);
-        Vec::from_iter(self.metadata().models.iter().filter_map(loaded)).into_iter()
+        let metadata = self.metadata();
+        let loaded: Vec<LoadedModel> = metadata
+            .models
+            .iter()
+            .filter_map(|model| self.get(&model.vector_space.as_ref()?.id))
+            .collect();
+        loaded.into_iter()
     }
 
+    /// Writes the throughput metric of each loaded model.
     pub(crate) fn scrape(&self, out: &mut Scrape) {
         for model in self.status(&self.metadata()).iter().filter(|model| model.loaded) {
-            let (help, labels) = ("The highest rate that a model has kept up.", [("model", &*model.name)]);
             out.gauge(
                 "omma_model_pictures_per_second",
-                help,
-                &labels,
+                "The highest rate that a model has kept up.",
+                &[("model", &*model.name)],
                 model.pictures_per_second,
             );
         }
     }
 
-    /// The traits of the loaded models, by the ids of their vector spaces.
+    /// Returns the traits of the loaded embedding models, by the id of their vector space.
     pub(crate) fn traits(&self) -> BTreeMap<String, ModelTraits> {
-        let of = |model: LoadedModel| {
-            let (info, message) = (model.info(), |ScoreScale { unrelated, alike }| internal::ScoreScale {
-                unrelated,
-                alike,
-            });
-            let Calibration { pictures, texts } = info.calibration;
-            let calibration = Some(internal::Calibration {
-                pictures: pictures.map(message),
-                texts: texts.map(message),
-            });
-            (
-                info.space_id.clone(),
-                ModelTraits {
-                    calibration,
-                    takes_words: info.takes_words,
-                },
-            )
-        };
-        self.loaded().into_iter().rev().map(of).collect()
+        let mut traits = BTreeMap::new();
+        for model in self.embedding_models() {
+            // If several models have the same vector space, the first one takes precedence.
+            traits
+                .entry(model.info().space_id.clone())
+                .or_insert_with(|| model_traits(&model));
+        }
+        traits
     }
 
-    /// The state of each model of the cluster.
+    /// Returns the status of each registered model on this node.
     pub(crate) fn status(&self, metadata: &Metadata) -> Vec<ModelStatus> {
-        let of = |model: &Model| {
-            let loaded = model.vector_space.as_ref().and_then(|space| self.get(&space.id));
-            let problem = match self.outcome(model) {
-                Some(Ok(Loaded::Reads(_))) => {
-                    return ModelStatus {
-                        name: model.name.clone(),
-                        loaded: true,
-                        device: "cpu".to_owned(),
-                        ..ModelStatus::default()
-                    };
-                }
-                _ if loaded.is_some() => String::new(),
-                _ if model.vector_space == metadata.encoder_space => {
-                    "the node was started with another --model".to_owned()
-                }
-                Some(Err(error)) => error.message,
-                _ => "the node is getting its files and loading it".to_owned(),
-            };
-            let status = ModelStatus {
-                name: model.name.clone(),
-                problem,
-                ..ModelStatus::default()
-            };
-            let Some(loaded) = loaded else { return status };
-            let (device, pictures_per_second) = (loaded.device().to_string(), loaded.pictures_per_second());
-            ModelStatus {
-                loaded: true,
-                images_encoded: loaded.counters().images,
-                device,
-                pictures_per_second,
-                ..status
-            }
+        metadata
+            .models
+            .iter()
+            .map(|model| self.model_status(model, metadata))
+            .collect()
+    }
+
+    fn model_status(&self, model: &Model, metadata: &Metadata) -> ModelStatus {
+        let mut status = ModelStatus {
+            name: model.name.clone(),
+            ..ModelStatus::default()
         };
-        metadata.models.iter().map(of).collect()
+        let embedding_model = model.vector_space.as_ref().and_then(|space| self.get(&space.id));
+
+        match (self.outcome(model), embedding_model) {
+            (Some(Ok(Loaded::Ocr(_))), _) => {
+                status.loaded = true;
+                status.device = "cpu".to_owned();
+            }
+            (_, Some(loaded)) => {
+                status.loaded = true;
+                status.device = loaded.device().to_string();
+                status.pictures_per_second = loaded.pictures_per_second();
+                status.images_encoded = loaded.counters().images;
+            }
+            _ if model.vector_space == metadata.encoder_space => {
+                status.problem = "the node was started with another --model".to_owned();
+            }
+            (Some(Err(error)), None) => status.problem = error.message,
+            _ => status.problem = "the node is getting its files and loading it".to_owned(),
+        }
+        status
     }
 
     fn outcome(&self, model: &Model) -> Option<Result<Loaded, ApiError>> {
-        self.entries.read().iter().find(|entry| entry.is(model))?.outcome()
+        self.entries.read().iter().find(|entry| entry.matches(model))?.outcome()
     }
 
-    /// What a starting node still waits for. A model that fails to load, or is added later, does not count: other nodes
-    /// encode for it meanwhile.
+    /// Describes the model that a starting node is still waiting for, if any. It does not wait for a model that has failed
+    /// to load or is registered later, because other nodes can encode with that model meanwhile.
     pub(crate) fn startup_step(&self, metadata: &Metadata) -> Option<String> {
         let is_pending = |model: &&Model| !self.has_started.load(Ordering::Relaxed) && self.outcome(model).is_none();
-        added(metadata)
+        added_models(metadata)
             .find(is_pending)
             .map(|model| format!("loading the model {}", model.name))
     }
 
-    /// Begins to get and load a model that the cluster is about to add. Returns its vector space once it is loaded.
+    /// Starts to download and load a model that is about to be registered. The caller polls this method, which returns the
+    /// model's vector space once it is loaded.
     ///
     /// # Errors
-    /// If the model is invalid, a file is nowhere, or the attempt has failed. The next call then begins another one.
+    /// Fails if the model is invalid, if no node has one of its files, or if too many models are being prepared. Also fails
+    /// if loading has failed, in which case the next call starts a new attempt.
     pub(crate) async fn prepare(&self, model: &Model) -> Result<Option<VectorSpace>, ApiError> {
         check_collection_name(&model.name).map_err(|problem| ApiError::field("name", problem))?;
         model_files::check_files(&model.files)?;
-        let until = Some(Instant::now() + KEEP_PREPARED);
+
+        let prepared_until = Some(Instant::now() + PREPARED_TTL);
         {
             let mut entries = self.entries.write();
-            if let Some(at) = entries.iter().position(|entry| entry.is(model)) {
-                entries[at].prepared_until = until;
-                let Some(outcome) = entries[at].outcome() else {
-                    return Ok(None);
-                };
-                match outcome.inspect_err(|_| drop(entries.remove(at))) {
-                    Ok(loaded) => return Ok(Some(loaded.space())),
-                    // A peer has failed. Another one may have the file, or it may have been uploaded again.
-                    Err(error) if error.reason == Reason::ModelNotReady => {}
-                    Err(error) => return Err(error),
+            if let Some(position) = entries.iter().position(|entry| entry.matches(model)) {
+                entries[position].prepared_until = prepared_until;
+                match entries[position].outcome() {
+                    None => return Ok(None),
+                    Some(Ok(loaded)) => return Ok(Some(loaded.space())),
+                    Some(Err(error)) => {
+                        entries.remove(position);
+                        // A failed download is retried: another peer may have the file, or it may have been uploaded again.
+                        if error.reason != Reason::ModelNotReady {
+                            return Err(error);
+                        }
+                    }
                 }
             }
         }
+
         self.loader.check_available(model).await?;
+
         let mut entries = self.entries.write();
-        if entries.iter().any(|entry| entry.is(model)) {
-            return Ok(None);
+        if !entries.iter().any(|entry| entry.matches(model)) {
+            evict_prepared(&mut entries, model, &self.metadata())?;
+            entries.push(Entry::start(&self.loader, model, prepared_until));
         }
-        let is_prepared = |entry: &Entry| entry.prepared_until.is_some();
-        // A client that was refused tries another name or other files, and needs the memory of its first attempt.
-        let is_replaced = |entry: &Entry| entry.wanted().name == model.name || entry.wanted().files == model.files;
-        let listed = self.loader.current();
-        let is_listed = |entry: &Entry| listed.models.iter().any(|model| entry.is(model));
-        entries.retain(|entry| is_listed(entry) || !is_replaced(entry) || entry.outcome().is_none());
-        if entries.iter().filter(|entry| is_prepared(entry)).count() >= MAX_PREPARED {
-            // One whose attempt has ended was refused, or its client has gone.
-            let ended = entries
-                .iter()
-                .position(|entry| is_prepared(entry) && !is_listed(entry) && entry.outcome().is_some());
-            let busy = || ApiError::new(Reason::Overloaded, "too many models are being loaded: try again later");
-            entries.remove(ended.ok_or_else(busy)?);
-        }
-        entries.push(Entry::start(&self.loader, model, until));
         Ok(None)
     }
 
-    /// Follows the metadata as long as the node runs: loads what is missing, and unloads and deletes what is gone.
+    /// Runs forever, and keeps this node in sync with the metadata: loads missing models, unloads removed ones, and deletes
+    /// unused files.
     pub(crate) async fn follow(&self) {
-        let (mut changes, begun) = (self.watch(), Instant::now());
+        let mut changes = self.watch();
+        let startup_deadline = Instant::now() + MAX_STARTUP_TIME;
         loop {
-            let (metadata, now) = (changes.borrow_and_update().clone(), Instant::now());
-            let prepared = self.reconcile(&metadata, now);
-            if self.startup_step(&metadata).is_none() || now > begun + MAX_STARTUP_TIME {
+            let metadata = changes.borrow_and_update().clone();
+            let now = Instant::now();
+            let entry_files = self.reconcile(&metadata, now);
+            if self.startup_step(&metadata).is_none() || now > startup_deadline {
                 self.has_started.store(true, Ordering::Relaxed);
             }
-            let (files, mut listed) = (self.files(), digests(metadata.models.iter()));
-            listed.extend(fields::projections(&metadata).filter_map(|one| Digest::try_from(&one.digest[..]).ok()));
-            blocking(move || files.sweep(&listed, &prepared, now)).await;
-            let _ = tokio::time::timeout(TICK, changes.changed()).await;
+
+            let mut registered_files = digests(metadata.models.iter());
+            registered_files.extend(
+                fields::projections(&metadata).filter_map(|projection| Digest::try_from(&projection.digest[..]).ok()),
+            );
+            let files = self.files();
+            blocking(move || files.sweep(&registered_files, &entry_files, now)).await;
+
+            let _ = tokio::time::timeout(RECONCILE_INTERVAL, changes.changed()).await;
         }
     }
 
-    /// Returns the files of the entries that are left.
+    /// Adds, retries and removes entries to match the metadata. Returns the digests of the files that the entries need.
     fn reconcile(&self, metadata: &Metadata, now: Instant) -> HashSet<Digest> {
         let mut entries = self.entries.write();
-        let is_listed = |entry: &Entry| added(metadata).any(|model| entry.is(model));
-        entries.retain(|entry| is_listed(entry) || entry.prepared_until.is_some_and(|until| now < until));
-        for model in added(metadata) {
-            match entries.iter_mut().find(|entry| entry.is(model)) {
-                Some(entry) => entry.keep_loaded(&self.loader, &model.vector_space.clone().unwrap_or_default(), now),
+        let is_added = |entry: &Entry| added_models(metadata).any(|model| entry.matches(model));
+        entries.retain(|entry| is_added(entry) || entry.prepared_until.is_some_and(|until| now < until));
+
+        for model in added_models(metadata) {
+            match entries.iter_mut().find(|entry| entry.matches(model)) {
+                Some(entry) => entry.reconcile(&self.loader, &model.vector_space.clone().unwrap_or_default(), now),
                 None => entries.push(Entry::start(&self.loader, model, None)),
             }
         }
-        digests(entries.iter().map(Entry::wanted))
+        digests(entries.iter().map(Entry::model))
     }
 }
 
-/// The cluster's models without the default one, which a node only gets by `--model`.
-fn added(metadata: &Metadata) -> impl Iterator<Item = &Model> {
+/// Removes finished, unregistered entries to make room for preparing `model`. Fails if all [`MAX_PREPARED`] places remain
+/// occupied.
+fn evict_prepared(entries: &mut Vec<Entry>, model: &Model, metadata: &Metadata) -> Result<(), ApiError> {
+    // Such a model was rejected, or its client has gone away.
+    let is_evictable = |entry: &Entry| !is_registered(entry, metadata) && entry.outcome().is_some();
+
+    // After a rejection, a client retries with another name or other files, and needs the memory of its first attempt.
+    let is_superseded = |entry: &Entry| entry.model().name == model.name || entry.model().files == model.files;
+    entries.retain(|entry| !(is_superseded(entry) && is_evictable(entry)));
+
+    let is_prepared = |entry: &Entry| entry.prepared_until.is_some();
+    if entries.iter().filter(|entry| is_prepared(entry)).count() >= MAX_PREPARED {
+        let position = entries
+            .iter()
+            .position(|entry| is_prepared(entry) && is_evictable(entry))
+            .ok_or_else(|| ApiError::new(Reason::Overloaded, "too many models are being loaded: try again later"))?;
+        entries.remove(position);
+    }
+    Ok(())
+}
+
+fn is_registered(entry: &Entry, metadata: &Metadata) -> bool {
+    metadata.models.iter().any(|model| entry.matches(model))
+}
+
+fn model_traits(model: &LoadedModel) -> ModelTraits {
+    let to_proto = |ScoreScale { unrelated, alike }| internal::ScoreScale { unrelated, alike };
+    let info = model.info();
+    let Calibration { pictures, texts } = info.calibration;
+    ModelTraits {
+        calibration: Some(internal::Calibration {
+            pictures: pictures.map(to_proto),
+            texts: texts.map(to_proto),
+        }),
+        takes_words: info.takes_words,
+    }
+}
+
+/// Returns the registered models except the default model, which a node only gets through `--model`.
+fn added_models(metadata: &Metadata) -> impl Iterator<Item = &Model> {
     metadata
         .models
         .iter()

@@ -1,4 +1,6 @@
-//! The cluster's projections on this node. Their weights are files like those of models, and are kept in memory while they are listed.
+//! The weights of the cluster's projections on this node.
+//!
+//! They are stored and distributed like model files, and are cached in memory for as long as a field uses them.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -10,17 +12,18 @@ use omma_common::vector;
 use omma_proto::v1::{ModelFile, Projection};
 use parking_lot::Mutex;
 
-use super::Loader;
+use super::{Loader, ModelFiles};
 use crate::metadata::fields::projections;
 use crate::runtime::blocking;
 
-/// How often missing files are asked for.
-const TICK: Duration = Duration::from_secs(2);
+/// How often missing weights are requested from other nodes.
+const SYNC_INTERVAL: Duration = Duration::from_secs(2);
 
+/// A cache of projection weights, by digest.
 pub(crate) struct Projections {
     loader: Arc<Loader>,
     loaded: Mutex<HashMap<Digest, Arc<[f32]>>>,
-    /// Held while one is loaded.
+    /// Serializes loading, so that concurrent requests do not load the same weights twice.
     loading: tokio::sync::Mutex<()>,
 }
 
@@ -33,51 +36,60 @@ impl Projections {
         }
     }
 
-    /// The weights of a projection: from memory, from the disk, or from another node.
+    /// Returns the weights of a projection from memory, from the disk, or from another node.
     ///
     /// # Errors
-    /// `MODEL_NOT_READY` if no node that answers has them.
+    /// `MODEL_NOT_READY` if no reachable node has them.
     pub(crate) async fn get(&self, projection: &Projection) -> Result<Arc<[f32]>, ApiError> {
         let digest = model_files::digest("projection.digest", &projection.digest)?;
-        let known = || self.loaded.lock().get(&digest).cloned();
-        if let Some(matrix) = known() {
-            return Ok(matrix);
+        let cached = || self.loaded.lock().get(&digest).cloned();
+        if let Some(weights) = cached() {
+            return Ok(weights);
         }
+
         let _loading = self.loading.lock().await;
-        if let Some(matrix) = known() {
-            return Ok(matrix);
+        if let Some(weights) = cached() {
+            return Ok(weights);
         }
+
         let file = ModelFile {
             path: "projection".into(),
             digest: digest.into(),
             size_bytes: projection.size_bytes,
         };
-        self.loader.provide(&file).await?;
+        self.loader.ensure_local(&file).await?;
         let files = self.loader.files.clone();
-        let read = blocking(move || {
-            let mut bytes = Vec::new();
-            while let Some(part) = Some(files.read(digest, bytes.len() as u64)?).filter(|part| !part.is_empty()) {
-                bytes.extend_from_slice(&part);
-            }
-            vector::from_bytes(&bytes).map_err(|problem| ApiError::field("projection", problem))
-        });
-        let matrix = Arc::<[f32]>::from(read.await?);
-        self.loaded.lock().insert(digest, matrix.clone());
-        Ok(matrix)
+        let weights: Arc<[f32]> = blocking(move || read_weights(&files, digest)).await?.into();
+        self.loaded.lock().insert(digest, weights.clone());
+        Ok(weights)
     }
 
-    /// Follows the metadata as long as the node runs, so that each node has a copy of each file.
+    /// Runs forever. Loads the projections in the metadata, so that every node has a copy of each, and evicts all others.
     pub(crate) async fn follow(&self) {
         loop {
-            let listed: Vec<Projection> = projections(&self.loader.current()).cloned().collect();
-            let digests: HashSet<&[u8]> = listed.iter().map(|projection| &projection.digest[..]).collect();
+            let in_use: Vec<Projection> = projections(&self.loader.current_metadata()).cloned().collect();
+            let digests: HashSet<&[u8]> = in_use.iter().map(|projection| &projection.digest[..]).collect();
             self.loaded.lock().retain(|digest, _| digests.contains(&digest[..]));
-            for projection in &listed {
+
+            for projection in &in_use {
                 if let Err(reason) = self.get(projection).await {
                     tracing::debug!(%reason, "a projection has to wait");
                 }
             }
-            tokio::time::sleep(TICK).await;
+            tokio::time::sleep(SYNC_INTERVAL).await;
         }
     }
+}
+
+/// Reads a whole file of weights. Blocks.
+fn read_weights(files: &ModelFiles, digest: Digest) -> Result<Vec<f32>, ApiError> {
+    let mut bytes = Vec::new();
+    loop {
+        let part = files.read(digest, bytes.len() as u64)?;
+        if part.is_empty() {
+            break;
+        }
+        bytes.extend_from_slice(&part);
+    }
+    vector::from_bytes(&bytes).map_err(|problem| ApiError::field("projection", problem))
 }
