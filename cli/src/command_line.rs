@@ -84,7 +84,7 @@ pub(crate) enum Command {
     /// Tune the search of a collection to its labels
     ///
     /// It fits a linear projection to the stored embeddings, and tries it on images and classes that it has held back. If
-    /// that is better, it becomes the collection's default vector; `omma collection drop-vector` undoes that.
+    /// that is better, it becomes the collection's default field; `omma collection drop-model` undoes that.
     Learn(learn::LearnArgs),
     /// Store a query, and learn of each new image that matches it
     #[command(subcommand)]

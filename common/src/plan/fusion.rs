@@ -5,7 +5,7 @@ use omma_proto::internal::v1::{Fusion, Signal, SignalInput};
 use omma_proto::v1::BoundingBox;
 
 /// Among an image's many regions, one is often alike by chance: a piece of floor, of cloth, of sky. So only this share counts
-/// of what a region scores above unrelated images. docs/regions.md has the measurement.
+/// of what a region scores above unrelated images. docs/guides/region-search.md has the measurement.
 const REGION_SHARE: f32 = 0.7;
 /// Factor for the scores of images that the boost does not find. Measured with names and colours of clothes: 0.3 to 0.6 are
 /// equally good. With higher values, more of the wanted things in other colours come before other things in this colour.

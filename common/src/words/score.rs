@@ -1,7 +1,7 @@
 //! What it is worth that the texts of an image have words of a query, and which words these are.
 //!
 //! Each word of the query has a weight. An image gets a share of that for its best match, and its score is the square of its share of
-//! all weights: one word of a long sentence says next to nothing. docs/quality.md has the measurements.
+//! all weights: one word of a long sentence says next to nothing. docs/internals/quality.md has the measurements.
 
 use std::cmp::Reverse;
 

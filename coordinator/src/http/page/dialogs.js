@@ -21,7 +21,7 @@ access.explain = ({ status, message }) => {
   const name = location.hostname;
   const [title, text, missing, more] = status === 421 && message.includes(`"${name}"`)
     ? ['Omma does not know this name', 'It only answers to names that it was given. Start omma-coordinator with this flag:', `--http-host ${name}`, `For omma serve, the flag is\n--coordinator-flag http-host=${name}`]
-    : ['The proxy needs one more line', 'It must pass the Host header on, or Omma takes this page for one of another site. In nginx, add this next to proxy_pass:', 'proxy_set_header Host $http_host;', 'The file docs/rest.md has a whole configuration.'];
+    : ['The proxy needs one more line', 'It must pass the Host header on, or Omma takes this page for one of another site. In nginx, add this next to proxy_pass:', 'proxy_set_header Host $http_host;', 'The file docs/guides/rest-api.md has a whole configuration.'];
   for (const [part, content] of Object.entries({ h2: title, '#setup-text': text, code: missing, small: more })) $(part, dialog).textContent = content;
   $('.command button', dialog).onclick = () => copy(missing);
   $('.main', dialog).onclick = () => location.reload();

@@ -1,4 +1,4 @@
-//! Says what a model's scores mean. docs/quality.md has the measurements behind these numbers.
+//! Says what a model's scores mean. docs/internals/quality.md has the measurements behind these numbers.
 
 use std::io::ErrorKind;
 use std::path::Path;

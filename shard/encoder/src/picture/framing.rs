@@ -1,4 +1,4 @@
-//! Which parts of a picture a model sees. Pure. docs/regions.md has the measurements behind these numbers.
+//! Which parts of a picture a model sees. Pure. docs/guides/region-search.md has the measurements behind these numbers.
 
 use omma_common::boxes;
 use omma_proto::v1::BoundingBox;
