@@ -9,7 +9,7 @@ const BICUBIC: Algorithm = Algorithm::Convolution(FilterType::CatmullRom);
 /// The number of rows that are resized at a time. This bounds the memory.
 const BAND_ROWS: u32 = 128;
 /// The residual of a derived image is at least this multiple of the noise that is expected from its compression.
-const MIN_NOISE_RATIO: f32 = 0.9;
+const MIN_NOISE_RATIO: f32 = 0.97;
 /// The residual of a derived image is at most this multiple of the expected noise, plus [`MAX_FILTER_ERROR`].
 const MAX_NOISE_RATIO: f32 = 1.3;
 /// The levels that rounding and the threshold of an unsharp mask can add to a residual.
@@ -19,7 +19,7 @@ const MIN_DETAIL: f32 = 2.0;
 /// A residual below this multiple of the expected noise shows that the other image contains this one's noise.
 const MAX_INHERITED_NOISE_RATIO: f32 = 0.85;
 /// Compressing the prediction reproduces an image if at most this fraction of the residual remains.
-const MAX_REMAINING_FRACTION: f32 = 0.8;
+const MAX_REMAINING_FRACTION: f32 = 0.85;
 /// The factor by which the remaining fractions of two images must differ.
 const MIN_REPRODUCTION_MARGIN: f32 = 1.1;
 
