@@ -3,8 +3,8 @@
 Usage: redundant.py OMMA DATA_FOLDER [--originals N] [--seed N]. It starts its own server, and needs Pillow.
 
 Each original gets a JPEG quality from 13 to 98, and every second one is compressed twice. Each has an identical copy, a downscaled
-one, an upscaled one, and three of its own size: at a higher quality, at a lower quality, and as PNG or WebP. Half as many further
-originals have only one copy, which is upscaled and sharpened. File names are shuffled numbers. The script prints a Markdown table.
+one, and three of its own size: at a higher quality, at a lower quality, and as PNG or WebP. Half as many further originals have
+only one copy, which is upscaled and in most cases sharpened. File names are shuffled numbers. The script prints a Markdown table.
 It fails if any file other than an identical or downscaled copy is moved, or if less than 0.9 of those are.
 """
 
@@ -31,11 +31,11 @@ STARTUP_TIMEOUT_SECONDS = 300
 COMMAND_TIMEOUT_SECONDS = 3000
 
 DOWNSCALE_FACTORS = (0.25, 0.33, 0.5, 0.6, 0.67, 0.75, 0.8)
-UPSCALE_FACTORS = (1.05, 1.1, 1.25, 1.5, 2)
+UPSCALE_FACTORS = (1.05, 1.2, 1.3, 1.5, 2)
 RESIZED_QUALITIES = (50, 60, 75, 80, 85, 90, 95)
 SMOOTH_FILTERS = (Image.Resampling.BILINEAR, Image.Resampling.BICUBIC, Image.Resampling.LANCZOS)
-SHARPENED_FACTORS = (1.2, 1.3, 1.5, 2)
 SHARPENERS = {
+    "no sharpening": None,
     "a mild unsharp mask": ImageFilter.UnsharpMask(radius=1, percent=50, threshold=0),
     "a strong unsharp mask": ImageFilter.UnsharpMask(radius=1, percent=200, threshold=0),
     "an unsharp mask with a threshold": ImageFilter.UnsharpMask(radius=2, percent=150, threshold=3),
@@ -97,29 +97,30 @@ def make_family(photo: Path, is_compressed_twice: bool, rng: random.Random) -> l
         TestFile("original", origin, "jpeg", original),
         TestFile("identical", origin, "jpeg", original),
         resize("downscaled", rng.choice(DOWNSCALE_FACTORS), rng.choice(SMOOTH_FILTERS)),
-        resize("upscaled", rng.choice(UPSCALE_FACTORS), rng.choice((*SMOOTH_FILTERS, Image.Resampling.NEAREST))),
         resave("re-saved at a higher quality", "JPEG", rng.randint(quality + 1, 100)),
         resave("re-saved at a lower quality", "JPEG", rng.randint(quality // 2, quality - 1)),
         resave("converted to PNG or WebP", rng.choice(("PNG", "WEBP")), rng.randint(60, 95)),
     ]
 
 
-def make_sharpened_pair(photo: Path, rng: random.Random) -> list[TestFile]:
-    """Returns an original and an upscaled, sharpened copy.
+def make_upscaled_pair(photo: Path, rng: random.Random) -> list[TestFile]:
+    """Returns an original and an upscaled copy.
 
     The server may take such a copy for the original. No file of its group is moved then, so the pair has no other copies.
     """
     original = make_family(photo, rng.choice((False, True)), rng)[0]
     pixels = decode(original.content)
-    factor = rng.choice(SHARPENED_FACTORS)
+    factor = rng.choice(UPSCALE_FACTORS)
     sharpener = rng.choice(list(SHARPENERS))
     quality = rng.choice(RESIZED_QUALITIES)
+    resampling = rng.choice((*SMOOTH_FILTERS, Image.Resampling.NEAREST))
 
-    upscaled = pixels.resize((round(factor * pixels.width), round(factor * pixels.height)), rng.choice(SMOOTH_FILTERS))
-    content = encode(upscaled.filter(SHARPENERS[sharpener]), "JPEG", quality)
-    description = f"{factor} x, {sharpener}, quality {quality}, of {original.description}"
-    original.kind = "original of a sharpened copy"
-    return [original, TestFile("upscaled and sharpened", description, "jpeg", content)]
+    upscaled = pixels.resize((round(factor * pixels.width), round(factor * pixels.height)), resampling)
+    if SHARPENERS[sharpener]:
+        upscaled = upscaled.filter(SHARPENERS[sharpener])
+    description = f"{factor} x, {resampling.name}, {sharpener}, quality {quality}, of {original.description}"
+    original.kind = "original of an upscaled copy"
+    return [original, TestFile("upscaled", description, "jpeg", encode(upscaled, "JPEG", quality))]
 
 
 def write_files(files: list[TestFile], folder: Path, rng: random.Random) -> None:
@@ -210,8 +211,8 @@ def main() -> None:
     rng = random.Random(arguments.seed)
     sources = rng.sample(sorted(arguments.data.glob("photos/*/*/*")), arguments.originals * 3 // 2)
     families = [make_family(photo, index % 2 == 1, rng) for index, photo in enumerate(sources[: arguments.originals])]
-    sharpened_pairs = [make_sharpened_pair(photo, rng) for photo in sources[arguments.originals :]]
-    files = [file for group in families + sharpened_pairs for file in group]
+    upscaled_pairs = [make_upscaled_pair(photo, rng) for photo in sources[arguments.originals :]]
+    files = [file for group in families + upscaled_pairs for file in group]
 
     with tempfile.TemporaryDirectory() as library, tempfile.TemporaryDirectory() as scratch:
         photos = Path(library, "photos")
