@@ -341,6 +341,11 @@ async fn every_metric_shows_something_once_it_happens() -> Result<()> {
         })
         .await?;
 
+    let _encoder_node = cluster.start_encoder(0, "")?;
+    watcher
+        .until_seen("an encoder node connects", &["omma_encoder_nodes"], async || Ok(()))
+        .await?;
+
     std::fs::write(cluster.secured()?.file("keys"), "no keys")?;
     watcher
         .until_seen(

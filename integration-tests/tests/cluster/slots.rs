@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use omma_common::limits::DEFAULT_TARGET_RECALL;
 use omma_integration_tests::client::{Client, by_vector, request_id, retrying};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::convergence::{Shape, image_count, not_converged};
@@ -32,7 +33,7 @@ use tokio::time::Instant;
 const COLLECTION: &str = "slots";
 /// Longest time until all moves have ended, with a margin for busy machines.
 const REST: Duration = Duration::from_secs(150);
-/// Largest loss of recall by the moves.
+/// The tolerance for recall after the moves. It applies below the collection's target, because an index may lower `ef` to that.
 const RECALL_LOSS: f64 = 0.005;
 /// Images per request. They are in many slots.
 const BATCH: usize = 20;
@@ -355,7 +356,7 @@ impl Before {
         others.extend(self.repeats.left.iter().cloned());
         let measured = self.recall.measure(cluster, &others).await?;
         ensure!(
-            measured >= self.measured - RECALL_LOSS,
+            measured >= self.measured.min(DEFAULT_TARGET_RECALL) - RECALL_LOSS,
             "recall@10 was {:.4} and is {measured:.4}",
             self.measured
         );
