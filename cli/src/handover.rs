@@ -21,7 +21,8 @@ pub(crate) const MODEL_HELP: &str = "A name that `omma model list` shows, such a
 /// The cluster's model for what the user has `named`; it is fetched and handed over if need be. `spare_name` is for a
 /// model whose own name the cluster has given to another one.
 pub(crate) async fn model(omma: &Omma, named: &str, spare_name: Option<&str>) -> Result<Model, CliError> {
-    let (known, path) = (omma.list_models().await?.models, Path::new(named));
+    let known = omma.list_models().await?.models;
+    let path = Path::new(named);
     if path.is_dir() && !is_built_in(named) {
         let folder = path.canonicalize().map_err(CliError::reading(path))?;
         return from_folder(omma, &known, &name_of_folder(&folder), folder, spare_name).await;
@@ -210,7 +211,8 @@ mod tests {
         let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shard/encoder/models/fixtures/publishers/clip");
         let home = tempfile::tempdir().unwrap();
         let repository = home.path().join("models--someone--Tiny.CLIP");
-        let (folder, blobs) = (repository.join("snapshots/c0"), repository.join("blobs"));
+        let folder = repository.join("snapshots/c0");
+        let blobs = repository.join("blobs");
         std::fs::create_dir_all(&folder)
             .and_then(|()| std::fs::create_dir(&blobs))
             .unwrap();

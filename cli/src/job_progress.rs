@@ -37,7 +37,9 @@ pub(crate) async fn follow(omma: &Omma, job_id: u64) -> Result<Job, CliError> {
 }
 
 async fn wait(omma: &Omma, job_id: u64, bar: &ProgressBar) -> Result<Job, ClientError> {
-    let (mut last_line, mut last_obstacle, mut waits_since) = (Instant::now(), None, None);
+    let mut last_line = Instant::now();
+    let mut last_obstacle = None;
+    let mut waits_since = None;
     let mut show = |job: &Job| {
         bar.set_length((job.done_count + job.remaining_count).max(1));
         bar.set_position(job.done_count);
@@ -175,7 +177,9 @@ pub(crate) async fn outcome(omma: &Omma, job: &Job) -> Result<String, CliError> 
 
 /// `for_words`: the field that answers searches by words.
 fn filled(job: &Job, collection: &Collection, for_words: Option<String>) -> String {
-    let (name, model, default) = (&collection.name, &job.field, &collection.default_field);
+    let name = &collection.name;
+    let model = &job.field;
+    let default = &collection.default_field;
     let schema = Schema::from(collection);
     let Some(field) = schema.named(model) else {
         return format!("Job {} is done, but {name} no longer has {model}.", job.job_id);

@@ -43,7 +43,8 @@ pub(crate) fn named_folder(text: &str) -> Result<(String, PathBuf), String> {
 
 /// Prints the path of each image's file on a line, and each file once.
 pub(crate) async fn print_paths(omma: &Omma, collection: &str, ids: Vec<String>) -> Result<(), CliError> {
-    let (described, mut images) = (omma.get_collection(collection).await?, Vec::new());
+    let described = omma.get_collection(collection).await?;
+    let mut images = Vec::new();
     for some in ids.chunks(MAX_IDS) {
         images.extend(
             omma.batch_get_images(collection, some.to_vec(), &ReadOptions::default())

@@ -116,7 +116,8 @@ pub(crate) async fn encoder_command(
 ) -> Result<(), CliError> {
     let _telemetry = telemetry("omma-encoder", &logs)?;
     node.onnxruntime = Some(crate::runtime_library::locate(node.onnxruntime).await?);
-    let (shutdown, probes) = (Shutdown::on_signals(), Probes::default());
+    let shutdown = Shutdown::on_signals();
+    let probes = Probes::default();
     let _admin = Admin::serve(&admin_listen, vec![probes.clone()]).await?;
     let ended = omma_shard::run_encoder_node(node, probes, shutdown).await;
     ended.map_err(|e| CliError::Failed(format!("the encoder node ended: {e}")))

@@ -97,7 +97,8 @@ fn render(sheet: &Sheet) -> String {
         "" => facts,
         facts => format!("<section><h2>What was seen</h2>\n<ul>\n{facts}</ul></section>\n"),
     };
-    let (title, lead) = (escape(&sheet.title), escape(&sheet.lead));
+    let title = escape(&sheet.title);
+    let lead = escape(&sheet.lead);
     format!(
         "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n<title>{title}</title>\n\

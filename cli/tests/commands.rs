@@ -127,7 +127,8 @@ fn missing_files_and_bad_endpoints_are_named() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_folder_is_indexed_and_the_second_time_nothing_is_sent() {
     let server = FakeServer::start(Faults::default()).await;
-    let (endpoint, folder) = (server.endpoint(), tempfile::tempdir().unwrap());
+    let endpoint = server.endpoint();
+    let folder = tempfile::tempdir().unwrap();
     write_pictures(folder.path());
     let path = folder.path().display().to_string();
 
@@ -164,7 +165,8 @@ async fn a_bad_picture_is_listed_and_the_others_go_in() {
         ..Faults::default()
     })
     .await;
-    let (endpoint, folder) = (server.endpoint(), tempfile::tempdir().unwrap());
+    let endpoint = server.endpoint();
+    let folder = tempfile::tempdir().unwrap();
     write_pictures(folder.path());
     std::fs::write(folder.path().join("bad.gif"), "broken").unwrap();
     let path = folder.path().display().to_string();
@@ -195,7 +197,8 @@ async fn full_disks_end_it_at_once() {
     let folder = tempfile::tempdir().unwrap();
     write_pictures(folder.path());
     let output = run(&server.endpoint(), &["index", &folder.path().display().to_string()]).await;
-    let (said, error) = (text(&output.stdout), text(&output.stderr));
+    let said = text(&output.stdout);
+    let error = text(&output.stderr);
     assert_eq!(
         (output.status.code(), error.matches("DISK_FULL").count()),
         (Some(1), 1),
@@ -213,7 +216,8 @@ async fn full_disks_end_it_at_once() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn searches_answer_for_people_and_programs() {
     let server = FakeServer::start(Faults::default()).await;
-    let (endpoint, folder) = (server.endpoint(), tempfile::tempdir().unwrap());
+    let endpoint = server.endpoint();
+    let folder = tempfile::tempdir().unwrap();
     write_pictures(folder.path());
     let path = folder.path().display().to_string();
     run(&endpoint, &["index", &path]).await;
@@ -251,7 +255,8 @@ async fn searches_answer_for_people_and_programs() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn attributes_come_from_a_file_and_searches_filter_by_them() {
     let server = FakeServer::start(Faults::default()).await;
-    let (endpoint, folder) = (server.endpoint(), tempfile::tempdir().unwrap());
+    let endpoint = server.endpoint();
+    let folder = tempfile::tempdir().unwrap();
     write_pictures(folder.path());
     let path = folder.path().display().to_string();
     let table = folder.path().join("attributes.csv");

@@ -317,7 +317,8 @@ async fn a_bucket_is_indexed_and_only_changes_are_fetched() {
 async fn a_new_object_gets_nothing_from_the_one_that_had_its_name() {
     let place = Place::new().await;
     let web = Web::start().await;
-    let (old, edited) = ("\u{FFFD}".repeat(30), format!("{}z", "\u{FFFD}".repeat(30)));
+    let old = "\u{FFFD}".repeat(30);
+    let edited = format!("{}z", "\u{FFFD}".repeat(30));
     for name in ["moved.jpg", "edited.jpg"] {
         web.put(&format!("photos/2024/{name}"), format!("{old}{name}"));
     }

@@ -26,7 +26,8 @@ impl Omma {
         backup_token: &str,
         page_token: &str,
     ) -> Result<ReadBackupResponse, ClientError> {
-        let (collection, backup_token) = (collection.to_owned(), backup_token.to_owned());
+        let collection = collection.to_owned();
+        let backup_token = backup_token.to_owned();
         let request = ReadBackupRequest {
             collection,
             backup_token,
@@ -54,7 +55,8 @@ impl Omma {
     /// Restores up to 256 images exactly as they were. They replace other images with the same ids. Fails if the
     /// collection has been deleted, even if another one has its name now.
     pub async fn restore_images(&self, into: &Collection, images: Vec<BackupImage>) -> Result<u32, ClientError> {
-        let (collection, collection_uid) = (into.name.clone(), into.uid);
+        let collection = into.name.clone();
+        let collection_uid = into.uid;
         let request = RestoreImagesRequest {
             collection,
             collection_uid,

@@ -224,7 +224,9 @@ impl Omma {
         let repeated = async move {
             let deadline = Deadline::after(timeout);
             let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(2));
-            let (mut tries, mut last, mut partial) = (0, None, None);
+            let mut tries = 0;
+            let mut last = None;
+            let mut partial = None;
             loop {
                 tries += 1;
                 let sent = send(deadline.request(message.clone()));

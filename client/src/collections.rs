@@ -110,7 +110,8 @@ impl Omma {
 
     /// All collections, ordered by name, without their numbers of images.
     pub async fn list_collections(&self) -> Result<Vec<Collection>, ClientError> {
-        let (mut all, mut page_token) = (Vec::new(), String::new());
+        let mut all = Vec::new();
+        let mut page_token = String::new();
         loop {
             let request = ListCollectionsRequest {
                 page_size: PAGE,

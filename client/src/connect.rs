@@ -33,7 +33,9 @@ pub struct Builder {
 /// Omits the API key.
 impl std::fmt::Debug for Builder {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (endpoint, settings, trust) = (&self.endpoint, &self.settings, &self.trust);
+        let endpoint = &self.endpoint;
+        let settings = &self.settings;
+        let trust = &self.trust;
         f.debug_struct("Builder")
             .field("endpoint", endpoint)
             .field("settings", settings)

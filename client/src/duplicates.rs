@@ -29,7 +29,8 @@ impl Omma {
         kind: DuplicateKind,
         page_token: String,
     ) -> Result<ListDuplicatesResponse, ClientError> {
-        let (collection, kind) = (collection.to_owned(), kind.into());
+        let collection = collection.to_owned();
+        let kind = kind.into();
         self.list_duplicates_with(ListDuplicatesRequest {
             collection,
             kind,
@@ -107,7 +108,8 @@ impl Omma {
         reference: &str,
         page_token: String,
     ) -> Result<CompareCollectionsResponse, ClientError> {
-        let (collection, reference) = (collection.to_owned(), reference.to_owned());
+        let collection = collection.to_owned();
+        let reference = reference.to_owned();
         let send = |request| async move { self.duplicates().compare_collections(request).await };
         self.call(
             "CompareCollections",

@@ -144,7 +144,8 @@ impl ClientError {
     /// The error within a larger answer; `None` if the status is missing or OK.
     pub fn from_rpc(status: Option<&RpcStatus>) -> Option<Self> {
         let status = status.filter(|s| s.code != Code::Ok as i32)?;
-        let (code, details) = (Code::from_i32(status.code), status.get_error_details());
+        let code = Code::from_i32(status.code);
+        let details = status.get_error_details();
         Some(Self::with_details(Origin::Server, code, &status.message, &details))
     }
 

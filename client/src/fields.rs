@@ -60,7 +60,8 @@ impl Omma {
     /// Drops a field, and deletes its values. Fails with the reason `FieldInUse` if it is the default and no
     /// other one can take its place.
     pub async fn drop_field(&self, collection: &str, field: &str) -> Result<Collection, ClientError> {
-        let (collection, field) = (collection.to_owned(), field.to_owned());
+        let collection = collection.to_owned();
+        let field = field.to_owned();
         let request = DropFieldRequest {
             collection,
             field,

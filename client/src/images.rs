@@ -176,7 +176,8 @@ impl Omma {
         ids: Vec<String>,
         if_match: BTreeMap<String, String>,
     ) -> Result<u32, ClientError> {
-        let (collection, request_id) = (collection.to_owned(), new_request_id());
+        let collection = collection.to_owned();
+        let request_id = new_request_id();
         let request = DeleteImagesRequest {
             collection,
             ids,

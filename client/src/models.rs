@@ -80,7 +80,8 @@ impl Omma {
     /// Uploads what the cluster lacks of a model's files, so it also goes on with an interrupted upload. Calls `progress`
     /// with the bytes that the cluster has. [`Omma::load_model`] must follow within an hour.
     pub async fn upload_model(&self, model: &ModelFolder, mut progress: impl FnMut(u64)) -> Result<(), ClientError> {
-        let (omma, mut before) = (self.patient(), 0);
+        let omma = self.patient();
+        let mut before = 0;
         for file in &model.files {
             omma.upload_file(&model.folder.join(&file.path), file, |received| {
                 progress(before + received)
@@ -93,7 +94,8 @@ impl Omma {
 
     async fn upload_file(&self, path: &Path, file: &ModelFile, mut tell: impl FnMut(u64)) -> Result<(), ClientError> {
         let upload = async |offset, data: Vec<u8>| {
-            let (digest, size_bytes) = (file.digest.clone(), file.size_bytes);
+            let digest = file.digest.clone();
+            let size_bytes = file.size_bytes;
             let request = UploadModelFileRequest {
                 digest,
                 size_bytes,
@@ -106,7 +108,9 @@ impl Omma {
                 .map(|answer| answer.received_bytes)
         };
         let mut source = tokio::fs::File::open(path).await.map_err(unreadable(path))?;
-        let (mut offset, mut part_bytes, mut setbacks) = (upload(0, Vec::new()).await?, PART_BYTES, 0);
+        let mut offset = upload(0, Vec::new()).await?;
+        let mut part_bytes = PART_BYTES;
+        let mut setbacks = 0;
         while offset < file.size_bytes {
             tell(offset);
             let mut data = vec![0; part_bytes.min(file.size_bytes - offset) as usize];
@@ -143,7 +147,8 @@ impl Omma {
         files: &[ModelFile],
         mut progress: impl FnMut(&LoadModelResponse),
     ) -> Result<Model, ClientError> {
-        let (omma, begun) = (&self.patient(), Instant::now());
+        let omma = &self.patient();
+        let begun = Instant::now();
         let request = LoadModelRequest {
             model: name.to_owned(),
             files: files.to_vec(),

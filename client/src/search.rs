@@ -93,7 +93,8 @@ impl Omma {
         let send = |request| async move { self.searches().recommend(request).await };
         let mut page = self.call("Recommend", request.clone(), send).await?;
         while page.truncated {
-            let (k, page_token) = (lacking(request.k, page.hits.len()), page.next_page_token);
+            let k = lacking(request.k, page.hits.len());
+            let page_token = page.next_page_token;
             let rest = self
                 .call(
                     "Recommend",

@@ -30,7 +30,8 @@ impl Omma {
 
     /// The subscriptions of a collection, the oldest first.
     pub async fn list_subscriptions(&self, collection: &str) -> Result<Vec<Subscription>, ClientError> {
-        let (mut all, mut page_token) = (Vec::new(), String::new());
+        let mut all = Vec::new();
+        let mut page_token = String::new();
         let send = |request| async move { self.subscriptions().list_subscriptions(request).await };
         loop {
             let request = ListSubscriptionsRequest {
@@ -48,7 +49,8 @@ impl Omma {
 
     /// Deletes a subscription and its events.
     pub async fn delete_subscription(&self, collection: &str, name: &str) -> Result<(), ClientError> {
-        let (collection, subscription) = (collection.to_owned(), name.to_owned());
+        let collection = collection.to_owned();
+        let subscription = name.to_owned();
         let request = DeleteSubscriptionRequest {
             collection,
             subscription,
@@ -70,7 +72,8 @@ impl Omma {
         &self,
         request: ListEventsRequest,
     ) -> impl Stream<Item = Result<ListEventsResponse, ClientError>> + use<> {
-        let (omma, wait) = (self.patient(), MAX_WAIT.min(self.timeout() / 2).try_into().ok());
+        let omma = self.patient();
+        let wait = MAX_WAIT.min(self.timeout() / 2).try_into().ok();
         stream::try_unfold((omma, request), move |(omma, request)| async move {
             let page = omma.list_events(request.clone()).await?;
             let next = ListEventsRequest {

@@ -30,7 +30,8 @@ impl Omma {
         collection: &str,
         updates: Vec<AttributeUpdate>,
     ) -> Result<Vec<PutOutcome>, ClientError> {
-        let (collection, request_id) = (collection.to_owned(), new_request_id());
+        let collection = collection.to_owned();
+        let request_id = new_request_id();
         let request = UpdateAttributesRequest {
             collection,
             updates,

@@ -203,7 +203,8 @@ impl ApiError {
 
     /// Like [`ApiError::field`], with a more specific reason.
     pub fn bad_field(reason: Reason, field: impl Into<String>, problem: impl std::fmt::Display) -> Self {
-        let (field, problem) = (field.into(), problem.to_string());
+        let field = field.into();
+        let problem = problem.to_string();
         let mut error = Self::new(reason, format!("{field} {problem}"));
         error.fields.push((field, problem));
         error
@@ -256,7 +257,8 @@ impl ApiError {
         let mut details = ErrorDetails::with_error_info(self.reason.name(), DOMAIN, metadata);
         let mut left = MAX_FIELDS;
         for (field, problem) in &self.fields {
-            let (field, problem) = (cut(field, MAX_PART), cut(problem, MAX_PART));
+            let field = cut(field, MAX_PART);
+            let problem = cut(problem, MAX_PART);
             let Some(rest) = left.checked_sub(field.len() + problem.len()) else {
                 break;
             };
@@ -328,7 +330,8 @@ mod tests {
     #[test]
     fn the_code_says_whether_to_try_again_and_the_error_says_when() {
         for reason in Reason::ALL {
-            let (status, millis) = (ApiError::new(*reason, "x").to_status(), reason.retry_millis());
+            let status = ApiError::new(*reason, "x").to_status();
+            let millis = reason.retry_millis();
             let is_retried = matches!(
                 status.code(),
                 Code::Unavailable | Code::ResourceExhausted | Code::Aborted

@@ -188,7 +188,8 @@ pub fn from_json(values: &Map<String, Value>) -> Attributes {
             nanos: 0,
         })),
         Type::Texts | Type::Boxes => {
-            let (texts, mut bytes) = (value.as_array()?.iter().filter_map(Value::as_str).take(MAX_KEYWORDS), 0);
+            let texts = value.as_array()?.iter().filter_map(Value::as_str).take(MAX_KEYWORDS);
+            let mut bytes = 0;
             Some(strings(texts.take_while(|text| {
                 // With its tag and its length.
                 bytes += text.len() + 3;

@@ -124,7 +124,8 @@ pub struct AccessArgs {
 impl AccessArgs {
     /// Which tokens are accepted, if any.
     pub(crate) fn jwt(&self) -> Option<JwtConfig> {
-        let (issuer, audience) = (self.jwt_issuer.clone()?, self.jwt_audience.clone()?);
+        let issuer = self.jwt_issuer.clone()?;
+        let audience = self.jwt_audience.clone()?;
         Some(JwtConfig {
             issuer,
             audience,

@@ -78,7 +78,8 @@ impl Context {
         else {
             return Err(ApiError::new(Reason::Internal, "the request was not authenticated"));
         };
-        let (coordinator, deadline) = (Arc::clone(coordinator), CallTime::of(request).deadline());
+        let coordinator = Arc::clone(coordinator);
+        let deadline = CallTime::of(request).deadline();
         Ok(Self {
             coordinator,
             caller,

@@ -21,7 +21,8 @@ impl HealthSource for Coordinator {
     }
 
     fn scrape(&self, out: &mut Scrape) {
-        let (length, limit) = (self.clients.requests.used(), self.clients.requests.total());
+        let length = self.clients.requests.used();
+        let limit = self.clients.requests.total();
         let labels = [("queue", "requests")];
         out.gauge(
             "omma_queue_length",
@@ -66,7 +67,8 @@ impl HealthSource for Coordinator {
             let Ok(client) = self.cluster.nodes.get(&node.address) else {
                 continue;
             };
-            let (peer, (calls, failures)) = (id.to_string(), client.totals());
+            let peer = id.to_string();
+            let (calls, failures) = client.totals();
             let labels = [("peer", &*peer)];
             let help = "Running calls to a shard node.";
             out.gauge("omma_node_calls_in_flight", help, &labels, client.in_flight() as f64);
@@ -97,7 +99,8 @@ fn collections(out: &mut Scrape, map: &ClusterMap, readers: &HashMap<u64, usize>
         live().count() as f64,
     );
     for collection in live() {
-        let (labels, uid) = ([("collection", &*collection.name)], collection.uid);
+        let labels = [("collection", &*collection.name)];
+        let uid = collection.uid;
         out.gauge(
             "omma_subscriptions",
             "Subscriptions of a collection.",

@@ -139,7 +139,8 @@ pub(crate) async fn call_leader<R: NodeRequest>(
     deadline: Deadline,
     request: R,
 ) -> Result<R::Response, ApiError> {
-    let (mut attempts, mut backoff) = (Attempts::default(), Backoff::in_cluster());
+    let mut attempts = Attempts::default();
+    let mut backoff = Backoff::in_cluster();
     loop {
         let map = cluster.map().await?;
         let replicas = map.replicas(group);
@@ -336,7 +337,8 @@ impl GroupReader<'_> {
             }
             None => BTreeMap::new(),
         };
-        let (mut answers, mut calls) = (Vec::new(), Vec::new());
+        let mut answers = Vec::new();
+        let mut calls = Vec::new();
         for (group, budget) in groups {
             if let Some(answer) = known.remove(&group.group_id) {
                 answers.push((group.group_id, Ok(answer)));

@@ -56,10 +56,8 @@ const DRAIN: Duration = Duration::from_secs(10);
 /// # Errors
 /// If no shard node is named, if certificates or credentials cannot be used, or if a port would be open to everybody.
 pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutdown: Shutdown) -> Result<(), BoxError> {
-    let (address, http_address) = (
-        grpc.local_addr()?,
-        http.as_ref().map(TcpListener::local_addr).transpose()?,
-    );
+    let address = grpc.local_addr()?;
+    let http_address = http.as_ref().map(TcpListener::local_addr).transpose()?;
     let security = public_port(args.public_tls.files().as_ref(), args.peer_tls.plaintext(), address)?;
     let http_security = http_address
         .map(|at| http_port(&security, args.peer_tls.plaintext(), at))
@@ -70,7 +68,8 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
     args.probes.watch(&source);
     let (health, health_service) = tonic_health::server::health_reporter();
     set_health(&health, ServingStatus::NotServing).await;
-    let (connections, max_bytes) = (args.connections, args.limits.max_message_bytes);
+    let connections = args.connections;
+    let max_bytes = args.limits.max_message_bytes;
     let routes = routes(Api(Arc::clone(&coordinator)), health_service)?;
     let layers = ServiceBuilder::new()
         // Outermost, so that it counts refusals too.
@@ -151,7 +150,8 @@ fn coordinator(
     http: Option<SocketAddr>,
     shutdown: Shutdown,
 ) -> Result<Arc<Coordinator>, BoxError> {
-    let (seeds, plaintext) = (args.seeds(), args.peer_tls.plaintext());
+    let seeds = args.seeds();
+    let plaintext = args.peer_tls.plaintext();
     if seeds.is_empty() {
         return Err("no shard node is named: the coordinator would never find a cluster".into());
     }
@@ -205,7 +205,8 @@ async fn set_health(health: &HealthReporter, status: ServingStatus) {
 
 /// The status is `SERVING` while requests can be forwarded, and `NOT_SERVING` once the shutdown has begun.
 async fn report_health(coordinator: &Coordinator, health: &HealthReporter) {
-    let (mut was_serving, mut maps) = (false, coordinator.cluster.watch());
+    let mut was_serving = false;
+    let mut maps = coordinator.cluster.watch();
     loop {
         let stops = coordinator.shutdown.has_begun();
         let serves = !stops && coordinator.cluster.disconnected_reason().is_none();

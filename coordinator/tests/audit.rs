@@ -160,13 +160,12 @@ async fn each_call_is_logged_once_without_its_content() {
     let everywhere = new_key("bob", &[Role::Write], &["*".to_owned()], None).unwrap();
     std::fs::write(&file, format!("{}\n{}\n", key.line, everywhere.line)).unwrap();
     let free = Some(format!("Bearer {}", everywhere.key));
-    let (header, keys) = (format!("Bearer {}", key.key), file.clone());
+    let header = format!("Bearer {}", key.key);
+    let keys = file.clone();
     let cluster = Cluster::start_with(|config| config.access.api_keys = Some(keys)).await;
     let channel = Endpoint::from_shared(cluster.address.clone()).unwrap().connect_lazy();
-    let (mut images, mut searches) = (
-        ImageServiceClient::new(channel.clone()),
-        SearchServiceClient::new(channel.clone()),
-    );
+    let mut images = ImageServiceClient::new(channel.clone());
+    let mut searches = SearchServiceClient::new(channel.clone());
 
     for name in ["here", "there"] {
         let request = pb::CreateCollectionRequest {

@@ -173,7 +173,8 @@ impl Client {
             ..CreateCollectionRequest::default()
         };
         let answer = retrying("CreateCollection", CALL_TIMEOUT, || {
-            let (mut client, request) = (self.collections(), request.clone());
+            let mut client = self.collections();
+            let request = request.clone();
             async move { client.create_collection(request).await }
         });
         answer
@@ -233,7 +234,8 @@ impl Client {
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             let answer = retrying("PutImages", left, || {
-                let (mut client, request) = (self.images(), request.clone());
+                let mut client = self.images();
+                let request = request.clone();
                 async move { client.put_images(request).await }
             });
             let answer = answer.await?.into_inner();

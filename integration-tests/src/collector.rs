@@ -176,11 +176,10 @@ pub fn tree(spans: &[Span]) -> String {
 
 fn branch(spans: &[Span], span: &Span, zero: u64, depth: usize, text: &mut String) {
     let millis = |nanos: u64| nanos as f64 / 1e6;
-    let (indent, label) = ("  ".repeat(depth), format!("{} ({})", span.name, span.service));
-    let (start, took) = (
-        millis(span.start.saturating_sub(zero)),
-        millis(span.end.saturating_sub(span.start)),
-    );
+    let indent = "  ".repeat(depth);
+    let label = format!("{} ({})", span.name, span.service);
+    let start = millis(span.start.saturating_sub(zero));
+    let took = millis(span.end.saturating_sub(span.start));
     text.push_str(&format!("{start:9.2} {took:9.2}  {indent}{label}\n"));
     let mut below: Vec<&Span> = spans
         .iter()

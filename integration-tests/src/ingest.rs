@@ -94,7 +94,8 @@ impl Ingest {
     /// # Errors
     /// If none comes for the time `patience`, or a write was refused.
     pub async fn wait_for(&self, more: u64, patience: Duration) -> Result<()> {
-        let (mut count, mut since) = (self.count(), Instant::now());
+        let mut count = self.count();
+        let mut since = Instant::now();
         let target = count + more;
         while count < target {
             if let Some(error) = self.shared.refused.get() {

@@ -82,7 +82,9 @@ impl Kubelet {
     /// Starts to call the admin port at `address`, as for a new container.
     pub fn watch(address: &str) -> Self {
         let seen = Arc::new(Mutex::new(Vec::new()));
-        let (address, log, begun) = (address.to_owned(), seen.clone(), Instant::now());
+        let address = address.to_owned();
+        let log = seen.clone();
+        let begun = Instant::now();
         let note = move |what| {
             log.lock()
                 .unwrap_or_else(PoisonError::into_inner)
@@ -136,7 +138,8 @@ async fn ask(address: &str, probe: Probe) -> Result<(), String> {
 }
 
 async fn live(address: &str, note: &impl Fn(KubeletEvent)) {
-    let (mut failures, mut turns) = (Count::default(), LIVENESS.turns());
+    let mut failures = Count::default();
+    let mut turns = LIVENESS.turns();
     loop {
         turns.tick().await;
         match ask(address, LIVENESS).await {
@@ -148,7 +151,9 @@ async fn live(address: &str, note: &impl Fn(KubeletEvent)) {
 }
 
 async fn ready(address: &str, note: &impl Fn(KubeletEvent)) {
-    let (mut failures, mut ready, mut turns) = (Count::default(), false, READINESS.turns());
+    let mut failures = Count::default();
+    let mut ready = false;
+    let mut turns = READINESS.turns();
     loop {
         turns.tick().await;
         match ask(address, READINESS).await {
@@ -176,8 +181,10 @@ mod tests {
     fn asks_as_the_chart_says() {
         let chart = std::fs::read_to_string(repository().join("helm/templates/_pods.tpl")).unwrap();
         for (name, probe) in [("livenessProbe", LIVENESS), ("readinessProbe", READINESS)] {
-            let (path, period) = (probe.path, probe.period.as_secs());
-            let (patience, threshold) = (probe.patience.as_secs(), probe.threshold);
+            let path = probe.path;
+            let period = probe.period.as_secs();
+            let patience = probe.patience.as_secs();
+            let threshold = probe.threshold;
             let block = format!(
                 "{name}:\n  httpGet: {{path: {path}, port: admin}}\n  periodSeconds: {period}\n  \
                  timeoutSeconds: {patience}\n  failureThreshold: {threshold}\n"

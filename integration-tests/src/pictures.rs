@@ -14,15 +14,18 @@ use crate::vectors::generator;
 pub fn draw(seed: u64, width: u32, height: u32) -> RgbImage {
     let mut rng = generator(seed, 0x91C7);
     let mut colour = || Rgb([rng.random::<u8>(), rng.random::<u8>(), rng.random::<u8>()]);
-    let (from, to) = (colour(), colour());
+    let from = colour();
+    let to = colour();
     let shapes: Vec<_> = (0..6).map(|_| colour()).collect();
     let places: Vec<(f32, f32, f32, bool)> = (0..6)
         .map(|_| (rng.random(), rng.random(), rng.random_range(0.05..0.35), rng.random()))
         .collect();
     RgbImage::from_fn(width, height, |x, y| {
-        let (u, v) = (x as f32 / width as f32, y as f32 / height as f32);
+        let u = x as f32 / width as f32;
+        let v = y as f32 / height as f32;
         let shape = places.iter().rposition(|&(cx, cy, size, round)| {
-            let (dx, dy) = ((u - cx).abs(), (v - cy).abs());
+            let dx = (u - cx).abs();
+            let dy = (v - cy).abs();
             if round {
                 dx * dx + dy * dy < size * size
             } else {
@@ -40,14 +43,14 @@ pub fn draw(seed: u64, width: u32, height: u32) -> RgbImage {
 
 /// A drawing with enough corners to find its parts. Models tell such drawings apart by their large shapes.
 pub fn scene(seed: u64) -> RgbImage {
-    let (mut rng, mut picture) = (generator(seed, 0xD0B1), draw(seed, 400, 300));
+    let mut rng = generator(seed, 0xD0B1);
+    let mut picture = draw(seed, 400, 300);
     for _ in 0..150 {
-        let (left, top, factor) = (
-            rng.random_range(0..380),
-            rng.random_range(0..280),
-            rng.random_range(0.5..0.8),
-        );
-        let (right, bottom) = (left + rng.random_range(6..20), top + rng.random_range(6..20));
+        let left = rng.random_range(0..380);
+        let top = rng.random_range(0..280);
+        let factor = rng.random_range(0.5..0.8);
+        let right = left + rng.random_range(6..20);
+        let bottom = top + rng.random_range(6..20);
         for (x, y) in (top..bottom).flat_map(|y| (left..right).map(move |x| (x, y))) {
             picture[(x, y)] = Rgb(picture[(x, y)].0.map(|level| (f32::from(level) * factor) as u8));
         }
@@ -85,10 +88,8 @@ pub fn jpeg(picture: &RgbImage, quality: u8) -> Result<Bytes> {
 
 /// Cuts out the middle of a picture: `share` (0 to 1) of each side.
 pub fn crop(picture: &RgbImage, share: f32) -> RgbImage {
-    let (w, h) = (
-        (picture.width() as f32 * share) as u32,
-        (picture.height() as f32 * share) as u32,
-    );
+    let w = (picture.width() as f32 * share) as u32;
+    let h = (picture.height() as f32 * share) as u32;
     imageops::crop_imm(picture, (picture.width() - w) / 2, (picture.height() - h) / 2, w, h).to_image()
 }
 

@@ -28,7 +28,9 @@ impl Process {
     /// the watchdog.
     pub fn new(name: String, binary: PathBuf, arguments: Vec<String>, log: PathBuf, run_folder: &Path) -> Self {
         let pid_file = run_folder.join(format!("{name}.pid"));
-        let (environment, child, kills) = (Vec::new(), Mutex::new(None), AtomicUsize::new(0));
+        let environment = Vec::new();
+        let child = Mutex::new(None);
+        let kills = AtomicUsize::new(0);
         Self {
             name,
             binary,

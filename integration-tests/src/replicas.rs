@@ -97,13 +97,12 @@ pub async fn missing(cluster: &Cluster, collection: &str, ids: &[String]) -> Res
 /// # Errors
 /// If the node does not have all groups, or the collection does not exist.
 pub async fn answers(cluster: &Cluster, node: usize, collection: &str, query: &GroupQuery) -> Result<Vec<GroupHits>> {
-    let (metadata, mut all) = (metadata_of(cluster, node).await?, Vec::new());
+    let metadata = metadata_of(cluster, node).await?;
+    let mut all = Vec::new();
     let mut client = ShardServiceClient::new(channel(cluster.shard_address(node)?)?);
     for group in metadata.groups.iter().filter(|group| group.group_id != 0) {
-        let (header, queries) = (
-            Some(header(&metadata, collection, group.group_id)?),
-            vec![query.clone()],
-        );
+        let header = Some(header(&metadata, collection, group.group_id)?);
+        let queries = vec![query.clone()];
         let request = SearchGroupRequest {
             header,
             queries,

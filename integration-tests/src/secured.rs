@@ -28,7 +28,8 @@ impl Secured {
     /// If the files cannot be written.
     pub fn new(folder: &Path) -> Result<Self> {
         let key = |id: &str| new_key(id, &[Role::Read, Role::Write, Role::Admin], &["*".to_owned()], None);
-        let (made, other) = (key("test")?, key("other")?);
+        let made = key("test")?;
+        let other = key("other")?;
         let folder = folder.to_owned();
         let secured = Self {
             folder,
@@ -110,7 +111,8 @@ impl Secured {
             std::fs::copy(self.file(&file), &copy)?;
             Ok(copy)
         };
-        let (cert, key) = (taken(format!("{name}.pem"))?, taken(format!("{name}.key"))?);
+        let cert = taken(format!("{name}.pem"))?;
+        let key = taken(format!("{name}.key"))?;
         Ok(PeerTls {
             cert,
             key,
@@ -134,7 +136,8 @@ impl Secured {
 
     /// TLS files of a peer with the certificate `name`.
     pub fn peer(&self, name: &str) -> PeerTls {
-        let (cert, key) = (self.file(&format!("{name}.pem")), self.file(&format!("{name}.key")));
+        let cert = self.file(&format!("{name}.pem"));
+        let key = self.file(&format!("{name}.key"));
         PeerTls {
             cert,
             key,

@@ -33,7 +33,8 @@ pub fn unit_vector(rng: &mut StdRng, dimension: usize) -> Vec<f32> {
 
 /// Standard normal, by Box and Muller.
 fn normal(rng: &mut StdRng) -> f32 {
-    let (u, v): (f32, f32) = (rng.random_range(f32::EPSILON..1.0), rng.random());
+    let u: f32 = rng.random_range(f32::EPSILON..1.0);
+    let v: f32 = rng.random();
     (-2.0 * u.ln()).sqrt() * (std::f32::consts::TAU * v).cos()
 }
 

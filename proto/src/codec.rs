@@ -177,7 +177,10 @@ fn collect<'a>(scope: &str, messages: &'a [DescriptorProto], into: &mut Vec<(Str
 impl Schema {
     /// Adds the size of an encoded message to `sum`. Stops when there are too many fields.
     fn count(&self, message: usize, mut bytes: &[u8], depth: usize, sum: &mut Size) -> Result<(), DecodeError> {
-        let (before, size, mut of_texts, mut copies) = (sum.fields, bytes.len(), 0, 1);
+        let before = sum.fields;
+        let size = bytes.len();
+        let mut of_texts = 0;
+        let mut copies = 1;
         while !bytes.is_empty() && sum.fields <= MAX_FIELDS {
             sum.fields += 1;
             let (number, wire_type) = decode_key(&mut bytes)?;

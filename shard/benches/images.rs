@@ -51,8 +51,10 @@ fn put(first: u64, vectors: &[Vec<f32>]) -> Bytes {
 
 fn apply(c: &mut Criterion) {
     let folder = tempfile::tempdir().expect("a folder");
-    let (state, vectors) = (open(folder.path()), clustered(3, 64, DIMENSION));
-    let (mut index, mut next) = (0u64, 0u64);
+    let state = open(folder.path());
+    let vectors = clustered(3, 64, DIMENSION);
+    let mut index = 0u64;
+    let mut next = 0u64;
     let mut group = c.benchmark_group("apply");
     for (entries, images) in [(1, 1), (64, 1), (1, 64)] {
         group.sample_size(20).throughput(Throughput::Elements(entries * images));
@@ -79,7 +81,8 @@ fn apply(c: &mut Criterion) {
 
 fn search(c: &mut Criterion) {
     let folder = tempfile::tempdir().expect("a folder");
-    let (state, vectors) = (open(folder.path()), clustered(4, IMAGES + 200, DIMENSION));
+    let state = open(folder.path());
+    let vectors = clustered(4, IMAGES + 200, DIMENSION);
     for (i, chunk) in vectors[..IMAGES].chunks(100).enumerate() {
         let entry = CommittedEntry {
             index: i as u64 + 1,

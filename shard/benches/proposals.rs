@@ -54,7 +54,8 @@ fn proposals(c: &mut Criterion) {
         .build()
         .expect("a runtime");
     // Nobody calls it: there is no other member.
-    let (address, addresses) = ("127.0.0.1:9", AddressBook::default());
+    let address = "127.0.0.1:9";
+    let addresses = AddressBook::default();
     let timings = RaftTimings::default();
     let (host, replica) = runtime.block_on(async {
         let host = GroupHost::open(

@@ -97,7 +97,8 @@ fn fill(state: &ImageState, images: u64) -> Result<(), StateError> {
 
 /// The sort keys after which pages begin, from all over the list.
 fn page_starts(state: &ImageState, options: &ListOptions<'_>) -> Result<Vec<Vec<u8>>, StateError> {
-    let (mut all, mut after) = (vec![Vec::new()], Vec::new());
+    let mut all = vec![Vec::new()];
+    let mut after = Vec::new();
     loop {
         let page = state.list(
             UID,
@@ -147,10 +148,8 @@ fn measure(state: &ImageState, name: &str, options: ListOptions<'_>) -> Result<(
         }
     }
     times.sort_unstable();
-    let (median, most) = (
-        times[times.len() / 2].0,
-        times.last().map_or(Duration::ZERO, |last| last.0),
-    );
+    let median = times[times.len() / 2].0;
+    let most = times.last().map_or(Duration::ZERO, |last| last.0);
     println!(
         "| {name} | {:.2} ms | {:.2} ms |",
         median.as_secs_f64() * 1e3,

@@ -311,7 +311,8 @@ mod tests {
 
     #[test]
     fn limits_follow_from_the_memory_limit_unless_set() {
-        let (usual, small) = (config(&[]), config(&["--memory-limit-mib", "1024"]));
+        let usual = config(&[]);
+        let small = config(&["--memory-limit-mib", "1024"]);
         assert!(usual.cache_bytes <= 512 << 20 && usual.encoder.decode_memory == 1 << 30);
         assert!(!cfg!(target_os = "linux") || config(&["--max-memory-mib", "640"]).cache_bytes == 20 << 20);
         assert_eq!(usual.encoder.max_picture_pixels, 64_000_000);

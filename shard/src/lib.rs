@@ -51,7 +51,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 /// Runs a shard node on `listener` until the shutdown begins or a replica fails, then stops the node.
 pub async fn run(listener: TcpListener, config: ShardConfig, shutdown: Shutdown) -> Result<(), NodeError> {
     let address = listener.local_addr().map_err(|e| NodeError::Serve(e.into()))?;
-    let (files, plaintext) = (config.flags.peer_tls.files(), config.flags.peer_tls.plaintext());
+    let files = config.flags.peer_tls.files();
+    let plaintext = config.flags.peer_tls.plaintext();
     let security = peer_port(files.as_ref(), plaintext, address)?;
     let dialer = peer_dialer(files.as_ref(), plaintext, &config.peers)?;
     metrics::init();

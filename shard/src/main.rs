@@ -83,7 +83,8 @@ async fn run(args: Args) -> Result<(), Box<dyn std::error::Error>> {
 
 async fn run_encoder(args: EncoderCommand) -> Result<(), Box<dyn std::error::Error>> {
     let _telemetry = args.telemetry.init("omma-encoder")?;
-    let (shutdown, probes) = (Shutdown::on_signals(), Probes::default());
+    let shutdown = Shutdown::on_signals();
+    let probes = Probes::default();
     let _admin = Admin::serve(&args.admin_listen, vec![probes.clone()]).await?;
     Ok(omma_shard::run_encoder_node(args.node, probes, shutdown).await?)
 }

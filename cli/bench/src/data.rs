@@ -91,7 +91,8 @@ impl DataArgs {
     pub(crate) fn vectors(&self) -> Result<(Rows, Vectors)> {
         ensure!(self.pictures.is_none(), "this command takes vectors, not pictures");
         let (Some(stored), Some(queries)) = (&self.vectors, &self.query_vectors) else {
-            let (count, replaced) = (self.count.unwrap_or(100_000), self.replaced);
+            let count = self.count.unwrap_or(100_000);
+            let replaced = self.replaced;
             let generators = Box::new(
                 [
                     self.recipe,

@@ -47,11 +47,14 @@ where
     F: Fn(u64, usize) -> R + Clone + Send + 'static,
     R: Future<Output = Result<Answered, ClientError>> + Send,
 {
-    let (next, tally) = (Arc::new(AtomicU64::new(0)), Arc::new(Mutex::new(Tally::new()?)));
+    let next = Arc::new(AtomicU64::new(0));
+    let tally = Arc::new(Mutex::new(Tally::new()?));
     let begun = Instant::now();
     let mut running = JoinSet::new();
     for client in 0..clients {
-        let (next, tally, request) = (next.clone(), tally.clone(), request.clone());
+        let next = next.clone();
+        let tally = tally.clone();
+        let request = request.clone();
         running.spawn(async move {
             loop {
                 let i = next.fetch_add(1, Ordering::Relaxed);

@@ -65,7 +65,8 @@ impl Generator {
             centres,
             directions,
         } = self;
-        let (mut stream, cluster) = (Stream::of(*seed, number), (number % centres.len() as u64) as usize);
+        let mut stream = Stream::of(*seed, number);
+        let cluster = (number % centres.len() as u64) as usize;
         let all = if *rank == 0 { *spread } else { NOISE * spread };
         let mut row: Vec<f32> = centres[cluster].iter().map(|x| x + all * stream.bell()).collect();
         for direction in directions

@@ -52,7 +52,8 @@ pub(crate) async fn run(args: IngestArgs) -> Result<ExitCode> {
     ensure_collection(&omma, &load.collection, &stored).await?;
     let is_new = |row: &usize| args.data.replaced == 0 || hundredth(*row) < args.data.replaced;
     let rows: Vec<usize> = (args.skip..stored.len()).filter(is_new).collect();
-    let (before, begun) = (load.servers.costs().await?, Instant::now());
+    let before = load.servers.costs().await?;
+    let begun = Instant::now();
     let tally = match batch {
         Some(batch) => by_requests(load, connections, stored, rows, *batch).await?,
         None => by_streams(load, connections, stored, rows).await?,
@@ -93,9 +94,11 @@ async fn by_requests(
         requests: Some(rows.len().div_ceil(batch) as u64),
         lasts: None,
     };
-    let (shared, collection) = (Arc::new((connections, stored, rows)), load.collection.clone());
+    let shared = Arc::new((connections, stored, rows));
+    let collection = load.collection.clone();
     drive(schedule, load.clients, move |i, client| {
-        let (shared, collection) = (shared.clone(), collection.clone());
+        let shared = shared.clone();
+        let collection = collection.clone();
         async move {
             let (connections, stored, rows) = &*shared;
             let first = i as usize * batch;
@@ -118,11 +121,15 @@ async fn by_requests(
 
 /// Each client streams every `clients`th image. The latency of an image counts from when the stream takes it.
 async fn by_streams(load: &LoadArgs, connections: Vec<Omma>, stored: Stored, rows: Vec<usize>) -> Result<Tally> {
-    let (stored, tally, begun) = (Arc::new(stored), Arc::new(Mutex::new(Tally::new()?)), Instant::now());
+    let stored = Arc::new(stored);
+    let tally = Arc::new(Mutex::new(Tally::new()?));
+    let begun = Instant::now();
     let mut streams = JoinSet::new();
     for client in 0..load.clients {
-        let (stored, taken) = (stored.clone(), Arc::new(Mutex::new(Vec::new())));
-        let (tally, begins) = (tally.clone(), taken.clone());
+        let stored = stored.clone();
+        let taken = Arc::new(Mutex::new(Vec::new()));
+        let tally = tally.clone();
+        let begins = taken.clone();
         let own: Vec<usize> = rows.iter().copied().skip(client).step_by(load.clients).collect();
         let images = own.into_iter().map(move |row| {
             begins.lock().push(Instant::now());

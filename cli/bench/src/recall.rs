@@ -33,7 +33,8 @@ impl Recall {
     pub(crate) fn new(stored: Rows, allowed: Vec<usize>, queries: Vectors, k: usize) -> Self {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let parts: Vec<Vec<Vec<(u32, f32)>>> = std::thread::scope(|scope| {
-            let (stored, queries) = (&stored, &queries);
+            let stored = &stored;
+            let queries = &queries;
             let part = |rows| scope.spawn(move || best_rows(stored, rows, queries, k));
             let running: Vec<_> = allowed.chunks(allowed.len().div_ceil(cores).max(1)).map(part).collect();
             running.into_iter().flat_map(|thread| thread.join()).collect()
@@ -112,7 +113,8 @@ mod tests {
             rank: 0,
             seed: 1,
         };
-        let (stored, queries) = (recipe.stored(700), recipe.queries(9));
+        let stored = recipe.stored(700);
+        let queries = recipe.queries(9);
         let recall = Recall::new(Rows::Held(stored.clone()), (0..700).collect(), queries.clone(), 10);
         for query in 0..9 {
             let score = |row: &usize| dot(queries.row(query), stored.row(*row));

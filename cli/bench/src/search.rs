@@ -62,7 +62,8 @@ pub(crate) async fn run(args: SearchArgs) -> Result<ExitCode> {
     let (queries, recall) = queries(&args)?;
     // Without retries, so that refused requests count as errors.
     let connections = args.load.connect(|builder| builder.retries(0)).await?;
-    let (collection, batch) = (args.load.collection.clone(), args.batch);
+    let collection = args.load.collection.clone();
+    let batch = args.batch;
     let searches = Arc::new(Searches {
         connections,
         collection,
@@ -70,7 +71,8 @@ pub(crate) async fn run(args: SearchArgs) -> Result<ExitCode> {
         queries,
         recall,
     });
-    let (rate, clients) = (args.load.rate, args.load.clients);
+    let rate = args.load.rate;
+    let clients = args.load.clients;
     if !args.warm_up.is_zero() {
         search(
             Schedule {
@@ -114,7 +116,8 @@ fn queries(args: &SearchArgs) -> Result<(Vec<Query>, Option<Recall>)> {
             return Ok((queries.map(with_accuracy).collect(), None));
         }
     };
-    let (mut filter, mut allowed) = (None, (0..stored.len()).collect::<Vec<_>>());
+    let mut filter = None;
+    let mut allowed = (0..stored.len()).collect::<Vec<_>>();
     if let Some(share) = args.share {
         let parts = (share * 100.0).round() as i64;
         allowed.retain(|row| hundredth(*row) < parts);
@@ -139,10 +142,8 @@ async fn search(schedule: Schedule, clients: usize, searches: Arc<Searches>) -> 
 
 impl Searches {
     async fn send(&self, i: usize, client: usize) -> Result<Answered, ClientError> {
-        let (omma, options) = (
-            &self.connections[client % self.connections.len()],
-            SearchOptions::default(),
-        );
+        let omma = &self.connections[client % self.connections.len()];
+        let options = SearchOptions::default();
         let which = (i * self.batch..(i + 1) * self.batch).map(|query| query % self.queries.len());
         let queries: Vec<Query> = which.clone().map(|query| self.queries[query].clone()).collect();
         let answers = match <[Query; 1]>::try_from(queries) {

@@ -18,7 +18,8 @@ pub(super) async fn with_models(
     metadata: &BackupMetadata,
     without_models: bool,
 ) -> Result<BackupMetadata, CliError> {
-    let (mut known, mut metadata) = (omma.list_models().await?.models, metadata.clone());
+    let mut known = omma.list_models().await?.models;
+    let mut metadata = metadata.clone();
     let saved = collection_of(Some(&metadata)).clone();
     for (was, field) in Schema::from(&saved)
         .added()
@@ -75,7 +76,8 @@ async fn reader(omma: &Omma, name: &str, known: &mut Vec<Model>, without_models:
 }
 
 async fn hand_over(omma: &Omma, field: &Field, known: &[Model]) -> Result<Model, CliError> {
-    let (name, wanted) = (&field.model, field.vector_space.clone().unwrap_or_default());
+    let name = &field.model;
+    let wanted = field.vector_space.clone().unwrap_or_default();
     let space = &wanted.id;
     let why = match handover::if_at_hand(omma, name, own_space_id(space)).await? {
         Some(model) if computes(&model, &wanted) => return Ok(model),

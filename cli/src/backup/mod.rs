@@ -111,12 +111,10 @@ pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliEr
 }
 
 fn summary(store: &Store, manifest: &Manifest) -> Summary {
-    let (
-        Manifest {
-            images, digest, groups, ..
-        },
-        collection,
-    ) = (manifest, &manifest.collection().name);
+    let Manifest {
+        images, digest, groups, ..
+    } = manifest;
+    let collection = &manifest.collection().name;
     let group = |g: &GroupManifest| json!({ "group_id": g.group_id, "applied_index": g.applied_index });
     let groups: Vec<_> = groups.iter().map(group).collect();
     Summary {

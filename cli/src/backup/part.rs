@@ -101,7 +101,8 @@ impl PartWriter {
 
 /// Reads a whole part and checks it against its manifest.
 pub(crate) async fn load(store: &Store, part: &Part) -> Result<Bytes, CliError> {
-    let (name, bytes) = (store.location.of(&part.file), part.bytes);
+    let name = store.location.of(&part.file);
+    let bytes = part.bytes;
     if bytes > LARGEST_PART {
         let text = format!("{name} has {bytes} bytes according to its manifest, more than a part can have");
         return Err(CliError::Failed(text));

@@ -57,7 +57,8 @@ impl Source<'_> {
     /// Backs up a group and writes its manifest. Starts again with a new snapshot if the old one has expired.
     pub(super) async fn group(&self, mut snapshot: GroupBackup) -> Result<GroupManifest, CliError> {
         for _ in 0..MAX_ATTEMPTS {
-            let (before, mut writer) = (self.bar.position(), None);
+            let before = self.bar.position();
+            let mut writer = None;
             let read = self.read(&snapshot, &mut writer).await;
             // It is only left if something has failed.
             if let Some(part) = writer {
@@ -110,7 +111,10 @@ impl Source<'_> {
             image_count,
             ..
         } = *snapshot;
-        let (mut images, mut digest, mut parts, mut page_token) = (0, SetDigest::default(), Vec::new(), String::new());
+        let mut images = 0;
+        let mut digest = SetDigest::default();
+        let mut parts = Vec::new();
+        let mut page_token = String::new();
         loop {
             let page = self
                 .omma

@@ -65,10 +65,8 @@ pub(crate) async fn run(context: &Context, args: RestoreArgs) -> Result<(), CliE
         }
         (Finished::Cluster(whole), None) => all(&context.connect().await?, &store, &whole, args.flags).await?,
         (Finished::Cluster(_), Some(_)) => {
-            let (place, one) = (
-                &store.location,
-                store.location.of(&format!("{}NAME", layout::COLLECTIONS)),
-            );
+            let place = &store.location;
+            let one = store.location.of(&format!("{}NAME", layout::COLLECTIONS));
             let text = format!("{place} is a backup of all collections, and --as names one: use --from {one}");
             return Err(CliError::Usage(text));
         }
@@ -115,7 +113,8 @@ async fn collection(
     for (field, job) in &jobs {
         text += &format!("\n{field} had not seen all of them: job {job} backfills it. See `omma jobs`.");
     }
-    let (images, job_ids): (_, Vec<_>) = (manifest.images, jobs.iter().map(|(_, job)| job).collect());
+    let images = manifest.images;
+    let job_ids: Vec<_> = jobs.iter().map(|(_, job)| job).collect();
     let json = json!({ "collection": name, "images": images, "expired": expired, "digest": manifest.digest, "job_ids": job_ids });
     Ok(Summary { json, text })
 }

@@ -80,7 +80,8 @@ impl Sender<'_> {
     /// Sends a part and adds it to `tally`. Begins again with smaller requests if the server has a lower limit for them.
     async fn part(&mut self, part: &Part, tally: Tally) -> Result<Tally, CliError> {
         // The whole part is checked before any of its images is stored.
-        let (loaded, position) = (part::load(self.store, part).await?, self.bar.position());
+        let loaded = part::load(self.store, part).await?;
+        let position = self.bar.position();
         loop {
             match self.send(part, loaded.clone(), tally).await {
                 Err(CliError::Client(e)) if e.reason() == Some(Reason::MessageTooLarge) && self.call_bytes > 1 => {
@@ -95,7 +96,8 @@ impl Sender<'_> {
     async fn send(&self, part: &Part, loaded: Bytes, mut tally: Tally) -> Result<Tally, CliError> {
         let mut images = part::images(self.store.location.of(&part.file), part, loaded)?.fuse();
         let calls = std::iter::from_fn(|| {
-            let (mut call, mut bytes) = (Vec::new(), 0);
+            let mut call = Vec::new();
+            let mut bytes = 0;
             while call.len() < CALL_IMAGES && bytes < self.call_bytes {
                 match images.next() {
                     Some(Ok(image)) => {

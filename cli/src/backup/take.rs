@@ -45,7 +45,8 @@ pub(super) async fn begin(omma: &Omma, name: &str) -> Result<BeginBackupResponse
 
 /// Repeats a call while it is refused because slots move, for at most `patience`.
 async fn after_moves<T>(patience: Duration, call: impl AsyncFn() -> Result<T, ClientError>) -> Result<T, ClientError> {
-    let (begun, mut has_told) = (Instant::now(), false);
+    let begun = Instant::now();
+    let mut has_told = false;
     loop {
         match call().await {
             Err(error) if error.reason() == Some(Reason::SlotsMoved) && begun.elapsed() < patience => {}

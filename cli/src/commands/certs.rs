@@ -82,7 +82,8 @@ pub(crate) fn run(context: &Context, args: CertsArgs) -> Result<(), CliError> {
 /// Opens the authority of the folder, or creates one.
 fn authority(folder: &Path) -> Result<Authority, CliError> {
     let failed = |e: IssueError| CliError::Failed(e.to_string());
-    let (cert, key) = (folder.join("ca.pem"), folder.join("ca.key"));
+    let cert = folder.join("ca.pem");
+    let key = folder.join("ca.key");
     match (cert.exists(), key.exists()) {
         (true, true) => {
             let text = |path: &Path| std::fs::read_to_string(path).map_err(CliError::reading(path));
@@ -146,7 +147,8 @@ mod tests {
         assert_eq!(std::fs::read_to_string(path("ca.pem")).unwrap(), ca);
         assert_ne!(std::fs::read_to_string(path("shard.pem")).unwrap(), first);
         for name in ["shard", "coordinator"] {
-            let (cert, key) = (path(&format!("{name}.pem")), path(&format!("{name}.key")));
+            let cert = path(&format!("{name}.pem"));
+            let key = path(&format!("{name}.key"));
             let files = PeerTls {
                 cert,
                 key,

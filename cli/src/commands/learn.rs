@@ -97,10 +97,8 @@ fn subsample(all: HashMap<String, String>) -> BTreeMap<String, String> {
 }
 
 fn report(learned: &LearnProjectionResponse) -> String {
-    let (images, classes) = (
-        count(learned.image_count.into(), "image", "images"),
-        count(learned.class_count.into(), "class", "classes"),
-    );
+    let images = count(learned.image_count.into(), "image", "images");
+    let classes = count(learned.class_count.into(), "class", "classes");
     let mut out = format!("Learned from {images} in {classes}, with {}.\n", learned.input);
     if let Some(first) = learned.unknown_ids.first() {
         out += &format!(

@@ -85,7 +85,8 @@ fn order(text: &str) -> Result<ImageOrder, String> {
 pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliError> {
     let omma = context.connect().await?;
     let limit = if args.limit == 0 { usize::MAX } else { args.limit };
-    let (by_create_time, shuffled) = (args.newest || args.oldest, args.shuffled);
+    let by_create_time = args.newest || args.oldest;
+    let shuffled = args.shuffled;
     let other_order = ImageOrder {
         attribute: String::new(),
         descending: args.newest,
@@ -154,7 +155,8 @@ pub(crate) async fn count(context: &Context, args: CountArgs) -> Result<(), CliE
         tell_wrong_name(&omma, collection, args.filter.iter().flat_map(compared).collect()).await?;
     }
     for cut in counts.attributes.iter().filter(|counts| counts.truncated) {
-        let (attribute, n) = (&cut.attribute, cut.values.len());
+        let attribute = &cut.attribute;
+        let n = cut.values.len();
         let hint = if n < MAX_VALUES as usize {
             format!(" (-n {MAX_VALUES} shows more)")
         } else {

@@ -209,7 +209,8 @@ async fn get(context: &Context, args: GetArgs) -> Result<(), CliError> {
             repository, revision, ..
         },
     ) = fetch(&args).await?;
-    let (name, licence) = (&args.name, models::recommended(&args.name).map(|model| model.licence));
+    let name = &args.name;
+    let licence = models::recommended(&args.name).map(|model| model.licence);
     let json = || json!({ "name": name, "folder": folder, "repository": repository, "revision": revision, "licence": licence });
     let human = || {
         let place = folder.display().to_string();
@@ -249,7 +250,8 @@ async fn list(context: &Context) -> Result<(), CliError> {
         let yes_or_no = |is| if is { "yes" } else { "no" };
         for model in &RECOMMENDED {
             let size = thousands(model.megabytes.into());
-            let (measured, there) = (yes_or_no(model.is_measured), yes_or_no(fetched(model).is_some()));
+            let measured = yes_or_no(model.is_measured);
+            let there = yes_or_no(fetched(model).is_some());
             let cells = [
                 model.name,
                 model.purpose,

@@ -45,11 +45,10 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
     if let Some(model) = &args.model {
         super::model::fetch_if_recommended(model).await?;
     }
-    let (model, driver) = (
-        args.model.map(ModelSource::named).unwrap_or_default(),
-        driver(Path::new(DRIVER_FOLDER)),
-    );
-    let (precision, max_batch) = (args.model_precision, args.max_batch.map_or(0, usize::from));
+    let model = args.model.map(ModelSource::named).unwrap_or_default();
+    let driver = driver(Path::new(DRIVER_FOLDER));
+    let precision = args.model_precision;
+    let max_batch = args.max_batch.map_or(0, usize::from);
     let config = EncoderConfig {
         model,
         device: args.device,
@@ -70,7 +69,8 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
         .await?
         .map_err(failed)?;
     let rate = pictures_per_second(&encoder, picture()?).await.map_err(failed)?;
-    let (info, device) = (encoder.default_model().info(), encoder.default_model().device());
+    let info = encoder.default_model().info();
+    let device = encoder.default_model().device();
     let gpu = encoder
         .default_model()
         .gpu_failure()
@@ -198,10 +198,8 @@ async fn pictures_per_second(encoder: &Encoder, picture: Bytes) -> Result<f64, A
     };
     // The first picture starts a decoder.
     encode().await?;
-    let (cores, begun) = (
-        std::thread::available_parallelism().map_or(1, usize::from),
-        Instant::now(),
-    );
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let begun = Instant::now();
     let at_once = (2 * cores)
         .max(models[0].info().gpu.as_ref().map_or(0, |test| 3 * test.batch))
         .min(256);

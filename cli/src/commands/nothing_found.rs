@@ -159,7 +159,8 @@ fn other_type(attribute: &str, value: &AttributeValue, having: &[Image]) -> Opti
         .filter_map(|image| image.attributes.get(attribute).or(image.file_attributes.get(attribute)));
     let example = stored.clone().next()?;
     let other = stored.all(|stored| class(stored) != Some(wanted));
-    let (is, example) = (class(example)?, serde_json::json!(example));
+    let is = class(example)?;
+    let example = serde_json::json!(example);
     other.then(|| format!("{attribute} is {is} here, such as {example}, which cannot be compared with {wanted}."))
 }
 

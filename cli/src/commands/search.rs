@@ -207,7 +207,8 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         attribute_names: args.page.attribute_names,
         include_thumbnail: args.page.thumbnails,
     };
-    let (collection, token) = (&args.within.collection, &args.page.page_token);
+    let collection = &args.within.collection;
+    let token = &args.page.page_token;
     let mut answer = omma.search_page(collection, query.clone(), &options, token).await;
     if let Err(error) = &answer
         && error.reason() == Some(Reason::PictureTooLarge)
@@ -373,7 +374,8 @@ fn human(collection: &str, answer: &SearchResponse, found: String) -> String {
         out.push_str(&format!("\n{}\n", where_time_went(timings)));
     }
     if let Some(coverage) = answer.coverage.as_ref().filter(|c| c.groups_answered < c.groups_asked) {
-        let (answered, asked) = (coverage.groups_answered, coverage.groups_asked);
+        let answered = coverage.groups_answered;
+        let asked = coverage.groups_asked;
         out.push_str(&format!("Partial: {answered} of {asked} shard groups answered.\n"));
         for failure in &coverage.failures {
             out.push_str(&format!("  group {}: {}\n", failure.group_id, failure.message));

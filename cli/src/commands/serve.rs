@@ -117,7 +117,8 @@ impl SecurityArgs {
 
     /// Flags for the coordinator.
     fn coordinator_flags(&self) -> Vec<OsString> {
-        let (public, access) = (&self.public_tls, &self.access);
+        let public = &self.public_tls;
+        let access = &self.access;
         let mut flags = self.shard_flags();
         flags.extend(given(&[
             ("--tls-cert", &public.tls_cert),
@@ -150,7 +151,8 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
         ..args.telemetry.clone()
     };
     let _telemetry = telemetry("omma", &logging)?;
-    let (of_shard, of_coordinator) = (Probes::default(), Probes::default());
+    let of_shard = Probes::default();
+    let of_coordinator = Probes::default();
     let _admin = Admin::serve(&args.admin_listen, vec![of_shard.clone(), of_coordinator.clone()]).await?;
     std::fs::create_dir_all(&args.data).map_err(CliError::writing(&args.data))?;
     let encoder = tokio::select! {
@@ -180,7 +182,8 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
 
     let http = http(args.http.as_deref()).await?;
     let page = http.as_ref().and_then(|http| http.local_addr().ok());
-    let ((stop, stopping), (stop_shard, shard_stopping)) = (shutdown::channel(), shutdown::channel());
+    let (stop, stopping) = shutdown::channel();
+    let (stop_shard, shard_stopping) = shutdown::channel();
     let in_process = InProcess::at(&args.shard_listen);
     let originals = Some(Arc::new(NamedFolders(args.originals)) as Arc<_>);
     let servers = async {

@@ -167,7 +167,9 @@ fn nodes(status: &GetClusterStatusResponse) -> String {
                 .iter()
                 .fold(0, |sum, model| model.images_encoded.saturating_add(sum)),
         );
-        let (id, state, rate) = (short(node.node_id), "up, only encodes".into(), rate(&own));
+        let id = short(node.node_id);
+        let state = "up, only encodes".into();
+        let rate = rate(&own);
         table.row([
             id,
             node.name.clone(),

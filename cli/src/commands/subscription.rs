@@ -101,7 +101,8 @@ pub(crate) async fn run(context: &Context, command: SubscriptionCommand) -> Resu
         SubscriptionCommand::Create(args) => {
             let collection = args.subscription.within.collection.clone();
             let created = omma.create_subscription(request(*args).await?).await?;
-            let (name, least) = (&created.name, created.min_score);
+            let name = &created.name;
+            let least = created.min_score;
             let next = format!("`omma subscription follow {name} -c {collection}` prints them");
             let which = if created.field.is_empty() {
                 "that satisfy the filter".to_owned()
@@ -184,7 +185,8 @@ async fn follow(omma: &Omma, args: FollowArgs) -> Result<(), CliError> {
         no_wait,
         attributes,
     } = args;
-    let (collection, cursor) = (within.collection, cursor.unwrap_or_default());
+    let collection = within.collection;
+    let cursor = cursor.unwrap_or_default();
     let request = ListEventsRequest {
         collection,
         subscription: name,

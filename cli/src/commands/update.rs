@@ -75,7 +75,9 @@ async fn by_ids(context: &Context, omma: &Omma, args: UpdateArgs) -> Result<(), 
         if_match: args.if_match.clone().unwrap_or_default(),
         ..attribute_update(id, args.set.clone())
     };
-    let (mut updated, mut unchanged, mut failed) = (0u64, 0u64, Vec::new());
+    let mut updated = 0u64;
+    let mut unchanged = 0u64;
+    let mut failed = Vec::new();
     for outcome in omma
         .update_attributes(&args.within.collection, args.ids.iter().map(update).collect())
         .await?

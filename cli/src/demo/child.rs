@@ -81,7 +81,8 @@ impl ServerProcess {
         let Some(status) = self.child.as_mut().and_then(|child| child.try_wait().ok().flatten()) else {
             return Ok(());
         };
-        let (name, tail) = (&self.name, self.tail());
+        let name = &self.name;
+        let tail = self.tail();
         Err(CliError::Failed(format!(
             "{name} ended unexpectedly ({status}). The end of its log:\n{tail}"
         )))

@@ -39,7 +39,8 @@ impl Cluster {
         let (public, peers) = addresses.split_at(2);
         let mut servers = Vec::new();
         for (i, address) in (1..).zip(peers) {
-            let (name, data) = (format!("shard node {i}"), folder.join(format!("shard-{i}")));
+            let name = format!("shard node {i}");
+            let data = folder.join(format!("shard-{i}"));
             let flags = shard_flags(&data, address, peers, GROUPS, encoder, DEFAULT_FILTER);
             servers.push(ServerProcess::new(
                 name,

@@ -210,7 +210,8 @@ fn pictures(given: Option<PathBuf>) -> Result<(Vec<PictureFile>, Pictures), CliE
 
 /// Splits off every fifth picture for the outage.
 fn hold_back(found: Vec<PictureFile>) -> (Vec<PictureFile>, Vec<PictureFile>) {
-    let (mut now, mut later) = (Vec::new(), Vec::new());
+    let mut now = Vec::new();
+    let mut later = Vec::new();
     for (i, file) in found.into_iter().enumerate() {
         if i % HELD_BACK == HELD_BACK - 1 {
             later.push(file)
@@ -269,10 +270,8 @@ mod tests {
             ..PictureFile::default()
         };
         file.stamp.bytes = 14_200;
-        let (folder, size) = (
-            ("folder".to_owned(), string("seas")),
-            ("kilobytes".to_owned(), integer(14)),
-        );
+        let folder = ("folder".to_owned(), string("seas"));
+        let size = ("kilobytes".to_owned(), integer(14));
         assert_eq!(attributes(&file), Attributes::from([folder, size.clone()]));
         file.id = "1.webp".into();
         assert_eq!(attributes(&file), Attributes::from([size]));

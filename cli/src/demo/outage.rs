@@ -179,7 +179,8 @@ async fn kill(
     let kill = async {
         tokio::time::sleep(WATCH).await;
         let process = cluster.server_at(&victim.address)?;
-        let (name, pid) = (&process.name, process.pid().unwrap_or_default());
+        let name = &process.name;
+        let pid = process.pid().unwrap_or_default();
         let led = name_groups(&victim.led);
         output.say(format!(
             "\nKilling {name} (process {pid}, {}) with SIGKILL. It led {led}.",
@@ -274,7 +275,8 @@ impl Observations {
                 duration(gaps.longest)
             )
         };
-        let (written, elected) = (&self.written, duration(self.elected));
+        let written = &self.written;
+        let elected = duration(self.elected);
         let mut sentences = vec![
             format!("Every group had a leader again, and the status showed it, {elected} after the kill."),
             searches("ANY", &self.any),

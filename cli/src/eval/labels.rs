@@ -40,7 +40,8 @@ pub(super) async fn of_attribute(omma: &Omma, collection: &str, attribute: &str)
         page_size: MAX_IDS as u32,
         ..ListOptions::default()
     };
-    let (mut labels, mut others) = (Labels::new(), 0);
+    let mut labels = Labels::new();
+    let mut others = 0;
     let take = |image: Image| {
         let class = class_of(&image, attribute);
         others += u64::from(class.is_none());

@@ -25,7 +25,9 @@ pub(super) fn judge<'a>(
     relevant: usize,
     k: usize,
 ) -> Option<Quality> {
-    let (mut right, mut right_within_k, mut sum) = (0, 0, 0.0);
+    let mut right = 0;
+    let mut right_within_k = 0;
+    let mut sum = 0.0;
     for (place, label) in (1..).zip(found.filter_map(|id| labels.get(id))) {
         if label == class {
             right += 1;
@@ -70,7 +72,8 @@ impl Means {
 fn mean<'a>(all: impl IntoIterator<Item = &'a Quality>) -> (usize, Quality) {
     let all: Vec<&Quality> = all.into_iter().collect();
     let mean = |of: fn(&Quality) -> f64| all.iter().map(|quality| of(quality)).sum::<f64>() / all.len().max(1) as f64;
-    let (precision, recall) = (mean(|q| q.precision), mean(|q| q.recall));
+    let precision = mean(|q| q.precision);
+    let recall = mean(|q| q.recall);
     (
         all.len(),
         Quality {

@@ -78,8 +78,10 @@ pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliErro
             labels::of_attribute(&context.connect().await?, &args.within.collection, attribute).await?
         }
     };
-    let (k, queries) = (args.k as usize, args.queries as usize);
-    let (sides, mut outcomes) = (sides(context, &args).await?, Vec::new());
+    let k = args.k as usize;
+    let queries = args.queries as usize;
+    let sides = sides(context, &args).await?;
+    let mut outcomes = Vec::new();
     for (place, side) in sides.iter().enumerate() {
         let worst = if place == 0 { usize::from(args.worst) } else { 0 };
         let outcome = side.measure(&labels, k, queries, worst).await?;
@@ -146,7 +148,8 @@ async fn sides(context: &Context, args: &EvalArgs) -> Result<Vec<Variant>, CliEr
         vec![own.clone()]
     };
     if has_rival {
-        let (endpoint, accuracy) = (args.against_endpoint.as_ref(), args.against_accuracy.or(args.accuracy));
+        let endpoint = args.against_endpoint.as_ref();
+        let accuracy = args.against_accuracy.or(args.accuracy);
         sides.push(side(context, args.against.as_ref().unwrap_or(collection), endpoint, accuracy).await?);
     }
     Ok(sides)
@@ -159,7 +162,8 @@ async fn side(
     endpoint: Option<&String>,
     accuracy: Option<f32>,
 ) -> Result<Variant, CliError> {
-    let (mut context, mut name) = (context.clone(), collection.to_owned());
+    let mut context = context.clone();
+    let mut name = collection.to_owned();
     if let Some(endpoint) = endpoint {
         context.global.endpoint.clone_from(endpoint);
         name.push_str(&format!(" at {endpoint}"));

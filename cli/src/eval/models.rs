@@ -82,7 +82,8 @@ pub(super) fn choose(
         } else {
             "it is left out"
         };
-        let (has, all) = (thousands(field.image_count()), thousands(collection.image_count()));
+        let has = thousands(field.image_count());
+        let all = thousands(collection.image_count());
         (field.image_count() < collection.image_count() && (each || is_chosen))
             .then(|| format!("{} has only {has} of {all} images, so {so}", field.name))
     };
@@ -129,7 +130,8 @@ mod tests {
             image_count: Some(n),
             ..Field::default()
         };
-        let (fields, default_field) = (fields.map(field).into(), "new".into());
+        let fields = fields.map(field).into();
+        let default_field = "new".into();
         let collection = Collection {
             fields,
             default_field,

@@ -100,7 +100,8 @@ impl Variant {
                     ..query
                 }
             };
-            let (queries, bar) = (some.iter().map(query).collect(), &bar);
+            let queries = some.iter().map(query).collect();
+            let bar = &bar;
             async move {
                 let answers = self
                     .omma

@@ -74,7 +74,8 @@ impl CachedRepository {
 
     /// Adds the checked file at `from`, if that is on the same file system. What the cache has already is left alone.
     pub(super) async fn add(&self, commit: &str, file: &HubFile, from: &Path) -> io::Result<()> {
-        let (blobs, snapshot) = (self.folder.join("blobs"), self.folder.join("snapshots").join(commit));
+        let blobs = self.folder.join("blobs");
+        let snapshot = self.folder.join("snapshots").join(commit);
         fs::create_dir_all(&blobs).await?;
         fs::create_dir_all(&snapshot).await?;
         if self.blob(file).is_none() {

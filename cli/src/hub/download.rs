@@ -103,7 +103,8 @@ async fn resume(
     }
     if written > file.size || !file.is(hasher) {
         std::fs::remove_file(part).map_err(failed())?;
-        let (path, digest) = (&file.path, file.whole_digest());
+        let path = &file.path;
+        let digest = file.whole_digest();
         let why = format!("{path} does not have the digest {digest} that the hub gives for it; it was deleted");
         return Err(CliError::Failed(why));
     }
@@ -112,7 +113,8 @@ async fn resume(
 
 /// The digest so far, and the size, of the file at `path`.
 async fn hashed(path: &Path, file: &HubFile) -> Result<(Context, u64), CliError> {
-    let (mut hasher, mut bytes) = (file.hasher(), 0);
+    let mut hasher = file.hasher();
+    let mut bytes = 0;
     let mut content = File::open(path).await.map_err(CliError::writing(path))?;
     let mut buffer = vec![0; BUFFER];
     loop {

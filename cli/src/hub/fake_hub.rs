@@ -72,7 +72,8 @@ impl FakeHub {
 
 fn tree(files: &Files) -> Value {
     let entry = |(path, bytes): &(&str, Vec<u8>)| {
-        let (oid, size) = (digest_of(path, bytes), bytes.len());
+        let oid = digest_of(path, bytes);
+        let size = bytes.len();
         match path.ends_with(".safetensors") {
             true => json!({ "type": "file", "path": path, "oid": "x", "size": 1, "lfs": { "oid": oid, "size": size } }),
             false => json!({ "type": "file", "path": path, "oid": oid, "size": size }),

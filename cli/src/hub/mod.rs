@@ -153,7 +153,8 @@ impl<'a> Repository<'a> {
 
     /// Puts checked copies of `files` into `folder`.
     async fn fill(&self, folder: &Path, commit: &str, files: &[HubFile]) -> Result<(), CliError> {
-        let (name, hub) = (self.name, without_password(self.hub));
+        let name = self.name;
+        let hub = without_password(self.hub);
         match total_size(files.iter().filter(|file| self.blob(file).is_none())) {
             0 => note(format!(
                 "{name} is in the hub's cache on this machine; checking its files …"

@@ -46,7 +46,8 @@ pub(super) async fn get(client: &HttpClient, url: &str, begin: u64) -> Result<Re
             CliError::Failed(format!("cannot read {}: {error}", without_password(url)))
         }
     })?;
-    let (status, at) = (answer.status(), answer.url());
+    let status = answer.status();
+    let at = answer.url();
     if status.is_success() {
         return Ok(answer);
     }

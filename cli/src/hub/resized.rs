@@ -20,7 +20,8 @@ pub(crate) async fn resized(original: &Path, mut record: Record, side: u32, fold
             .await
             .map_err(CliError::writing(&to))?;
     }
-    let (from, to) = (original.join(PREPROCESSOR), unfinished.join(PREPROCESSOR));
+    let from = original.join(PREPROCESSOR);
+    let to = unfinished.join(PREPROCESSOR);
     let read = std::fs::read(&from).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
     let mut steps: serde_json::Map<String, Value> = read.map_err(CliError::reading(&from))?;
     steps.insert("size".into(), json!({ "height": side, "width": side }));

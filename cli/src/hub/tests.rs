@@ -102,10 +102,8 @@ async fn only_the_files_of_the_model_are_fetched() {
         (one_tower, COMMIT),
     ] {
         let others = vec![("pytorch_model.bin", vec![1]), ("open_clip_model.safetensors", vec![2])];
-        let (hub, home) = (
-            FakeHub::start([files.clone(), others].concat(), Faults::default()),
-            tempdir().unwrap(),
-        );
+        let hub = FakeHub::start([files.clone(), others].concat(), Faults::default());
+        let home = tempdir().unwrap();
         fetch(&hub.url, revision, &home).await.unwrap();
         assert_fetched(&home, &files);
         assert_eq!(entries(home.path()), 1, "no cache is created");
@@ -128,7 +126,8 @@ async fn an_unusable_model_is_refused_before_its_weights_are_fetched() {
             .map(|(path, _)| (changed(&[path], &[]), format!("it has no {path}"))),
     );
     for (files, why) in cases {
-        let (hub, home) = (FakeHub::start(files, Faults::default()), tempdir().unwrap());
+        let hub = FakeHub::start(files, Faults::default());
+        let home = tempdir().unwrap();
         let error = fetch(&hub.url, "main", &home).await.unwrap_err().to_string();
         assert!(
             error.starts_with("someone/small cannot be used: ") && error.contains(&why),
@@ -163,7 +162,8 @@ async fn a_download_that_breaks_off_goes_on() {
 
 #[tokio::test]
 async fn the_next_run_goes_on_once_the_first_has_ended() {
-    let (hub, home) = (FakeHub::start(model(), Faults::default()), tempdir().unwrap());
+    let hub = FakeHub::start(model(), Faults::default());
+    let home = tempdir().unwrap();
     let unfinished = home.path().join("model.unfinished");
     let first = lock(&unfinished).unwrap();
     let part = format!("{WEIGHTS}.{}.part", &digest_of(WEIGHTS, &weights())[..16]);
@@ -235,7 +235,8 @@ async fn only_what_the_cache_lacks_is_fetched_and_then_shared() {
 async fn a_damaged_file_of_the_cache_is_neither_used_nor_changed() {
     for (path, bytes) in model() {
         for damaged in [vec![b'x'; bytes.len()], bytes[1..].to_vec()] {
-            let (hub, (home, cached)) = (FakeHub::start(model(), Faults::default()), home_with_cache(&model()));
+            let hub = FakeHub::start(model(), Faults::default());
+            let (home, cached) = home_with_cache(&model());
             let blob = cached.join("blobs").join(digest_of(path, &bytes));
             std::fs::write(&blob, &damaged).unwrap();
             fetch(&hub.url, COMMIT, &home).await.unwrap();
@@ -247,7 +248,8 @@ async fn a_damaged_file_of_the_cache_is_neither_used_nor_changed() {
 
 #[tokio::test]
 async fn a_missing_branch_differs_from_a_missing_hub() {
-    let (hub, home) = (FakeHub::start(model(), Faults::default()), tempdir().unwrap());
+    let hub = FakeHub::start(model(), Faults::default());
+    let home = tempdir().unwrap();
     let error = fetch(&hub.url, "no-such-branch", &home).await.unwrap_err();
     assert!(
         matches!(&error, CliError::Failed(why) if why.contains("404 Not Found; check the")),
@@ -289,10 +291,8 @@ async fn an_invalid_listing_is_an_error_and_writes_nothing() {
 #[tokio::test]
 #[ignore = "nightly: downloads 88 MB from the model hub"]
 async fn nightly_the_real_hub_answers_as_expected() {
-    let (home, model) = (
-        tempdir().unwrap(),
-        omma_common::models::recommended("dinov2-small").unwrap(),
-    );
+    let home = tempdir().unwrap();
+    let model = omma_common::models::recommended("dinov2-small").unwrap();
     let repository = Repository::new(DEFAULT_URL, model.repository, None).unwrap();
     let record = repository.fetch(model.commit, &home.path().join("x")).await.unwrap();
     assert!(record.files[WEIGHTS].starts_with("sha256:"), "{record:?}");
@@ -302,7 +302,8 @@ async fn nightly_the_real_hub_answers_as_expected() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_two_repositories_of_ocr_become_one_model_that_is_checked_when_it_is_used_again() {
     let files = ["inference.onnx", "inference.yml", "README.md"].map(|path| (path, path.into()));
-    let (hub, home) = (FakeHub::start(files.into(), Faults::default()), tempdir().unwrap());
+    let hub = FakeHub::start(files.into(), Faults::default());
+    let home = tempdir().unwrap();
     for _ in 0..2 {
         ocr::fetch(&hub.url, None, home.path()).await.unwrap();
     }

@@ -42,7 +42,8 @@ pub fn render<'a>(folders: impl Iterator<Item = &'a Path>, image: &Image, size: 
 
 /// The bytes of the image's file.
 fn as_indexed(folder: &Path, image: &Image) -> Option<Vec<u8>> {
-    let (file, digest) = (file_of(&image.id), digest_of_file(image)?);
+    let file = file_of(&image.id);
+    let digest = digest_of_file(image)?;
     // The id may begin with any prefix. A wrong guess does no harm, since the digest decides.
     let names = file
         .char_indices()
@@ -119,10 +120,8 @@ mod tests {
     #[test]
     fn only_a_file_within_the_folder_that_has_the_indexed_bytes_is_read() {
         let root = tempfile::tempdir().unwrap();
-        let (outside, folder) = (
-            root.path().canonicalize().unwrap(),
-            root.path().canonicalize().unwrap().join("photos"),
-        );
+        let outside = root.path().canonicalize().unwrap();
+        let folder = root.path().canonicalize().unwrap().join("photos");
         std::fs::create_dir_all(folder.join("2024")).unwrap();
         std::fs::write(folder.join("2024/cat.jpg"), "cat").unwrap();
         std::fs::write(outside.join("secret"), "secret").unwrap();

@@ -141,8 +141,12 @@ pub(crate) async fn watch(
     stop: Shutdown,
     mut failed: usize,
 ) -> Result<(), SyncError> {
-    let (begun, mut pause, mut problem) = (Instant::now(), every, String::new());
-    let (mut created, mut replaced, mut deleted) = (0, 0, 0);
+    let begun = Instant::now();
+    let mut pause = every;
+    let mut problem = String::new();
+    let mut created = 0;
+    let mut replaced = 0;
+    let mut deleted = 0;
     job.observer.event(Event::Watching)?;
     loop {
         let next = async {
@@ -293,7 +297,8 @@ mod tests {
     /// Begins with the files `a` and `b`, of sizes 1 and 2. Returns what is ready after each of `lists`, whose files
     /// have ids, sizes and times; "-" stands for deletions.
     fn rounds(lists: impl Iterator<Item = Vec<(String, u64, u64)>>) -> Vec<String> {
-        let (mut seen, mut first) = (FolderHistory::default(), listing(&[("a", 1), ("b", 2)]));
+        let mut seen = FolderHistory::default();
+        let mut first = listing(&[("a", 1), ("b", 2)]);
         let mut inputs = first.inputs();
         seen.begin(&mut first, &mut inputs);
         let file = |(id, bytes, modified)| PictureFile {

@@ -39,7 +39,8 @@ async fn an_empty_folder_deletes_nothing() {
     place.folder("album");
     for prune in ["--prune", "--prune=most", "--prune=all"] {
         let output = finished(place.omma(&["index", "album", prune])).await;
-        let (said, why) = (text(&output.stdout), text(&output.stderr));
+        let said = text(&output.stdout);
+        let why = text(&output.stderr);
         assert_eq!(
             (output.status.code(), place.ids().len()),
             (Some(1), 1),
@@ -297,7 +298,8 @@ async fn pictures_left_out_without_a_flag_make_the_run_fail() {
     let mut command = place.omma(&["index", "album/film.mp4", "--exclude", "nothing"]);
     command.env("PATH", place.disk.path());
     let output = finished(command).await;
-    let (said, told) = (text(&output.stdout), text(&output.stderr));
+    let said = text(&output.stdout);
+    let told = text(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{said}");
     assert!(
         said.contains("needs ffmpeg") && told.contains("--exclude nothing matches nothing"),

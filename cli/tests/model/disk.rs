@@ -105,7 +105,8 @@ impl Folder {
     /// Exchanges the disk and its mount point in one step, as mounting does.
     fn swap_usb(&self) {
         use rustix::fs::{CWD, RenameFlags, renameat_with};
-        let (usb, other) = (self.path.join("usb"), self.path.with_extension("mount-point"));
+        let usb = self.path.join("usb");
+        let other = self.path.with_extension("mount-point");
         renameat_with(CWD, usb, CWD, other, RenameFlags::EXCHANGE).unwrap();
     }
 

@@ -72,7 +72,8 @@ impl World {
             .map(|(_, flag)| flag)
             .collect();
         println!("index folder-{} {flags:?}", self.current);
-        let (log, plain) = (self.place.disk.path().join("log"), self.place.omma(&[]));
+        let log = self.place.disk.path().join("log");
+        let plain = self.place.omma(&[]);
         let output = std::fs::File::create(&log).unwrap();
         let mut command = Command::new("env");
         command
@@ -98,7 +99,8 @@ impl World {
 
     /// Waits until `holds`, or until the indexer has ended.
     async fn wait(&mut self, what: &str, holds: impl Fn(&Place) -> bool) {
-        let (place, indexer) = (&self.place, self.indexer.as_mut().unwrap());
+        let place = &self.place;
+        let indexer = self.indexer.as_mut().unwrap();
         until(what, || indexer.has_ended() || holds(place)).await;
     }
 
@@ -117,7 +119,8 @@ impl World {
         }
         // When the second of two new pictures is stored, the round that has stored the first one has ended.
         for _ in 0..if watch { 2 } else { 0 } {
-            let (id, live) = (self.mark(), COLLECTIONS[self.live]);
+            let id = self.mark();
+            let live = COLLECTIONS[self.live];
             let what = format!("storing {id} in {live}");
             self.wait(&what, |place| place.server.state.lock().store.ids(live).contains(&id))
                 .await;
@@ -165,7 +168,8 @@ impl World {
     fn check(&mut self, is_complete: bool) {
         let images = COLLECTIONS.map(|name| self.images(name));
         let indexer = self.indexer.as_mut().unwrap();
-        let (has_ended, said) = (indexer.has_ended(), text(&std::fs::read(&indexer.log).unwrap()));
+        let has_ended = indexer.has_ended();
+        let said = text(&std::fs::read(&indexer.log).unwrap());
         let run = Run {
             folder: self.current,
             prune: self.prune,

@@ -93,7 +93,8 @@ struct World {
 
 impl World {
     async fn new(seed: u64, watch: bool, prune: bool) -> Self {
-        let (place, random) = (Place::new().await, StdRng::seed_from_u64(seed));
+        let place = Place::new().await;
+        let random = StdRng::seed_from_u64(seed);
         for name in COLLECTIONS {
             place.server.state.lock().store.create(name, None).unwrap();
         }
@@ -158,7 +159,9 @@ impl World {
     }
 
     async fn act(&mut self, action: Action) {
-        let (taken, other, free) = (self.name(true), self.name(true), self.name(false));
+        let taken = self.name(true);
+        let other = self.name(true);
+        let free = self.name(false);
         let is_mounted = self.folder().usb == Usb::Mounted;
         println!("{action:?}");
         match (action, taken, free) {
@@ -213,7 +216,8 @@ impl World {
     }
 
     fn copy_folder(&mut self) {
-        let (files, is_away) = (self.folder().files.clone(), self.random.random_bool(0.5));
+        let files = self.folder().files.clone();
+        let is_away = self.random.random_bool(0.5);
         self.folder().set_away(is_away);
         self.current = self.folders.len();
         self.folders.push(Folder::new(

@@ -84,7 +84,9 @@ async fn another_machine_replaces_edited_pictures_only_with_a_flag() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bucket_of_the_same_name_on_another_server_is_another_folder() {
-    let (place, old, new) = (Place::new().await, Web::start().await, Web::start().await);
+    let place = Place::new().await;
+    let old = Web::start().await;
+    let new = Web::start().await;
     for name in ["a.jpg", "b.jpg"] {
         old.put(&format!("photos/2024/{name}"), name);
     }
@@ -222,7 +224,8 @@ async fn attributes_wait_for_a_file_that_may_be_in_a_forbidden_folder() {
     place.remove("plain.jpg");
     for (mode, a) in [(0, "a.jpg"), (0o755, "private/a.jpg")] {
         std::fs::set_permissions(&private, PermissionsExt::from_mode(mode)).unwrap();
-        let (plain, mut command) = (place.omma(&["index", "album", "--prune"]), Command::new("env"));
+        let plain = place.omma(&["index", "album", "--prune"]);
+        let mut command = Command::new("env");
         command
             .args(words)
             .arg(plain.get_program())
@@ -323,7 +326,8 @@ async fn a_film_touches_only_its_own_frames() {
     );
 
     // A copy of the film has the same frames. Another film only begins alike.
-    let (ids, other) = (place.ids(), place.folder("other"));
+    let ids = place.ids();
+    let other = place.folder("other");
     std::fs::copy(place.disk.path().join("album/clip.mp4"), other.join("clip.mp4")).unwrap();
     let (report, code) = place.run(&["index", "other"]).await;
     assert_eq!((&report["unchanged"], code), (&json!(2), Some(0)), "{report}");

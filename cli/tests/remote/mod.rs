@@ -6,7 +6,8 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_odd_key_is_one_failure() {
-    let (place, web) = (Place::new().await, Web::start().await);
+    let place = Place::new().await;
+    let web = Web::start().await;
     for name in ["a/b.jpg", "gone.jpg", "moved.jpg"] {
         web.put(&format!("photos/2024/{name}"), name);
     }
@@ -38,7 +39,8 @@ async fn an_odd_key_is_one_failure() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pictures_do_not_wait_for_a_slow_server() {
-    let (place, web) = (Place::new().await, Web::start().await);
+    let place = Place::new().await;
+    let web = Web::start().await;
     let slow = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     // URLs are read in the order of their ids, and this one comes first.
     let mut urls = vec![format!("http://{}/a.gif", slow.local_addr().unwrap())];

@@ -68,7 +68,8 @@ impl Web {
 }
 
 async fn answer(mut stream: TcpStream, files: Arc<Mutex<Files>>) {
-    let (mut request, mut part) = (Vec::new(), [0; 4096]);
+    let mut request = Vec::new();
+    let mut part = [0; 4096];
     while !request.windows(4).any(|end| end == b"\r\n\r\n") {
         match stream.read(&mut part).await {
             Ok(0) | Err(_) => return,
@@ -122,7 +123,8 @@ fn list(files: &Files, bucket: &str, query: &str) -> Vec<u8> {
     for (path, (bytes, version)) in &files.files {
         let key = path.strip_prefix(&format!("{}/", bucket.trim_end_matches('/')));
         if let Some(key) = key.filter(|key| key.starts_with(&prefix)) {
-            let (time, size) = (format!("2024-10-01T10:00:{:02}.000Z", version % 60), bytes.len());
+            let time = format!("2024-10-01T10:00:{:02}.000Z", version % 60);
+            let size = bytes.len();
             write!(
                 text,
                 "<Contents><Key>{key}</Key><LastModified>{time}</LastModified><ETag>\"{version}\"</ETag><Size>{size}</Size></Contents>"

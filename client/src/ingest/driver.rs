@@ -194,7 +194,8 @@ impl Driver {
     }
 
     fn no_answer(&self) -> ClientError {
-        let (waiting, answer_timeout) = (self.window.len(), self.options.answer_timeout);
+        let waiting = self.window.len();
+        let answer_timeout = self.options.answer_timeout;
         let message = format!("{waiting} images are unanswered and none was answered for {answer_timeout:?}");
         ClientError::transport(TransportFailure::NoAnswer, message)
     }

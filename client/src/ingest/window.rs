@@ -82,7 +82,8 @@ impl Window {
         let sequence = self.next_sequence;
         self.next_sequence += 1;
         self.bytes += bytes;
-        let (collection, collection_uid) = (collection.to_owned(), self.collection_uid);
+        let collection = collection.to_owned();
+        let collection_uid = self.collection_uid;
         let request = IngestImagesRequest {
             collection,
             collection_uid,

@@ -286,7 +286,8 @@ impl ImageService for Shared {
         let shared = self.clone();
         tokio::spawn(async move {
             let collection = first.collection.clone();
-            let (mut next, mut answered) = (Some(first), 0);
+            let mut next = Some(first);
+            let mut answered = 0;
             while let Some(request) = next {
                 if shared.lock().stalls() {
                     return responses.closed().await;

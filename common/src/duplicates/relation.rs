@@ -57,7 +57,8 @@ pub fn reversed(relation: &Relation) -> Relation {
         .and_then(inverse)
         .map(Vec::from)
         .unwrap_or_default();
-    let (is_edited, other_is_edited) = (relation.other_is_edited, relation.is_edited);
+    let is_edited = relation.other_is_edited;
+    let other_is_edited = relation.is_edited;
     Relation {
         is_whole,
         transform,
@@ -79,7 +80,8 @@ mod tests {
 
     #[test]
     fn a_turned_part_is_reversed() {
-        let (kind, transform) = (DuplicateKind::PartOf.into(), vec![0.0, 0.5, -0.25, 0.0, 0.75, 0.125]);
+        let kind = DuplicateKind::PartOf.into();
+        let transform = vec![0.0, 0.5, -0.25, 0.0, 0.75, 0.125];
         let part = Relation {
             kind,
             transform,

@@ -49,7 +49,8 @@ pub fn read(values: &Values) -> DuplicateState {
 
 /// The inverse of [`read`].
 pub fn to_value(state: &DuplicateState) -> Bytes {
-    let (mut attributes, is_hidden) = (Attributes::new(), state.decision() == Decision::Hidden);
+    let mut attributes = Attributes::new();
+    let is_hidden = state.decision() == Decision::Hidden;
     let mut add = |name: &str, value: Option<_>| attributes.extend(value.map(|value| (name.to_owned(), value)));
     add(HIDDEN, is_hidden.then(|| boolean(true)));
     add(STAND_IN, is_hidden.then(|| integer(state.stand_in)));

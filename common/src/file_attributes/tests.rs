@@ -34,7 +34,8 @@ fn the_users_attributes_win_and_nothing_is_lost() {
 
 #[test]
 fn only_known_and_small_values_are_taken() {
-    let (long, many) = ("x".repeat(257), vec!["y".repeat(100); 70]);
+    let long = "x".repeat(257);
+    let many = vec!["y".repeat(100); 70];
     let odd = json!({ "patient": "A", "camera": long, "width": "4", "taken": u64::MAX, "place.latitude": 1e9, "keywords": many });
     assert_eq!(of(odd), [("keywords".to_owned(), strings(&many[..19]))].into());
     let mut file = of(json!({ "place.latitude": 1, "taken": 5, NOTES: ["place=1", "title=2"] }));

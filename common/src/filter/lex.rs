@@ -36,7 +36,9 @@ const MAX_TOKENS: usize = 3 * MAX_FILTER_VALUES;
 
 /// Returns all tokens, including the end, with their positions in bytes. Each `$name` becomes one token with its value in `given`.
 pub(super) fn tokens(text: &str, given: &Filter) -> Result<Vec<(usize, Token)>, Problem> {
-    let (mut found, mut listed, mut bytes) = (Vec::new(), 0, 0);
+    let mut found = Vec::new();
+    let mut listed = 0;
+    let mut bytes = 0;
     let mut at = 0;
     while let Some(first) = text[at..].chars().next() {
         let rest = &text[at..];

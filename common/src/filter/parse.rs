@@ -241,10 +241,8 @@ impl Parser {
             self.sign(")")?;
             return Ok(exists(name));
         }
-        let (at, is_id) = (
-            self.tokens[self.next].0,
-            matches!(self.peek(), Token::Word(word) if word == "id"),
-        );
+        let at = self.tokens[self.next].0;
+        let is_id = matches!(self.peek(), Token::Word(word) if word == "id");
         let name = self.name()?;
         let filter = self.comparison(name)?;
         let problem = "an image's id is only compared with texts, by =, !=, in, has words or begins with; for an attribute of that name, write `id`";
@@ -261,7 +259,8 @@ impl Parser {
             if !self.took_word("and") {
                 return Err(self.expected("\"and\" and the greater value"));
             }
-            let (at, greater) = (self.tokens[self.next].0, self.ordered_value()?);
+            let at = self.tokens[self.next].0;
+            let greater = self.ordered_value()?;
             if is_time(&least) != is_time(&greater.0) {
                 return Err(Problem::at(at, "a number and a time cannot be compared"));
             }

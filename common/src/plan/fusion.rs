@@ -136,7 +136,8 @@ mod tests {
 
     #[test]
     fn a_region_must_be_clearly_better_than_the_whole() {
-        let (signal, place) = (with_regions(1.0, 0.1), Some(boxes::from_array([0.0, 0.0, 0.5, 0.5])));
+        let signal = with_regions(1.0, 0.1);
+        let place = Some(boxes::from_array([0.0, 0.0, 0.5, 0.5]));
         let fusion = Fusion {
             signals: vec![signal.clone()],
             ..Fusion::default()

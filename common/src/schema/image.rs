@@ -42,17 +42,15 @@ impl Parts {
 
     /// The image of `collection` that has the values of [`Parts::field_ids`].
     pub fn image(self, collection: &Collection, image: GroupImage) -> Image {
-        let (
-            schema,
-            GroupImage {
-                id,
-                content_digest,
-                create_micros,
-                etag,
-                needs_picture,
-                values,
-            },
-        ) = (Schema::from(collection), image);
+        let schema = Schema::from(collection);
+        let GroupImage {
+            id,
+            content_digest,
+            create_micros,
+            etag,
+            needs_picture,
+            values,
+        } = image;
         let (attributes, file_attributes) = values::own_and_file(&values);
         let embedding = |field: FieldView| {
             Some((

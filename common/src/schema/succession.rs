@@ -77,10 +77,8 @@ pub fn successor(schema: &StoredSchema, old: Option<Predecessor>, write: &PutRec
         return (write.mode() != PutMode::Update).then_some(created);
     };
     if write.mode() == PutMode::Restore {
-        let (values, has_same_time) = (
-            only_given(),
-            [0, old.record.create_micros].contains(&write.create_micros),
-        );
+        let values = only_given();
+        let has_same_time = [0, old.record.create_micros].contains(&write.create_micros);
         let is_same = has_same_time && write.content_digest == old.record.content_digest && values == *old.values;
         return Some(Successor {
             values,
@@ -132,7 +130,8 @@ fn effect(is_unchanged: bool) -> PutEffect {
 }
 
 fn fate(schema: &StoredSchema, old: Predecessor, write: &PutRecord) -> Fate {
-    let (had_picture, has_picture) = (!old.record.content_digest.is_empty(), !write.content_digest.is_empty());
+    let had_picture = !old.record.content_digest.is_empty();
+    let has_picture = !write.content_digest.is_empty();
     let is_update = write.mode() == PutMode::Update;
     let changes = |id: &FieldId| {
         old.values

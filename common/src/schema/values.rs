@@ -37,7 +37,9 @@ pub fn attributes_value(values: &Values, field: FieldId) -> AttributesValue {
 
 /// A value of the kind `TEXT`, with the first lines that fit. It is not empty, even without any.
 pub fn of_lines(lines: impl IntoIterator<Item = TextLine>) -> Bytes {
-    let (mut texts, mut boxes, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut texts = Vec::new();
+    let mut boxes = Vec::new();
+    let mut bytes = 0;
     for TextLine { text, r#box } in lines.into_iter().take(MAX_TEXT_LINES) {
         bytes += text.len() + 1;
         if bytes <= MAX_EXTRACTED_TEXT_BYTES {

@@ -59,14 +59,17 @@ fn is_spelt(word: &str) -> bool {
 
 /// Whether two different words have a Damerau-Levenshtein distance of 1.
 pub fn is_one_error(asked: &str, written: &str) -> bool {
-    let (mut a, mut b) = (asked.chars(), written.chars());
+    let mut a = asked.chars();
+    let mut b = written.chars();
     while a.clone().next().is_some_and(|next| b.clone().next() == Some(next)) {
         a.next();
         b.next();
     }
-    let (whole_a, whole_b) = (a.as_str(), b.as_str());
+    let whole_a = a.as_str();
+    let whole_b = b.as_str();
     let firsts = (a.next(), b.next());
-    let (rest_a, rest_b) = (a.as_str(), b.as_str());
+    let rest_a = a.as_str();
+    let rest_b = b.as_str();
     let is_swap = (b.next(), a.next()) == firsts && a.as_str() == b.as_str();
     rest_a == rest_b || rest_a == whole_b || whole_a == rest_b || is_swap
 }

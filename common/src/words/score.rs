@@ -35,10 +35,8 @@ pub fn is_long(value: &AttributeValue) -> bool {
 
 /// Stands in for the rarity of a word, which would differ between shard groups, and change with each write.
 fn weight(word: &Word) -> u32 {
-    let (length, first) = (
-        word.text.chars().count() as u32,
-        word.text.chars().next().unwrap_or_default(),
-    );
+    let length = word.text.chars().count() as u32;
+    let first = word.text.chars().next().unwrap_or_default();
     match length {
         _ if is_unspaced(first) => 4,
         1 => 1,
@@ -81,7 +79,8 @@ fn best_parts<'a>(words: &'a [Word], value: &'a AttributeValue) -> Vec<Option<(T
             |asked: &'a Word| (integer(&asked.text) == Some(own)).then_some((TextFit::Exact, asked.text.as_str()));
         return words.iter().map(equal).collect();
     }
-    let (mut best, mut fitting) = (vec![None; words.len()], Vec::new());
+    let mut best = vec![None; words.len()];
+    let mut fitting = Vec::new();
     for part in strings(value)
         .iter()
         .flat_map(|text| text.split(|c: char| c.is_whitespace() || c == '/'))
@@ -108,11 +107,9 @@ fn best_parts<'a>(words: &'a [Word], value: &'a AttributeValue) -> Vec<Option<(T
 
 /// The score of an image, and where it matches. This defines what the index must find.
 pub fn of_image(query: &Words, id: &str, attributes: &Attributes) -> Option<(f32, Vec<TextMatch>)> {
-    let (id, mut best, mut matches) = (
-        omma_proto::attributes::string(id),
-        vec![0; query.words.len()],
-        Vec::new(),
-    );
+    let id = omma_proto::attributes::string(id);
+    let mut best = vec![0; query.words.len()];
+    let mut matches = Vec::new();
     for name in &query.attributes {
         let Some(value) = (if name == ID { Some(&id) } else { attributes.get(name) }) else {
             continue;

@@ -39,7 +39,8 @@ pub fn written(text: &str, each: impl FnMut(&str)) {
 
 /// The different words that a text must have to match this one, in their order.
 pub fn asked(text: &str) -> Vec<String> {
-    let (mut words, mut known) = (Vec::new(), std::collections::HashSet::new());
+    let mut words = Vec::new();
+    let mut known = std::collections::HashSet::new();
     split(text, false, |word| {
         words.extend(known.insert(word.to_owned()).then(|| word.to_owned()))
     });
@@ -51,7 +52,9 @@ fn split(text: &str, is_written: bool, mut each: impl FnMut(&str)) {
     let text = folded(text);
     let mut emit = |word: &str| each(&word[..word.floor_char_boundary(MAX_WORD_BYTES)]);
     // Where the latest number and the latest letters begin and end.
-    let (mut start, mut number, mut letters) = (0, None, None);
+    let mut start = 0;
+    let mut number = None;
+    let mut letters = None;
     while let Some(first) = text[start..].chars().next() {
         let own = class(first);
         let end = text[start..]

@@ -17,7 +17,8 @@ pub(crate) fn declared_size(compressed: &[u8]) -> usize {
 
 /// Appends the content to `into`, and never more than its [`declared_size`]. Fails unless it is one whole member of that size.
 pub(crate) fn inflate(compressed: &[u8], mut into: Vec<u8>) -> Result<Vec<u8>, ApiError> {
-    let (start, mut decoder) = (into.len(), flate2::bufread::GzDecoder::new(compressed));
+    let start = into.len();
+    let mut decoder = flate2::bufread::GzDecoder::new(compressed);
     into.resize(start + declared_size(compressed), 0);
     // The last read compares the checksum.
     match decoder

@@ -83,7 +83,9 @@ impl JwtConfig {
         };
         let text = std::fs::read(&self.jwks).map_err(|e| unusable(e.to_string()))?;
         let set: KeySet = serde_json::from_slice(&text).map_err(|e| unusable(e.to_string()))?;
-        let (count, mut keys, mut problem) = (set.keys.len(), Vec::new(), None);
+        let count = set.keys.len();
+        let mut keys = Vec::new();
+        let mut problem = None;
         for key in set.keys {
             match token_key(key) {
                 Ok(key) => keys.push(key),
@@ -98,7 +100,8 @@ impl JwtConfig {
             return Err(unusable(format!("none of its {count} keys is usable{first}")));
         }
         if let Some(first) = problem {
-            let (file, ignored) = (self.jwks.display(), count - keys.len());
+            let file = self.jwks.display();
+            let ignored = count - keys.len();
             tracing::warn!(%file, ignored, of = count, "keys of the key set are ignored; the first of them {first}");
         }
         Ok(Tokens {

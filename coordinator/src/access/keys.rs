@@ -137,7 +137,8 @@ impl Keys {
     /// The owner of a key; `None` if it is unknown or has expired.
     pub(super) fn holder(&self, key: &str) -> Option<Caller> {
         let (id, _) = key.strip_prefix(PREFIX)?.split_once('.')?;
-        let (given, now) = (hash(key), SystemTime::now());
+        let given = hash(key);
+        let now = SystemTime::now();
         // Ids are not secret. Hashes are compared in constant time.
         let same = |entry: &&Entry| entry.id == id && bool::from(entry.hash.as_bytes().ct_eq(given.as_bytes()));
         // The last line counts, so that a line that is appended can prolong or restrict a key.
@@ -192,7 +193,9 @@ mod tests {
 
     #[test]
     fn a_key_is_known_by_its_line_alone() {
-        let (one, two, again) = (key("a", None), key("b", None), key("a", None));
+        let one = key("a", None);
+        let two = key("b", None);
+        let again = key("a", None);
         let keys = Keys::parse(&format!("# keys\n\n{}\n{}  # the second\n", one.line, two.line)).unwrap();
         let caller = keys.holder(&one.key).unwrap();
         assert_eq!(caller.name.as_deref(), Some("key:a"));
@@ -219,7 +222,8 @@ mod tests {
 
     #[test]
     fn an_old_and_a_new_key_of_one_id_are_both_good() {
-        let (old, new) = (key("a", None), key("a", None));
+        let old = key("a", None);
+        let new = key("a", None);
         let keys = Keys::parse(&format!("{}\n{}", old.line, new.line)).unwrap();
         assert!(keys.holder(&old.key).is_some() && keys.holder(&new.key).is_some());
     }
@@ -238,10 +242,8 @@ mod tests {
     #[test]
     fn expired_keys_are_refused() {
         let now = SystemTime::now();
-        let (gone, good) = (
-            key("a", Some(now - Duration::from_secs(60))),
-            key("b", Some(now + Duration::from_secs(60))),
-        );
+        let gone = key("a", Some(now - Duration::from_secs(60)));
+        let good = key("b", Some(now + Duration::from_secs(60)));
         let keys = Keys::parse(&format!("{}\n{}", gone.line, good.line)).unwrap();
         assert!(keys.holder(&gone.key).is_none() && keys.holder(&good.key).is_some());
     }
@@ -276,7 +278,8 @@ mod tests {
 
     #[test]
     fn keys_without_roles_or_with_invalid_names_are_not_created() {
-        let (all, read) = (["*".to_owned()], [Role::Read]);
+        let all = ["*".to_owned()];
+        let read = [Role::Read];
         for (id, roles, collections) in [
             ("A b", &read[..], &all),
             ("a", &[], &all),

@@ -124,7 +124,8 @@ where
     fn layer(&self, inner: S) -> Self::Service {
         let layer = Arc::new(self.clone());
         BoxCloneSyncService::new(service_fn(move |mut request| {
-            let (layer, inner) = (layer.clone(), inner.clone());
+            let layer = layer.clone();
+            let inner = inner.clone();
             async move {
                 let (memory, admission) = match layer.admit(&mut request).await {
                     Ok(admission) => (admission.memory.clone(), admission),

@@ -74,7 +74,8 @@ impl ClientLimits {
         work: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send>,
     ) -> Option<Box<dyn Any + Send>> {
         // In a task of its own, which ends with this future: a stream that is not polled for a while must not keep the turn.
-        let (turns, mut task) = (self.computations.clone(), JoinSet::new());
+        let turns = self.computations.clone();
+        let mut task = JoinSet::new();
         task.spawn(async move {
             let turn = turns.acquire(client.0, 1).await;
             tokio::task::spawn_blocking(move || (work(), turn).0).await
@@ -98,7 +99,8 @@ impl ClientLimits {
             return Ok(permit);
         }
         REFUSED.with(&["requests"]).inc();
-        let (used, total) = (self.requests.used(), self.requests.total());
+        let used = self.requests.used();
+        let total = self.requests.total();
         if let Ok(_delayed) = self.delayed.try_acquire() {
             tokio::time::sleep(
                 self.refusals

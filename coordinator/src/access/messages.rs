@@ -148,7 +148,8 @@ mod tests {
     }
 
     fn request(limits: &Arc<ClientLimits>, client: u64, name: &str, pieces: Vec<Vec<u8>>) -> (Body, RequestMemory) {
-        let (client, message) = (ClientId(client), Some(name.into()));
+        let client = ClientId(client);
+        let message = Some(name.into());
         let memory = RequestMemory::new(limits, client);
         let pieces = pieces
             .into_iter()
@@ -169,7 +170,8 @@ mod tests {
 
     /// The memory that is reserved after a client has sent these pieces.
     fn reserved(limits: &Arc<ClientLimits>, pieces: Vec<Vec<u8>>) -> Result<usize, Status> {
-        let (sent, (body, _memory)) = (pieces.concat(), request(limits, 1, IngestImagesRequest::NAME, pieces));
+        let sent = pieces.concat();
+        let (body, _memory) = request(limits, 1, IngestImagesRequest::NAME, pieces);
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         assert_eq!(runtime.block_on(body.collect())?.to_bytes(), sent);
         Ok(limits.memory.used())
@@ -226,7 +228,8 @@ mod tests {
 
     #[tokio::test]
     async fn messages_with_many_fields_wait_for_those_of_their_own_client() {
-        let (limits, empty_images) = (limits(), [0x12, 0].repeat(8192));
+        let limits = limits();
+        let empty_images = [0x12, 0].repeat(8192);
         let sent = [&message(empty_images.len())[..HEADER_BYTES], &empty_images].concat();
         let admit = |client| {
             let (body, memory) = request(&limits, client, "PutImagesRequest", vec![sent.clone()]);

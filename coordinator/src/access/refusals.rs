@@ -83,7 +83,8 @@ mod tests {
 
     #[test]
     fn only_clients_that_retry_too_early_are_delayed() {
-        let (throttle, now) = (RefusalThrottle::default(), Instant::now());
+        let throttle = RefusalThrottle::default();
+        let now = Instant::now();
         let refused = |client, after| throttle.delay(ClientId(client), RefusalCost::Retry(RETRY), now + after);
         assert_eq!(refused(1, Duration::ZERO), Duration::ZERO);
         assert_eq!(refused(1, RETRY / 4), RETRY * 3 / 4);
@@ -97,7 +98,9 @@ mod tests {
 
     #[test]
     fn refused_bytes_delay_the_client() {
-        let (throttle, now, second) = (RefusalThrottle::default(), Instant::now(), REFUSED_PER_SECOND as usize);
+        let throttle = RefusalThrottle::default();
+        let now = Instant::now();
+        let second = REFUSED_PER_SECOND as usize;
         let refused = |client, bytes, after| throttle.delay(ClientId(client), RefusalCost::Bytes(bytes), now + after);
         assert_eq!(refused(1, second, Duration::ZERO), Duration::ZERO, "once is free");
         assert_eq!(refused(1, second / 2, Duration::ZERO), Duration::from_secs(1));

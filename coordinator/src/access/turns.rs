@@ -95,10 +95,8 @@ mod tests {
     async fn calls_wait_only_for_their_own_client_and_only_while_the_workers_are_busy() {
         let turns = shared();
         let quick = |client, work| Box::pin(turns.run(client, work, || ready(())));
-        let (mut stuck, mut own) = (
-            join_all((0..2).map(|_| turns.run(1, Work::Read, pending::<()>))),
-            quick(1, Work::Read),
-        );
+        let mut stuck = join_all((0..2).map(|_| turns.run(1, Work::Read, pending::<()>)));
+        let mut own = quick(1, Work::Read);
         for _ in 0..3 {
             assert!(poll!(&mut stuck).is_pending() && poll!(&mut own).is_pending());
             tokio::join!(quick(2, Work::Read), quick(1, Work::Write));
@@ -112,7 +110,8 @@ mod tests {
 
     #[tokio::test]
     async fn calls_that_never_wait_take_turns_too() {
-        let (turns, order) = (shared(), &std::cell::RefCell::new(Vec::new()));
+        let turns = shared();
+        let order = &std::cell::RefCell::new(Vec::new());
         let call = |client| {
             turns.run(
                 client,

@@ -49,7 +49,8 @@ mod tests {
         let into = std::env::var_os("OMMA_FUZZ_SEEDS").map(|folder| PathBuf::from(folder).join("requests"));
         let mut seeds = seeds();
         for (kind, row) in (0u8..).zip(&CALLS.rows) {
-            let (name, seed) = (row.rpc.name, seeds.remove(format!("{}Request", row.rpc.name).as_str()));
+            let name = row.rpc.name;
+            let seed = seeds.remove(format!("{}Request", row.rpc.name).as_str());
             if let Some(seed) = &seed {
                 (row.fuzz)(seed).unwrap_or_else(|error| panic!("{name}: {error}"));
             }
@@ -72,9 +73,12 @@ mod tests {
                 seeds.insert(stringify!($message), pb::$message { $($fields)* }.encode_to_vec());
             };
         }
-        let (collection, ids) = ("c".to_owned(), vec!["a".to_owned(), "b".to_owned()]);
-        let (request_id, node) = ("r".to_owned(), "shard-0:7701".to_owned());
-        let (query, image) = (query(), image());
+        let collection = "c".to_owned();
+        let ids = vec!["a".to_owned(), "b".to_owned()];
+        let request_id = "r".to_owned();
+        let node = "shard-0:7701".to_owned();
+        let query = query();
+        let image = image();
         let filter = query.filter.clone();
         let attributes = omma_common::schema::values::of_attributes(image.attributes.clone(), Default::default());
         let values = [
@@ -192,7 +196,8 @@ mod tests {
             by_create_time: false,
             shuffled: false,
         });
-        let (id_prefix, attributes) = ("a/".to_owned(), vec!["size".to_owned()]);
+        let id_prefix = "a/".to_owned();
+        let attributes = vec!["size".to_owned()];
         seed!(ListImagesRequest {
             collection: "c".into(),
             filter: filter.clone(),

@@ -57,10 +57,8 @@ pub(super) async fn list_skipped(
     context: Context,
     request: pb::ListSkippedImagesRequest,
 ) -> Result<pb::ListSkippedImagesResponse, ApiError> {
-    let (count, after) = (
-        pages::size(request.page_size)? as u32,
-        pages::read_token(&request.page_token)?.into(),
-    );
+    let count = pages::size(request.page_size)? as u32;
+    let after = pages::read_token(&request.page_token)?.into();
     let map = context.cluster().fresh_map(context.deadline).await?;
     let job = find(&context, &map.jobs, request.job_id)?;
     let field_id = match job.work {
@@ -194,10 +192,8 @@ fn to_public(job: &JobEntry, all_jobs: &[JobEntry], epoch: u64) -> pb::Job {
     let sum = |count: fn(&JobPart) -> u64| job.parts.iter().map(count).fold(0, u64::saturating_add);
     let is_running = job.state() == JobState::Running;
     let working = job.parts.iter().filter(|part| is_running && !part.finished);
-    let (remaining_count, images_per_second) = (
-        sum(|part| part.remaining_count),
-        working.fold(0.0, |sum, part| sum + part.images_per_second),
-    );
+    let remaining_count = sum(|part| part.remaining_count);
+    let images_per_second = working.fold(0.0, |sum, part| sum + part.images_per_second);
     // Until all groups have reported, nobody knows how much there is to do.
     let is_known = job.parts.iter().all(|part| part.group_id != 0);
     let time_left = Duration::try_from_secs_f64(remaining_count as f64 / images_per_second)

@@ -103,7 +103,8 @@ pub(super) async fn search_many(
                 .zip(errors.iter().map(Option::as_ref)),
         )
         .await;
-    let (mut results, mut room) = (Vec::new(), MAX_PAGE_BYTES);
+    let mut results = Vec::new();
+    let mut room = MAX_PAGE_BYTES;
     for (query, mut error) in request.queries.iter().zip(errors) {
         let mut response = None;
         if error.is_none()
@@ -152,7 +153,9 @@ async fn plan_all(reader: GroupReader<'_>, queries: &[pb::Query]) -> Result<Vec<
     };
     let mut pending =
         futures::stream::iter(Vec::from_iter(queries.iter().enumerate().map(plan))).buffered(ENCODED_AT_ONCE);
-    let (mut planned, mut values, mut bytes) = (Vec::new(), 0, 0);
+    let mut planned = Vec::new();
+    let mut values = 0;
+    let mut bytes = 0;
     while let Some(plan) = pending.next().await {
         if let Some(own) = plan.as_ref().ok().and_then(|plan| plan.query.filter.as_ref()) {
             (values, bytes) = (values + filter::listed(own), bytes + own.encoded_len());
@@ -261,13 +264,11 @@ mod tests {
     #[tokio::test]
     async fn a_search_takes_little_memory_while_it_waits() {
         use crate::api::call::{fuzzed, unary};
-        let (api, rpc) = (
-            crate::api::Api(fuzzed::coordinator()),
-            unary::Rpc {
-                name: "Search",
-                is_read: true,
-            },
-        );
+        let api = crate::api::Api(fuzzed::coordinator());
+        let rpc = unary::Rpc {
+            name: "Search",
+            is_read: true,
+        };
         let scope: unary::ScopeOf<pb::SearchRequest> = |_| crate::access::Scope::Cluster;
         let handler = |context, message| unary::in_collection(context, message, scope, search_one);
         let search = unary::serve(

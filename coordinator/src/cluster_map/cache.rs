@@ -259,7 +259,8 @@ impl ClusterCache {
         let clients = addresses.into_iter().filter_map(|address| self.nodes.get(address).ok());
         let ask = |client: Arc<NodeClient>| async move { client.call(deadline, self.metadata_request(false)).await };
         let mut answers: FuturesUnordered<_> = clients.map(ask).collect();
-        let (mut until, mut any) = (deadline, false);
+        let mut until = deadline;
+        let mut any = false;
         while let Ok(Some(answer)) = tokio::time::timeout_at(until.instant(), answers.next()).await {
             if let Ok(answer) = answer {
                 any |= self.apply_metadata(answer);
@@ -304,7 +305,8 @@ impl ClusterCache {
                 return false;
             }
             if known.is_none() {
-                let (nodes, groups) = (map.nodes.len(), map.groups.len());
+                let nodes = map.nodes.len();
+                let groups = map.groups.len();
                 tracing::info!(cluster = map.cluster_id, nodes, groups, "found the cluster");
             }
             *known = Some(Arc::clone(&map));

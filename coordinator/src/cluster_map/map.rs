@@ -108,7 +108,8 @@ impl ClusterMap {
             .collections
             .into_iter()
             .filter_map(|c| {
-                let (entry, cluster_id) = (c.collection?, metadata.cluster_id.clone());
+                let entry = c.collection?;
+                let cluster_id = metadata.cluster_id.clone();
                 Some((
                     entry.name.clone(),
                     Arc::new(Collection {

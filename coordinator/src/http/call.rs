@@ -133,7 +133,8 @@ impl Gateway {
         mut body: Body,
         copies: usize,
     ) -> Result<(Bytes, QuotaGuard), ApiError> {
-        let (mut memory, mut whole) = (self.limits.memory.guard(client.0), BytesMut::new());
+        let mut memory = self.limits.memory.guard(client.0);
+        let mut whole = BytesMut::new();
         let mut admit = |before: usize, more: usize| match before + more <= self.max_bytes {
             true if memory.grow(more * copies) => Ok(()),
             true => Err(out_of_memory(memory.total())),
@@ -252,7 +253,8 @@ impl Call {
         Req: Message + Send + Sync + 'static,
         Res: Message + Default + Serialize + Send + Sync + 'static,
     {
-        let (gateway, is_read) = (self.gateway.clone(), self.is_read);
+        let gateway = self.gateway.clone();
+        let is_read = self.is_read;
         let client = gateway.client(&self.rest_request.headers, self.connection.as_ref());
         let answer: Res = self.call_rpc(make).await?;
         let bytes = answer.encoded_len();
@@ -286,11 +288,9 @@ impl Call {
             body,
             ..
         } = self;
-        let (headers, services, client) = (
-            rest_request.headers.clone(),
-            gateway.services.clone(),
-            connection.clone(),
-        );
+        let headers = rest_request.headers.clone();
+        let services = gateway.services.clone();
+        let client = connection.clone();
         let problem = Arc::new(Mutex::new(None));
         let noted = problem.clone();
         let message = stream::once(async move {

@@ -60,7 +60,8 @@ pub(crate) struct Endpoint {
 impl Endpoint {
     /// An endpoint without parameters and body.
     pub(super) fn new<A: JsonSchema>(name: &'static str, serve: fn(Call) -> BoxFuture<'static, Answer>) -> Self {
-        let (body, answer) = (BodyKind::Nothing, Some(SchemaGenerator::subschema_for::<A> as SchemaOf));
+        let body = BodyKind::Nothing;
+        let answer = Some(SchemaGenerator::subschema_for::<A> as SchemaOf);
         Self {
             name,
             description: None,
@@ -110,7 +111,8 @@ async fn serve<Req: Message + 'static, Res: Message + Default + Serialize + 'sta
 
 /// Reads the body as a message, and adds the fields from the rest of the request.
 fn message<Req: Message + Default + DeserializeOwned>(rest_request: &RestRequest) -> Result<Req, ApiError> {
-    let (mut message, others) = (rest_request.json::<Req>()?, rest_request.parameters::<Req>()?);
+    let mut message = rest_request.json::<Req>()?;
+    let others = rest_request.parameters::<Req>()?;
     // The message has more fields than the body may have. One that contradicts the path must not be ignored.
     let given: BTreeMap<String, IgnoredAny> = rest_request.json()?;
     if let Some(name) = given.keys().find(|name| !rest_request.known.body.contains_key(*name)) {

@@ -85,7 +85,8 @@ impl RestError {
 
     /// The error as an HTTP answer. For `within` see [`RestError::failure`].
     pub(super) fn answer(&self, within: &str) -> Response<Body> {
-        let (error, code) = (self.failure(within), Code::from(self.rpc_status.code));
+        let error = self.failure(within);
+        let code = Code::from(self.rpc_status.code);
         let is_too_large = [Reason::MessageTooLarge, Reason::PictureTooLarge]
             .map(Reason::name)
             .contains(&&*error.reason);

@@ -59,10 +59,8 @@ impl Form {
             if form.files.len() + form.texts.len() == MAX_FIELDS {
                 return Err(unreadable(format!("it has more than {MAX_FIELDS} fields")));
             }
-            let (name, file) = (
-                field.name().unwrap_or_default().to_owned(),
-                field.file_name().map(str::to_owned),
-            );
+            let name = field.name().unwrap_or_default().to_owned();
+            let file = field.file_name().map(str::to_owned);
             let data = whole(field).await.map_err(unreadable)?;
             match file {
                 Some(name) => form.files.push(FormFile { name, data }),

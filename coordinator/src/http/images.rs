@@ -102,7 +102,8 @@ impl NewImage {
         let if_match = if_match
             .map(|etag| conditions::etag(&format!("{path}if_match"), &etag))
             .transpose()?;
-        let (if_match, embeddings) = (if_match.unwrap_or_default(), named(self.embeddings));
+        let if_match = if_match.unwrap_or_default();
+        let embeddings = named(self.embeddings);
         Ok(pb::NewImage {
             id,
             content,

@@ -144,7 +144,8 @@ impl Lines {
             };
             let (id, error) = match image {
                 Ok(image) => {
-                    let (sequence, image) = (self.number, Some(image));
+                    let sequence = self.number;
+                    let image = Some(image);
                     let request_id = request_id_of_line(&self.common.request_id, sequence);
                     return Some(pb::IngestImagesRequest {
                         sequence,

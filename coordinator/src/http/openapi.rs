@@ -21,7 +21,8 @@ const ABOUT: &str = "Finds images by pictures, words and attributes. A request h
 
 pub(super) fn document(routes: &[Route]) -> Value {
     let settings = SchemaSettings::draft2020_12().with(|s| s.definitions_path = "/components/schemas".into());
-    let (mut generator, mut paths) = (settings.into_generator(), json!({}));
+    let mut generator = settings.into_generator();
+    let mut paths = json!({});
     for route in routes {
         paths[route.path][route.method.as_str().to_lowercase()] = operation(route, &mut generator);
     }
@@ -84,10 +85,8 @@ fn join_values(schema: &mut Value) {
     let Some(alternatives) = schema["oneOf"].as_array() else {
         return;
     };
-    let (mut names, mut description) = (
-        Vec::new(),
-        schema["description"].as_str().unwrap_or_default().to_owned(),
-    );
+    let mut names = Vec::new();
+    let mut description = schema["description"].as_str().unwrap_or_default().to_owned();
     for alternative in alternatives {
         names.extend(
             alternative["enum"]
@@ -129,7 +128,8 @@ fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
 }
 
 fn parameters(route: &Route, generator: &mut SchemaGenerator) -> Vec<Value> {
-    let (text, fields) = (json!({ "type": "string" }), properties((route.request)(generator)));
+    let text = json!({ "type": "string" });
+    let fields = properties((route.request)(generator));
     let schemas = route.path_schemas(generator);
     let in_path = route
         .path_parameters()

@@ -104,7 +104,8 @@ mod tests {
 
     #[test]
     fn other_sites_are_kept_out() {
-        let (http_host, http_origin) = (vec!["omma.example".to_owned()], vec!["https://app.example/".to_owned()]);
+        let http_host = vec!["omma.example".to_owned()];
+        let http_origin = vec!["https://app.example/".to_owned()];
         let allowed = HttpArgs { http_host, http_origin };
         for (host, origin, passes) in [
             ("127.0.0.1:8080", None, true),

@@ -76,22 +76,19 @@ pub(crate) fn original() -> Endpoint {
 }
 
 async fn serve(call: Call) -> Answer {
-    let (gateway, request) = (call.gateway.clone(), &call.rest_request);
+    let gateway = call.gateway.clone();
+    let request = &call.rest_request;
     let client = gateway.client(&request.headers, call.connection.as_ref());
-    let (name, known) = (
-        request.path.get("collection").cloned(),
-        request.headers.get(header::IF_NONE_MATCH).cloned(),
-    );
+    let name = request.path.get("collection").cloned();
+    let known = request.headers.get(header::IF_NONE_MATCH).cloned();
     let wanted = request.parameters::<Wanted>();
     let image = call
         .call_rpc::<pb::GetImageRequest, pb::GetImageResponse>(RestRequest::parameters)
         .await?
         .image;
-    let (name, image, size) = (
-        name.unwrap_or_default(),
-        image.unwrap_or_default(),
-        wanted?.size.unwrap_or(USUAL_SIZE),
-    );
+    let name = name.unwrap_or_default();
+    let image = image.unwrap_or_default();
+    let size = wanted?.size.unwrap_or(USUAL_SIZE);
     if !SIZES.contains(&size) {
         return Err(ApiError::field(
             "size",

@@ -144,7 +144,9 @@ impl RestRequest {
 pub(super) fn check_parts(path: &str, json: &[u8]) -> Result<(), ApiError> {
     /// A field has a name, and a value.
     const MOST: usize = 2 * MAX_FIELDS;
-    let (mut parts, mut in_string, mut bytes) = (0, false, json.iter());
+    let mut parts = 0;
+    let mut in_string = false;
+    let mut bytes = json.iter();
     // A shorter text cannot have too many.
     while json.len() > 2 * MOST
         && let Some(byte) = bytes.next()

@@ -25,7 +25,8 @@ use super::{assets, conditions, openapi};
 pub(super) fn router(routes: &'static [Route], gateway: &Gateway, page_config: PageConfig) -> Router {
     let mut router = Router::new();
     for route in routes {
-        let (gateway, generator) = (gateway.clone(), &mut SchemaGenerator::default());
+        let gateway = gateway.clone();
+        let generator = &mut SchemaGenerator::default();
         let known = Arc::new(Known {
             path: route.path_schemas(generator),
             parameters: route.parameters(generator),

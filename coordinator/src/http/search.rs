@@ -220,10 +220,8 @@ impl JsonQuery {
         }
         .message(path)?;
         let term = |(i, term): (usize, JsonTerm)| term.message(&format!("{path}terms[{i}]."));
-        let (target, terms) = (
-            whole.target.map(Target::from),
-            self.terms.into_iter().enumerate().map(term).collect::<Result<_, _>>()?,
-        );
+        let target = whole.target.map(Target::from);
+        let terms = self.terms.into_iter().enumerate().map(term).collect::<Result<_, _>>()?;
         if self.group_by.is_none() && self.group_size != 0 {
             return Err(ApiError::field(format!("{path}group_size"), "needs group_by"));
         }

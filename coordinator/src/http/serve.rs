@@ -38,7 +38,8 @@ pub(crate) async fn serve(
     page_config: PageConfig,
     shutdown: Shutdown,
 ) {
-    let (router, allowed) = (router::router(routes, &gateway, page_config), Arc::new(allowed));
+    let router = router::router(routes, &gateway, page_config);
+    let allowed = Arc::new(allowed);
     let mut open = JoinSet::new();
     loop {
         tokio::select! {
@@ -59,7 +60,8 @@ async fn answer_all(connection: Connection, router: Router, allowed: Arc<HttpArg
     let retired = info.retired();
     let service = service_fn(move |mut request: Request<hyper::body::Incoming>| {
         request.extensions_mut().insert(info.clone());
-        let (router, allowed) = (router.clone(), allowed.clone());
+        let router = router.clone();
+        let allowed = allowed.clone();
         async move { Ok::<_, Infallible>(answer(request.map(Body::new), router, &allowed).await) }
     });
     let mut http = http1::Builder::new();

@@ -145,10 +145,8 @@ async fn each_route_needs_what_its_rpc_needs() {
 
 #[test]
 fn every_route_is_described_and_documented() {
-    let (document, table) = (
-        super::openapi::document(&CALLS.routes),
-        include_str!("../../../docs/guides/rest-api.md"),
-    );
+    let document = super::openapi::document(&CALLS.routes);
+    let table = include_str!("../../../docs/guides/rest-api.md");
     let mut names = std::collections::BTreeSet::new();
     for route in &CALLS.routes {
         let operation = &document["paths"][route.path][route.method.as_str().to_lowercase()];

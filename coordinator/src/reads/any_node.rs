@@ -32,8 +32,10 @@ pub(crate) async fn ask<R: NodeRequest, T>(
         Reason::NodeUnreachable,
         format!("no shard node is known that could {task}"),
     );
-    let (mut untried, mut tries) = (nodes.iter(), FuturesUnordered::new());
-    let (mut backoff, mut until) = (Backoff::in_cluster(), None);
+    let mut untried = nodes.iter();
+    let mut tries = FuturesUnordered::new();
+    let mut backoff = Backoff::in_cluster();
+    let mut until = None;
     loop {
         // At the end of a connection's lifetime, all calls fail until its client has noticed that.
         if untried.len() == 0 && tries.is_empty() && last.reason == Reason::NodeUnreachable {

@@ -96,7 +96,8 @@ fn merge_values<'a>(
     parts: impl Iterator<Item = &'a pb::AttributeCounts>,
     most: usize,
 ) -> pb::AttributeCounts {
-    let (mut counts, mut truncated) = (BTreeMap::<Vec<u8>, pb::ValueCount>::new(), false);
+    let mut counts = BTreeMap::<Vec<u8>, pb::ValueCount>::new();
+    let mut truncated = false;
     for part in parts {
         truncated |= part.truncated;
         for value in &part.values {

@@ -75,7 +75,8 @@ pub(crate) async fn page(
         Some(order) if !order.by_create_time => validate::attribute_name("order.attribute", &order.attribute)?,
         _ => {}
     }
-    let (token, list) = (pages::read_token(&request.page_token)?, hash_of_list(request));
+    let token = pages::read_token(&request.page_token)?;
+    let list = hash_of_list(request);
     // A token is the hash, the collection's uid, and the last sort key.
     let (collection, after) = match token.strip_prefix(&list).and_then(<[u8]>::split_first_chunk) {
         None if token.is_empty() => (collection, Bytes::new()),
@@ -90,14 +91,12 @@ pub(crate) async fn page(
             (first, Bytes::copy_from_slice(after))
         }
     };
-    let (count, reader) = (
-        pages::size(request.page_size)?,
-        GroupReader {
-            context,
-            collection: &collection,
-            freshness: &freshness,
-        },
-    );
+    let count = pages::size(request.page_size)?;
+    let reader = GroupReader {
+        context,
+        collection: &collection,
+        freshness: &freshness,
+    };
     let kept_copy_requirements = node::GetKeptCopiesRequest {
         filter: (!request.id_prefix.is_empty()).then(|| begins_with(words::ID, &request.id_prefix)),
         ..Default::default()
@@ -217,7 +216,9 @@ fn merge_pages(pages: Vec<node::ListGroupResponse>, count: usize) -> (Vec<GroupI
     let end = ends.map(|image| image.sort_key.clone()).min();
     let mut all: Vec<_> = pages.into_iter().flat_map(|page| page.images).collect();
     all.sort_by(|a, b| a.sort_key.cmp(&b.sort_key));
-    let (mut images, mut last, mut bytes) = (Vec::new(), Bytes::new(), 0);
+    let mut images = Vec::new();
+    let mut last = Bytes::new();
+    let mut bytes = 0;
     for listed in all {
         bytes += listed.image.as_ref().map_or(0, bytes_in_answer);
         let is_full = images.len() == count || (bytes > MAX_PAGE_BYTES && !images.is_empty());

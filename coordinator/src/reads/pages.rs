@@ -47,7 +47,8 @@ pub(crate) fn reserve_overhead(context: &Context, values: &Values) -> Result<usi
 /// Keeps the first entries that fit into `room` bytes, and at least one. Returns whether there were more.
 #[must_use]
 pub(crate) fn cut(entries: &mut Vec<impl Message>, room: usize) -> bool {
-    let (all, mut bytes) = (entries.len(), 0);
+    let all = entries.len();
+    let mut bytes = 0;
     let fitting = entries.iter().take_while(|entry| {
         bytes += bytes_of(*entry);
         bytes <= room

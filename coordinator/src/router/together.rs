@@ -22,7 +22,8 @@ pub(super) fn by_node<'a, T>(
     map: &ClusterMap,
     groups: impl Iterator<Item = (&'a Group, T)>,
 ) -> Vec<OfNode<'a, T>> {
-    let (cluster, mut nodes) = (reader.context.cluster(), Vec::<OfNode<T>>::new());
+    let cluster = reader.context.cluster();
+    let mut nodes = Vec::<OfNode<T>>::new();
     for (group, beside) in groups {
         let node = if reader.freshness.needs_leader() {
             let leader = cluster.leaders.borrow().of(group.group_id);
@@ -70,7 +71,8 @@ pub(super) async fn search(
         client: context.client.0,
         groups: groups.iter().map(asked).collect(),
     });
-    let (begun, hedge) = (Instant::now(), &context.coordinator.search_hedge);
+    let begun = Instant::now();
+    let hedge = &context.coordinator.search_hedge;
     let has_others = groups.iter().any(|group| group.replicas.len() > 1);
     let answer = tokio::select! {
         biased;

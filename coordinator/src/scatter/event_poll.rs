@@ -63,7 +63,8 @@ async fn poll(
     map: &ClusterMap,
     indexes: &mut BTreeMap<GroupId, u64>,
 ) -> Option<HashSet<SubscriptionKey>> {
-    let (deadline, mut calls) = (Deadline::after(TIMEOUT), Vec::new());
+    let deadline = Deadline::after(TIMEOUT);
+    let mut calls = Vec::new();
     for &group_id in map.groups.keys() {
         let header = Some(GroupRequestHeader {
             group_id,

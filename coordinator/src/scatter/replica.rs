@@ -26,7 +26,8 @@ pub(crate) async fn call_replica<R: NodeRequest>(
     mut budget: RetryBudget,
     request: R,
 ) -> Result<R::Response, ApiError> {
-    let (cluster, deadline) = (&coordinator.cluster, budget.deadline);
+    let cluster = &coordinator.cluster;
+    let deadline = budget.deadline;
     let hedge = if R::KIND == CallKind::Lookup {
         &coordinator.lookup_hedge
     } else {
@@ -38,7 +39,9 @@ pub(crate) async fn call_replica<R: NodeRequest>(
         if map.replicas(group).is_empty() {
             return Err(group_removed(group));
         }
-        let (nodes, map, request) = (cluster.by_preference(&map, group), &map, &request);
+        let nodes = cluster.by_preference(&map, group);
+        let map = &map;
+        let request = &request;
         let calls = nodes.iter().map(|node| node.call(deadline, map.for_attempt(request)));
         let last = match race(calls, deadline, hedge).await {
             Ok(answer) => return Ok(answer),
@@ -128,7 +131,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_damaged_or_busy_replica_is_passed_over() {
         let call = |answer: Result<u32, Reason>| async move { answer.map_err(|r| ApiError::new(r, "x").into()) };
-        let (deadline, hedge) = (Deadline::after(Duration::from_secs(10)), HedgeDelay::default());
+        let deadline = Deadline::after(Duration::from_secs(10));
+        let hedge = HedgeDelay::default();
         let nodes = vec![Err(Reason::DataLoss), Err(Reason::Overloaded), Ok(3)];
         assert_eq!(race(nodes.into_iter().map(call), deadline, &hedge).await.unwrap(), 3);
         let error = race([call(Err(Reason::DataLoss))].into_iter(), deadline, &hedge)

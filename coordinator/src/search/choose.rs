@@ -31,10 +31,8 @@ pub(super) fn choose<'a>(
             Target::Embedding(_) | Target::ImageId(_) => true,
         })
     };
-    let (path, embedding) = (
-        format!("{path}.fields"),
-        terms.iter().find(|term| matches!(term.target, Target::Embedding(_))),
-    );
+    let path = format!("{path}.fields");
+    let embedding = terms.iter().find(|term| matches!(term.target, Target::Embedding(_)));
     if named.is_empty() {
         let default = collection.default_field(&path)?;
         if let Some(term) = embedding {
@@ -89,7 +87,8 @@ fn weighted<'a>(
 ) -> Result<Vec<(FieldView<'a>, f32)>, ApiError> {
     validate::count(path, named.len(), "fields", MAX_VECTOR_FIELDS)?;
     let check = |(i, WeightedField { name, weight }): (usize, &WeightedField)| {
-        let (name_path, weight) = (format!("{path}[{i}].name"), weight.unwrap_or(1.0));
+        let name_path = format!("{path}[{i}].name");
+        let weight = weight.unwrap_or(1.0);
         validate::collection_name(&name_path, name)?;
         if named[..i].iter().any(|earlier| earlier.name == *name) {
             return Err(ApiError::field(name_path, "is there twice"));
@@ -152,7 +151,8 @@ mod tests {
 
     #[test]
     fn each_target_goes_to_the_fields_that_can_take_it() {
-        let (text, picture) = (|| Target::Text("cat".into()), || Target::Picture(Default::default()));
+        let text = || Target::Text("cat".into());
+        let picture = || Target::Picture(Default::default());
         let embedding = || Target::Embedding(Embedding::default());
         assert_eq!(chosen(&[], picture()).unwrap(), "pictures");
         assert_eq!(chosen(&[], text()).unwrap(), "words");

@@ -77,7 +77,8 @@ fn terms(
 }
 
 async fn one(encoder: &TermEncoder<'_>, terms: Result<Vec<QueryTerm>, ApiError>) -> Result<pb::EmbedResult, ApiError> {
-    let (terms, base) = (terms?, encoder.field.base());
+    let terms = terms?;
+    let base = encoder.field.base();
     if let [
         QueryTerm {
             path,

@@ -137,7 +137,8 @@ impl<'a> TermEncoder<'a> {
             timings: slowest(parts.iter().map(|(_, notes)| notes)),
             ..Notes::default()
         };
-        let (mut weighted, mut boosts) = (Vec::new(), Vec::new());
+        let mut weighted = Vec::new();
+        let mut boosts = Vec::new();
         for ((embedding, notes), term) in parts.into_iter().zip(terms) {
             let embedding = embedding.map(|packed| vector::from_bytes(&packed)).transpose();
             let embedding = embedding.map_err(|problem| ApiError::new(Reason::Internal, problem.to_string()))?;
@@ -220,11 +221,11 @@ impl<'a> TermEncoder<'a> {
     }
 
     async fn picture(&self, path: &str, picture: Bytes, crop: Option<pb::BoundingBox>) -> Result<Part, ApiError> {
-        let (begun, client, base) = (Instant::now(), self.reader.context.client.0, self.field.base());
-        let (vector_space_id, thumbnail) = (
-            base.space_id().to_owned(),
-            crop.is_some() || (self.with_regions && base.regions_field().is_some()),
-        );
+        let begun = Instant::now();
+        let client = self.reader.context.client.0;
+        let base = self.field.base();
+        let vector_space_id = base.space_id().to_owned();
+        let thumbnail = crop.is_some() || (self.with_regions && base.regions_field().is_some());
         let request = node::EncodePictureRequest {
             picture,
             vector_space_id,
@@ -271,7 +272,8 @@ impl<'a> TermEncoder<'a> {
         request: R,
     ) -> Result<Part, ApiError> {
         validate::encodable(path, std::iter::once(self.field.base()))?;
-        let (begun, dimension) = (Instant::now(), self.field.base().dimension());
+        let begun = Instant::now();
+        let dimension = self.field.base().dimension();
         let checked = |address: &str, answer: R::Response| match answer.into() {
             Part {
                 embedding: Some(packed),

@@ -52,7 +52,8 @@ impl Merge {
 
     /// Takes the answer of each group to [`Merge::next_query`].
     pub(super) fn add(&mut self, groups: Vec<GroupHits>) {
-        let (limit, known) = (self.query.limit as usize, self.ranking.hits.len());
+        let limit = self.query.limit as usize;
+        let known = self.ranking.hits.len();
         let cut_off = groups
             .iter()
             .filter(|group| self.query.collapse.is_some() && group.hits.len() >= limit);
@@ -60,7 +61,8 @@ impl Merge {
             .filter_map(|group| group.hits.last())
             .min_by(|a, b| by_rank(a, b))
             .cloned();
-        let (mut found, reserves) = (Vec::new(), &mut self.ranking.reserves);
+        let mut found = Vec::new();
+        let reserves = &mut self.ranking.reserves;
         for GroupHits { hits, own_hits } in groups {
             found.extend(hits);
             reserves.extend(own_hits);

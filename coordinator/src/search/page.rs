@@ -44,16 +44,14 @@ impl Found {
         token: PageToken,
         room: &mut usize,
     ) -> Result<pb::SearchResponse, ApiError> {
-        let (
-            Self {
-                mut hits,
-                is_full,
-                refusal,
-                response,
-            },
-            mut bytes,
-            mut fitting,
-        ) = (self, 0, 0);
+        let Self {
+            mut hits,
+            is_full,
+            refusal,
+            response,
+        } = self;
+        let mut bytes = 0;
+        let mut fitting = 0;
         refusal.map_or(Ok(()), Err)?;
         for some in hits.chunks_mut(get::LARGE_AT_ONCE) {
             // Read only now: each group has sent many candidates that are no hits.

@@ -68,9 +68,8 @@ async fn of_terms(
     period: Option<pb::Filter>,
     text_weight: f32,
 ) -> Result<Plan, ApiError> {
-    let (limits, at) = (&reader.context.coordinator.limits, |name: &str| {
-        format!("{path}.{name}")
-    });
+    let limits = &reader.context.coordinator.limits;
+    let at = |name: &str| format!("{path}.{name}");
     let filter = read_filter(reader, &at("filter"), query)?;
     let k = validate::k(&at("k"), query.k, limits)?;
     let min_score = validate::min_score(&at("min_score"), query.min_score)?;

@@ -51,10 +51,8 @@ pub(crate) async fn recommend(
     validate::collection_name("field", name)?;
     let field = reader.collection.vector("field", name)?;
     let k = validate::k("k", request.k, &reader.context.coordinator.limits)?;
-    let (filter, diversity) = (
-        filter::read("filter", request.filter.as_ref())?,
-        validate::diversity("diversity", request.diversity)?,
-    );
+    let filter = filter::read("filter", request.filter.as_ref())?;
+    let diversity = validate::diversity("diversity", request.diversity)?;
     let same = pb::Query {
         filter: filter.clone(),
         collapse_duplicates: request.collapse_duplicates,
@@ -69,7 +67,8 @@ pub(crate) async fn recommend(
     };
     let filter = Box::pin(hidden::resolve(reader, filter, &kept_copy_requirements)).await?;
     let (likes, dislikes, unknown_ids) = read_history(reader, field, request).await?;
-    let (likes, calibration) = (Arc::new(likes), reader.context.cluster().calibration(field));
+    let likes = Arc::new(likes);
+    let calibration = reader.context.cluster().calibration(field);
     let clustered = Arc::clone(&likes);
     let (interests, aims) = reader
         .context
@@ -181,7 +180,8 @@ type Aim = (Vec<f32>, Option<ScoreScale>);
 
 /// Up to `k` interests, and the aim of each. Pure.
 fn interests(likes: &Embedded, dislikes: &Embedded, k: usize, calibration: Calibration) -> (Vec<Interest>, Vec<Aim>) {
-    let (scale, dimension) = (calibration.pictures, likes.embeddings[0].len());
+    let scale = calibration.pictures;
+    let dimension = likes.embeddings[0].len();
     // Two kinds of fruit are alike, too, and still two interests.
     let same = scale.map(|scale| 1.0 - (1.0 - scale.alike) / 4.0);
     let interests = omma_learn::cluster_interests(&likes.embeddings, MAX_INTERESTS.min(k), same);
@@ -221,9 +221,11 @@ fn interests(likes: &Embedded, dislikes: &Embedded, k: usize, calibration: Calib
 
 /// Up to `k` different ones of the hits that were `found` for each interest. Each comes with its interest.
 fn take_turns(interests: &[Interest], found: Vec<Vec<PageHit>>, k: usize) -> Vec<(&Interest, PageHit)> {
-    let (mut seen, mut groups) = (HashSet::new(), Collapser::new(1));
+    let mut seen = HashSet::new();
+    let mut groups = Collapser::new(1);
     let weights: Vec<usize> = interests.iter().map(|interest| interest.likes.len()).collect();
-    let (mut left, mut hits): (Vec<_>, _) = (found.into_iter().map(Vec::into_iter).collect(), Vec::new());
+    let mut left: Vec<_> = found.into_iter().map(Vec::into_iter).collect();
+    let mut hits = Vec::new();
     for turn in omma_learn::interleave_by_weight(&weights) {
         if hits.len() == k || left.iter().all(|hits| hits.len() == 0) {
             break;
@@ -246,10 +248,8 @@ async fn explained(
         .filter(|(interest, _)| interest.likes.len() > 1)
         .map(|(_, one)| one.hit.id.clone());
     let embeddings: HashMap<_, _> = get::embeddings(reader, field, &Vec::from_iter(unclear)).await?;
-    let (likes, hits) = (
-        likes.clone(),
-        Vec::from_iter(hits.into_iter().map(|(interest, hit)| (interest.likes.clone(), hit))),
-    );
+    let likes = likes.clone();
+    let hits = Vec::from_iter(hits.into_iter().map(|(interest, hit)| (interest.likes.clone(), hit)));
     let explain = move |(
         own,
         PageHit {

@@ -20,14 +20,13 @@ pub(super) fn of(encoded: &[Encoded], with_regions: bool) -> Plan {
         .unwrap_or_default();
     // A word is unknown only if no model knows it.
     unknown_words.retain(|word| notes().all(|notes| notes.unknown_words.contains(word)));
-    let (timings, boost) = (slowest(notes()), notes().find_map(|notes| notes.boost.clone()));
+    let timings = slowest(notes());
+    let boost = notes().find_map(|notes| notes.boost.clone());
 
     let embedded = Vec::from_iter(encoded.iter().filter_map(|one| Some((one, one.embedding.as_ref()?))));
     if let ([], Some(colours)) = (&embedded[..], &boost) {
-        let (query, scale) = (
-            plan::single(plan::condition(colours.clone()), 0),
-            encoded.iter().find_map(|one| one.scale),
-        );
+        let query = plan::single(plan::condition(colours.clone()), 0);
+        let scale = encoded.iter().find_map(|one| one.scale);
         return Plan {
             query,
             scale,
@@ -37,7 +36,8 @@ pub(super) fn of(encoded: &[Encoded], with_regions: bool) -> Plan {
         };
     }
     let (shares, scale) = shares(&Vec::from_iter(embedded.iter().map(|(one, _)| (one.weight, one.scale))));
-    let (mut query, mut fusion) = (GroupQuery::default(), Fusion::default());
+    let mut query = GroupQuery::default();
+    let mut fusion = Fusion::default();
     for ((one, embedding), weight) in embedded.into_iter().zip(shares) {
         let mut inputs = vec![fusion::whole(add_knn(&mut query, one.field, embedding))];
         let regions = one.field.regions_field().filter(|_| with_regions);
@@ -98,16 +98,14 @@ mod tests {
 
     #[test]
     fn equal_weights_count_equally_whatever_the_range_of_the_scores() {
-        let (wide, narrow) = (
-            ScoreScale {
-                unrelated: 0.0,
-                alike: 0.75,
-            },
-            ScoreScale {
-                unrelated: 0.5,
-                alike: 0.75,
-            },
-        );
+        let wide = ScoreScale {
+            unrelated: 0.0,
+            alike: 0.75,
+        };
+        let narrow = ScoreScale {
+            unrelated: 0.5,
+            alike: 0.75,
+        };
         let (calibrated, scale) = shares(&[(1.0, Some(wide)), (1.0, Some(narrow))]);
         assert_eq!(
             Vec::from_iter(calibrated.iter().map(|share| (share * 100.0).round())),

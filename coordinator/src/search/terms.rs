@@ -39,7 +39,8 @@ pub(super) fn sum(terms: &[Term], model: Calibration, dimension: usize) -> Optio
     let length = dot(&sum, &sum).sqrt();
     vector::normalise(&mut sum, dimension).ok()?;
     let scale = scales.map(|scales| {
-        let (mut alike, mut weights) = (0.0, 0.0);
+        let mut alike = 0.0;
+        let mut weights = 0.0;
         for (term, scale) in terms.iter().zip(scales) {
             alike += weight(term) * (scale.unrelated / span(scale) + expected_level(term, terms, model));
             weights += weight(term).abs();

@@ -111,7 +111,8 @@ impl PageToken {
     /// would say that there are no more hits.
     pub(super) fn after(self, hits: &[PageHit]) -> String {
         let Shown { ids, values } = self.shown.unwrap_or_default();
-        let (mut ids, mut values) = (Vec::from(ids), Vec::from(values));
+        let mut ids = Vec::from(ids);
+        let mut values = Vec::from(values);
         for PageHit { hit, collapsed_by, .. } in hits {
             ids.extend(fingerprint(&hit.id));
             values.extend(collapsed_by);
@@ -133,14 +134,12 @@ mod tests {
 
     #[test]
     fn the_limit_of_pages_is_an_error_and_not_their_end() {
-        let (first, limits) = (
-            PageToken {
-                collection_uid: 7,
-                search: vec![1],
-                shown: None,
-            },
-            Limits::default(),
-        );
+        let first = PageToken {
+            collection_uid: 7,
+            search: vec![1],
+            shown: None,
+        };
+        let limits = Limits::default();
         for (values, pages) in [(0, 10), (2, 10), (5, 5), (30, 1)] {
             let tags = value_fingerprints(Some(&strings((0..values).map(|n| n.to_string()))));
             let hits = vec![

@@ -29,7 +29,9 @@ pub(super) struct TextQuery {
 impl TextQuery {
     /// `None` without words, or if their `weight` is 0. `common` are those that are everyday words.
     pub(super) fn new(collection: &Collection, terms: &[QueryTerm], common: &[String], weight: f32) -> Option<Self> {
-        let (mut words, mut of_texts, mut of_all) = (Vec::<Word>::new(), 0.0, 0.0);
+        let mut words = Vec::<Word>::new();
+        let mut of_texts = 0.0;
+        let mut of_all = 0.0;
         for term in terms.iter().filter(|term| term.weight > 0.0) {
             of_all += term.weight;
             let Target::Text(text) = &term.target else { continue };

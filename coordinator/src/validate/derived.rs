@@ -76,7 +76,8 @@ pub(super) fn sizes(path: &str, new: &Field) -> Result<(), ApiError> {
 /// The input of a field with words and weights. Also checks the words.
 pub(crate) fn weighed_input<'a>(path: &str, new: &Field, schema: Schema<'a>) -> Result<FieldView<'a>, ApiError> {
     sizes(path, new)?;
-    let (at, mut seen) = (format!("{path}words"), BTreeSet::new());
+    let at = format!("{path}words");
+    let mut seen = BTreeSet::new();
     for word in &new.words {
         if word.trim().is_empty() || word.contains(char::is_control) || !seen.insert(word) {
             return Err(ApiError::field(

@@ -26,7 +26,8 @@ pub(crate) struct Surroundings<'a> {
 /// Checks a new field, and completes all but its id. It is ready, unless its state says otherwise. `path` is empty, or its path
 /// with a dot.
 pub(crate) fn new_field(path: &str, new: Field, within: Surroundings) -> Result<Field, ApiError> {
-    let (at, schema) = (|name: &str| format!("{path}{name}"), Schema::from(within.collection));
+    let at = |name: &str| format!("{path}{name}");
+    let schema = Schema::from(within.collection);
     for (name, value) in [
         ("name", &new.name),
         ("source", &new.source),
@@ -44,7 +45,8 @@ pub(crate) fn new_field(path: &str, new: Field, within: Surroundings) -> Result<
         .iter()
         .try_for_each(|given| projection::sizes(path, given))?;
     derived::sizes(path, &new)?;
-    let (given, is_inferred) = (new.clone(), new.source.is_empty());
+    let given = new.clone();
+    let is_inferred = new.source.is_empty();
     let reader = within
         .models
         .iter()

@@ -281,7 +281,8 @@ fn parameters(field: &str, filter: &Filter) -> Result<(), ApiError> {
 /// What each `$` within quotation marks may have been meant to name. Letters may follow the name there, so each beginning counts.
 fn quoted_names(text: &str) -> impl Iterator<Item = &str> {
     const LONGEST: usize = 32;
-    let (mut quote, mut is_escaped) = (None, false);
+    let mut quote = None;
+    let mut is_escaped = false;
     let signs = text.bytes().enumerate().filter(move |(_, byte)| {
         match (quote, *byte) {
             _ if std::mem::take(&mut is_escaped) => {}
@@ -345,14 +346,12 @@ fn has_words(field: &str, TextCondition { attribute, text }: &TextCondition) -> 
 
 fn begins_with(field: &str, TextCondition { attribute, text }: &TextCondition) -> Result<(), ApiError> {
     attribute_or_id(field, attribute)?;
-    let (field, most) = (
-        format!("{field}.text"),
-        if attribute == words::ID {
-            MAX_ID_BYTES
-        } else {
-            MAX_PREFIX_BYTES
-        },
-    );
+    let field = format!("{field}.text");
+    let most = if attribute == words::ID {
+        MAX_ID_BYTES
+    } else {
+        MAX_PREFIX_BYTES
+    };
     match text.len() {
         0 => Err(ApiError::field(field, "is empty, which all strings begin with")),
         bytes => validate::bytes_at_most(&field, bytes, "filter prefix bytes", most),

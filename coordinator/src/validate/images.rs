@@ -108,7 +108,8 @@ fn named_embeddings(path: &str, image: &mut NewImage, collection: &Collection) -
     at_most(path, ["has", "entries"], image.embeddings.len(), "fields", MAX_FIELDS)?;
     for (name, sent) in &mut image.embeddings {
         collection_name(path, name)?;
-        let (field, path) = (collection.vector(path, name)?, format!("{path}[{name:?}]"));
+        let field = collection.vector(path, name)?;
+        let path = format!("{path}[{name:?}]");
         if let Some(input) = field.computed_from() {
             return Err(ApiError::field(
                 path,
@@ -186,7 +187,8 @@ pub(crate) fn etags(etags: &BTreeMap<String, String>, ids: &[String]) -> Result<
 
 /// Checks the id of a new image.
 pub(crate) fn new_id(field: &str, id: &str, limits: &Limits) -> Result<(), ApiError> {
-    let (actual, limit) = (id.len(), limits.max_id_bytes);
+    let actual = id.len();
+    let limit = limits.max_id_bytes;
     if actual > limit {
         return named(field, "max-id-bytes", Err(InvalidName::TooLong { actual, limit }));
     }

@@ -280,7 +280,8 @@ pub(crate) mod tests {
             })),
         };
         let strings = super::attributes::list_strings("attributes", &[("a".to_owned(), strings)].into(), &limits);
-        let (good, ids) = (with_embedding("a", &[1.0, 0.0]), vec!["a".to_owned(); MAX_IDS + 1]);
+        let good = with_embedding("a", &[1.0, 0.0]);
+        let ids = vec!["a".to_owned(); MAX_IDS + 1];
         for (outcome, name, value) in [
             (k("k", 6, &limits).map(drop), "max-k", "5"),
             (query_count(3, &limits), "max-queries", "2"),

@@ -108,10 +108,8 @@ pub(super) fn checked(
     }
     min_score(&at("unrelated_score"), Some(given.unrelated_score))?;
     min_score(&at("match_threshold"), Some(given.match_threshold))?;
-    let (digest, size_bytes) = (
-        blake3::hash(&given.weights).as_bytes().to_vec(),
-        given.weights.len() as u64,
-    );
+    let digest = blake3::hash(&given.weights).as_bytes().to_vec();
+    let size_bytes = given.weights.len() as u64;
     Ok(Projection {
         digest,
         size_bytes,

@@ -49,7 +49,8 @@ pub(crate) fn read(
         "bytes of all conditions",
         MAX_ALL_CONDITION_BYTES,
     )?;
-    let (mut updates, mut seen) = (Vec::with_capacity(given.len()), HashMap::with_capacity(given.len()));
+    let mut updates = Vec::with_capacity(given.len());
+    let mut seen = HashMap::with_capacity(given.len());
     all(given.iter().enumerate().map(|(i, update)| {
         let checked = match seen.insert(&update.id, i) {
             Some(first) => Err(ApiError::field("id", format!("is the same as updates[{first}].id"))),

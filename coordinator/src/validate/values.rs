@@ -43,7 +43,8 @@ pub(crate) fn backup_image(
     limits: &Limits,
 ) -> Result<PutRecord, ApiError> {
     image_id(&format!("{path}.id"), &image.id)?;
-    let (digest, field) = (image.content_digest.len(), format!("{path}.content_digest"));
+    let digest = image.content_digest.len();
+    let field = format!("{path}.content_digest");
     bytes_at_most(&field, digest, "digest bytes", blake3::OUT_LEN)?;
     if (1..blake3::OUT_LEN).contains(&digest) {
         return Err(ApiError::field(
@@ -54,7 +55,8 @@ pub(crate) fn backup_image(
     if image.create_time.is_some_and(|time| time.seconds > LAST_SECOND) {
         return Err(ApiError::field(format!("{path}.create_time"), "is after the year 9999"));
     }
-    let (schema, mut values) = (collection.schema(), Values::new());
+    let schema = collection.schema();
+    let mut values = Values::new();
     at_most(
         &format!("{path}.values"),
         ["has", "entries"],
@@ -63,7 +65,8 @@ pub(crate) fn backup_image(
         MAX_FIELDS + built_in::LAST_RESERVED as usize,
     )?;
     for (i, BackupValue { field: name, value }) in image.values.iter().enumerate() {
-        let (path, value) = (format!("{path}.values[{i}]"), value.clone());
+        let path = format!("{path}.values[{i}]");
+        let value = value.clone();
         collection_name(
             &format!("{path}.field"),
             name.strip_prefix(built_in::PREFIX).unwrap_or(name),

@@ -51,7 +51,8 @@ impl Folder {
         let issued = ca
             .issue("public", None, &["127.0.0.1".into()], SystemTime::now(), DAY)
             .unwrap();
-        let (cert, key) = (self.file("cert", &issued.cert), self.file("key", &issued.key));
+        let cert = self.file("cert", &issued.cert);
+        let key = self.file("key", &issued.key);
         PublicTlsArgs {
             tls_cert: Some(cert),
             tls_key: Some(key),
@@ -362,9 +363,12 @@ async fn soon(what: &str, mut done: impl AsyncFnMut() -> bool) {
 #[tokio::test]
 async fn keys_and_certificates_change_without_a_restart() {
     let folder = Folder::new("rotate");
-    let (ca, other) = (Authority::new(DAY).unwrap(), Authority::new(DAY).unwrap());
-    let (ca_file, other_file) = (folder.file("ca", ca.cert()), folder.file("other", other.cert()));
-    let ((old, old_line), (new, new_line)) = (key(&[Role::Admin], &["*"]), key(&[Role::Admin], &["*"]));
+    let ca = Authority::new(DAY).unwrap();
+    let other = Authority::new(DAY).unwrap();
+    let ca_file = folder.file("ca", ca.cert());
+    let other_file = folder.file("other", other.cert());
+    let (old, old_line) = key(&[Role::Admin], &["*"]);
+    let (new, new_line) = key(&[Role::Admin], &["*"]);
     let keys = folder.file("keys", &old_line);
     let public = folder.public(&ca);
     let cluster = Cluster::start_with(|config| {
@@ -373,7 +377,8 @@ async fn keys_and_certificates_change_without_a_restart() {
     })
     .await;
     let status = |ca: Option<PathBuf>, header: &str| {
-        let (cluster, header) = (&cluster, header.to_owned());
+        let cluster = &cluster;
+        let header = header.to_owned();
         async move {
             As {
                 cluster,

@@ -88,7 +88,8 @@ async fn a_leader_that_hangs_is_left_when_another_is_elected() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_without_a_leader_ends_at_the_deadline_with_a_typed_error() {
     let (cluster, mut clients) = ready().await;
-    let (dead, alive) = (cluster.id_in(2, 0), cluster.id_in(1, 0));
+    let dead = cluster.id_in(2, 0);
+    let alive = cluster.id_in(1, 0);
     cluster.state.lock().dead_groups.push(2);
     let put = |images| {
         let mut request = Request::new(pb::PutImagesRequest {

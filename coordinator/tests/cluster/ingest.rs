@@ -96,7 +96,8 @@ async fn unanswered_images_are_limited_by_the_window() {
 #[tokio::test(flavor = "multi_thread")]
 async fn images_of_one_id_are_written_in_their_order() {
     let (cluster, mut clients) = ready().await;
-    let (one, other) = (cluster.id_in(1, 0), cluster.id_in(2, 0));
+    let one = cluster.id_in(1, 0);
+    let other = cluster.id_in(2, 0);
     for control in &cluster.controls {
         *control.delay.lock() = Duration::from_millis(20);
     }

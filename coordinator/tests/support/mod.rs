@@ -107,7 +107,9 @@ impl Cluster {
 
     pub async fn start_with(configure: impl FnOnce(&mut Args)) -> Self {
         let state = Arc::new(Mutex::new(State::default()));
-        let (mut controls, mut nodes, mut addresses) = (vec![], BTreeMap::new(), vec![]);
+        let mut controls = vec![];
+        let mut nodes = BTreeMap::new();
+        let mut addresses = vec![];
         for id in 1..=NODES {
             let fake_node = FakeNode {
                 id,

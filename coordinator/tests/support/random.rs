@@ -12,7 +12,8 @@ pub(crate) fn message(rng: &mut StdRng) -> Vec<u8> {
         return bytes;
     }
     for _ in 0..rng.random_range(1..6) {
-        let (number, kind) = (rng.random_range(1..8u32), [0, 1, 2, 2, 2, 5][rng.random_range(0..6)]);
+        let number = rng.random_range(1..8u32);
+        let kind = [0, 1, 2, 2, 2, 5][rng.random_range(0..6)];
         bytes.push((number << 3 | kind) as u8);
         match kind {
             0 => prost::encoding::encode_varint(rng.random(), &mut bytes),

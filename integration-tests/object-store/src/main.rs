@@ -61,7 +61,8 @@ async fn main() -> Result<()> {
     std::fs::rename(folder.join("address.new"), folder.join("address"))?;
     loop {
         let (stream, _) = listener.accept().await?;
-        let (server, tls) = (server.clone(), tls.clone());
+        let server = server.clone();
+        let tls = tls.clone();
         tokio::spawn(async move {
             match tls {
                 None => server.serve(stream).await,

@@ -103,7 +103,8 @@ impl Cluster {
         let peers = addresses.join(",");
         let mut network = options.proxied.then(|| Network::new(&run));
         let tls = secured.iter().flat_map(|s| s.peer_flags("shard")).collect();
-        let (runtime, peers_of_first_boot) = (runtime.to_owned(), peers.clone());
+        let runtime = runtime.to_owned();
+        let peers_of_first_boot = peers.clone();
         let paths = ClusterPaths {
             run: run.clone(),
             logs: logs.clone(),
@@ -171,17 +172,16 @@ impl Cluster {
     /// # Errors
     /// If the node cannot be started.
     pub fn start_encoder(&self, i: usize, gpu: &str) -> Result<Process> {
-        let (
-            ClusterPaths {
-                run,
-                logs,
-                runtime,
-                peers,
-                ..
-            },
-            name,
-        ) = (&self.paths, Party::Encoder(i).to_string());
-        let (data, runtime) = (run.join(&name).display().to_string(), runtime.display().to_string());
+        let ClusterPaths {
+            run,
+            logs,
+            runtime,
+            peers,
+            ..
+        } = &self.paths;
+        let name = Party::Encoder(i).to_string();
+        let data = run.join(&name).display().to_string();
+        let runtime = runtime.display().to_string();
         let own = flags(&[
             ("--peers", peers),
             ("--name", &name),
@@ -189,10 +189,8 @@ impl Cluster {
             ("--onnxruntime", &runtime),
         ]);
         let tls = self.secured.iter().flat_map(|secured| secured.peer_flags("encoder"));
-        let (arguments, log) = (
-            std::iter::once("encoder".into()).chain(own).chain(tls),
-            logs.join(format!("{name}.log")),
-        );
+        let arguments = std::iter::once("encoder".into()).chain(own).chain(tls);
+        let log = logs.join(format!("{name}.log"));
         let process = Process::new(name, binary("omma-shard")?, arguments.collect(), log, run);
         let process = process.environment(&[("OMMA_SIMULATED_GPU".to_owned(), gpu.to_owned())]);
         process.start().map(|()| process)
@@ -207,7 +205,8 @@ fn shard(
     i: usize,
     address: &str,
 ) -> Result<Shard> {
-    let (admin, data) = (new_address()?, paths.run.join(format!("shard-{i}")));
+    let admin = new_address()?;
+    let data = paths.run.join(format!("shard-{i}"));
     let mut listen = address.to_owned();
     if let Some(network) = network {
         listen = new_address()?;

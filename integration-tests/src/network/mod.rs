@@ -161,7 +161,8 @@ async fn connection(shared: Arc<Shared>, callee: Party, stream: TcpStream, upstr
     let folder = shared.run_folder.clone();
     let found = tokio::task::spawn_blocking(move || callers::caller(&folder, peer.port(), here.port())).await;
     let Ok(Some(caller)) = found else { return };
-    let (there, back) = (shared.watch(caller, callee), shared.watch(callee, caller));
+    let there = shared.watch(caller, callee);
+    let back = shared.watch(callee, caller);
     // A handshake needs both directions.
     for direction in [&there, &back] {
         if direction.clone().wait_for(|link| *link != Link::Cut).await.is_err() {

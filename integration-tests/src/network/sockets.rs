@@ -60,7 +60,8 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let (server, _) = listener.accept().unwrap();
-        let (here, there) = (client.local_addr().unwrap().port(), client.peer_addr().unwrap().port());
+        let here = client.local_addr().unwrap().port();
+        let there = client.peer_addr().unwrap().port();
         for (socket, from, to) in [(&client, here, there), (&server, there, here)] {
             let link = std::fs::read_link(format!("/proc/self/fd/{}", socket.as_raw_fd())).unwrap();
             assert_eq!(link.to_str().unwrap(), format!("socket:[{}]", inode(from, to).unwrap()));

@@ -41,7 +41,8 @@ pub async fn read_all(client: &Client, collection: &str, seen: &Records) -> Resu
         };
         let start = seen.history.now();
         let answer = retrying("BatchGetImages", PATIENCE, || {
-            let (mut client, request) = (client.images(), request.clone());
+            let mut client = client.images();
+            let request = request.clone();
             async move { client.batch_get_images(request).await }
         });
         let images = answer.await?.into_inner().images;
@@ -91,7 +92,8 @@ pub async fn any_replica_agrees(
     for (id, value) in all {
         let request = search(seen, value, Consistency::Any, Vec::new());
         let answer = retrying("Search", PATIENCE, || {
-            let (mut client, request) = (client.searches(), request.clone());
+            let mut client = client.searches();
+            let request = request.clone();
             async move { client.search(request).await }
         });
         let found = hits(seen, value, answer.await?.get_ref());
@@ -120,7 +122,8 @@ async fn titled(client: &Client, collection: &str, value: u64) -> Result<Vec<Str
         ..Default::default()
     };
     let answer = retrying("Search", PATIENCE, || {
-        let (mut client, request) = (client.searches(), request.clone());
+        let mut client = client.searches();
+        let request = request.clone();
         async move {
             match client.search(request).await {
                 // No text matches, and the collection has no model for words.
@@ -221,7 +224,8 @@ impl Recall {
             ..Default::default()
         };
         let answer = retrying("Search", PATIENCE, || {
-            let (mut client, request) = (self.client.searches(), request.clone());
+            let mut client = self.client.searches();
+            let request = request.clone();
             async move { client.search(request).await }
         });
         let hits = answer.await.context("for recall")?.into_inner().hits;

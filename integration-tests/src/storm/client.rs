@@ -70,10 +70,8 @@ pub(super) async fn work(number: usize, coordinators: Vec<Client>, seen: Arc<Rec
 /// Keeps reading the image of the latest acknowledged write through one coordinator, until the end of the storm.
 /// The other clients would notice few stale reads: when a leader is cut off, they soon all wait for their writes.
 pub(super) async fn read_after_writes(number: usize, coordinator: Client, seen: Arc<Records>) {
-    let (rng, mut written) = (
-        generator(seen.seed, 1 + number as u64),
-        seen.last_acknowledged.subscribe(),
-    );
+    let rng = generator(seen.seed, 1 + number as u64);
+    let mut written = seen.last_acknowledged.subscribe();
     let mut client = Worker {
         number,
         coordinators: vec![coordinator],
@@ -157,7 +155,8 @@ impl Worker {
     async fn life_of_an_image(&mut self, id: &str) {
         // The state after the last acknowledged write, and the states that writes with an unknown outcome may have left or
         // may still leave.
-        let (mut expected, mut maybe): (State, Vec<State>) = (None, Vec::new());
+        let mut expected: State = None;
+        let mut maybe: Vec<State> = Vec::new();
         let mut tokens = Vec::new();
         for step in 0..3 {
             let (after, written) = match step {
@@ -203,7 +202,8 @@ impl Worker {
     }
 
     async fn update(&mut self, id: &str) {
-        let (is_second, mark) = (self.rng.random(), self.rng.random_range(0..8));
+        let is_second = self.rng.random();
+        let mark = self.rng.random_range(0..8);
         let condition = self
             .rng
             .random_bool(0.4)

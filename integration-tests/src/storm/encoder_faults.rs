@@ -22,7 +22,8 @@ pub async fn run(
     times: usize,
     is_due: impl AsyncFn() -> Result<()>,
 ) -> Result<()> {
-    let (mut rng, network) = (generator(seed, u64::MAX - 1), cluster.network()?);
+    let mut rng = generator(seed, u64::MAX - 1);
+    let network = cluster.network()?;
     let set_links = |link| {
         for shard in (0..cluster.nodes()).map(Party::Shard) {
             network.set(Party::Encoder(0), shard, link);

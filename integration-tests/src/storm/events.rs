@@ -142,10 +142,13 @@ impl World {
 
     /// Gives each of its ids two embeddings and then a mark, and sends some requests again after their answers.
     async fn write(&self, writer: usize) -> Result<Vec<Write>> {
-        let (mut rng, mut writes) = (generator(self.seed, writer as u64), Vec::new());
+        let mut rng = generator(self.seed, writer as u64);
+        let mut writes = Vec::new();
         for number in (0..).take_while(|_| !self.stop_writing.load(Ordering::Relaxed)) {
-            let (id, embedding) = (format!("{writer}-{}", number / 2), unit_vector(&mut rng, DIMENSION));
-            let (mut image, is_marked) = (vector_image(&id, embedding.clone()), rng.random_bool(0.5));
+            let id = format!("{writer}-{}", number / 2);
+            let embedding = unit_vector(&mut rng, DIMENSION);
+            let mut image = vector_image(&id, embedding.clone());
+            let is_marked = rng.random_bool(0.5);
             image
                 .attributes
                 .extend(is_marked.then(|| (MARK.to_owned(), omma_client::attributes::integer(1))));
@@ -212,7 +215,8 @@ impl World {
     }
 
     async fn move_slots(&self, cluster: &Cluster, lasts: Duration) -> Result<()> {
-        let (client, groups) = (&self.clients[0], cluster.shape().groups);
+        let client = &self.clients[0];
+        let groups = cluster.shape().groups;
         for count in [groups + 1, groups - 1] {
             sleep(lasts / 4).await;
             let set = SetGroupCountRequest {
@@ -229,7 +233,8 @@ impl World {
 
     /// Reads a stream, and after each failure another one from the next coordinator. Drops the rest of some messages.
     async fn follow(&self, number: usize) -> Result<Vec<Event>> {
-        let (mut events, mut cursor) = (Vec::new(), String::new());
+        let mut events = Vec::new();
+        let mut cursor = String::new();
         for client in self
             .clients
             .iter()
@@ -237,7 +242,8 @@ impl World {
             .take_while(|_| !self.stop_reading.load(Ordering::Relaxed))
         {
             sleep(Duration::from_millis(50)).await;
-            let (collection, subscription) = (COLLECTION.into(), format!("s{number}"));
+            let collection = COLLECTION.into();
+            let subscription = format!("s{number}");
             let follow = FollowEventsRequest {
                 collection,
                 subscription,
@@ -264,7 +270,9 @@ impl World {
 
     /// All events after `cursor`.
     async fn read_on(&self, number: usize, cursor: String) -> Result<Vec<Event>> {
-        let (collection, subscription, mut events) = (COLLECTION.into(), format!("s{number}"), Vec::new());
+        let collection = COLLECTION.into();
+        let subscription = format!("s{number}");
+        let mut events = Vec::new();
         let mut list = ListEventsRequest {
             collection,
             subscription,

@@ -93,11 +93,13 @@ struct World {
 
 impl World {
     async fn prepare(cluster: &Cluster, storm: &StormOptions) -> Result<Self> {
-        let (seed, images) = (storm.seed, IMAGES_PER_SECOND * storm.lasts.as_secs() as usize);
+        let seed = storm.seed;
+        let images = IMAGES_PER_SECOND * storm.lasts.as_secs() as usize;
         let clients = (0..cluster.coordinators())
             .map(|i| cluster.client_of(i))
             .collect::<Result<Vec<_>>>()?;
-        let (omma, client) = (Omma::connect(cluster.address()?).await?, &clients[0]);
+        let omma = Omma::connect(cluster.address()?).await?;
+        let client = &clients[0];
         for name in &MODELS[1..] {
             models::load(&omma, name, &models::tiny(name)).await?;
         }
@@ -156,18 +158,18 @@ impl World {
     /// Changes every `writers`-th image, until the storm ends. Each gets a new picture, and soon another one or its deletion: a
     /// job may be busy with the first one then. Returns what is stored, and the number of writes.
     async fn write(&self, writer: usize, writers: usize) -> Result<(Expected, usize)> {
-        let (client, mut rng) = (
-            &self.clients[writer % self.clients.len()],
-            generator(self.seed, writer as u64),
-        );
+        let client = &self.clients[writer % self.clients.len()];
+        let mut rng = generator(self.seed, writer as u64);
         let own = (writer..self.images)
             .step_by(writers)
             .map(|n| (format!("i{n}"), n % PICTURES));
-        let (mut expected, mut writes): (Expected, _) = (own.clone().collect(), 0);
+        let mut expected: Expected = own.clone().collect();
+        let mut writes = 0;
         for (id, _) in own.cycle().take_while(|_| !self.has_ended.load(Ordering::Relaxed)) {
             for deletes in [false, rng.random_bool(0.2)] {
                 if deletes {
-                    let (collection, ids) = (COLLECTION.into(), vec![id.clone()]);
+                    let collection = COLLECTION.into();
+                    let ids = vec![id.clone()];
                     let request = DeleteImagesRequest {
                         collection,
                         ids,
@@ -199,7 +201,9 @@ impl World {
 
     /// Adds the second model, and drops it again unless the storm has ended. Returns how often.
     async fn fill(&self) -> Result<usize> {
-        let (client, model, mut fills) = (&self.clients[0], MODELS[1], 0);
+        let client = &self.clients[0];
+        let model = MODELS[1];
+        let mut fills = 0;
         loop {
             let job = client
                 .wait_for_job(client.add_model(COLLECTION, model, false).await?, 2 * PATIENCE)
@@ -242,7 +246,8 @@ impl World {
                 .mul_f64(generator(self.seed, u64::MAX).random_range(0.0..0.4)),
         )
         .await;
-        let (collection, filter) = (COLLECTION.into(), Some(omma_common::filter::exists("doomed")));
+        let collection = COLLECTION.into();
+        let filter = Some(omma_common::filter::exists("doomed"));
         let request = DeleteMatchingImagesRequest {
             collection,
             filter,
@@ -330,9 +335,11 @@ impl World {
             images.len(),
             expected.len()
         );
-        let (references, stored) = (regions(cluster, REFERENCE).await?, regions(cluster, COLLECTION).await?);
+        let references = regions(cluster, REFERENCE).await?;
+        let stored = regions(cluster, COLLECTION).await?;
         for (id, picture) in expected {
-            let (own, right) = (stored.get(id).context("no regions")?, &references[&picture.to_string()]);
+            let own = stored.get(id).context("no regions")?;
+            let right = &references[&picture.to_string()];
             let are_right = own.len() == right.len() && own.iter().zip(right).all(|(a, b)| (a - b).abs() < 1e-3);
             ensure!(are_right, "{id} has stale regions");
         }
@@ -342,10 +349,8 @@ impl World {
 
 /// The numbers of each image's regions, which only a backup shows.
 async fn regions(cluster: &Cluster, name: &str) -> Result<BTreeMap<String, Vec<f32>>> {
-    let (mut backups, mut all) = (
-        backup_service_client::BackupServiceClient::new(cluster.client()?.link()),
-        BTreeMap::new(),
-    );
+    let mut backups = backup_service_client::BackupServiceClient::new(cluster.client()?.link());
+    let mut all = BTreeMap::new();
     let begun = backups
         .begin_backup(BeginBackupRequest {
             collection: name.into(),

@@ -171,7 +171,8 @@ impl Load {
     /// If that takes longer than `patience`.
     pub async fn wait_for(&self, more: u64, patience: Duration) -> Result<()> {
         let count = || self.seen.acknowledged.load(Ordering::Relaxed);
-        let (target, begin) = (count() + more, Instant::now());
+        let target = count() + more;
+        let begin = Instant::now();
         while count() < target {
             let missing = target - count();
             ensure!(
@@ -267,7 +268,8 @@ async fn search_pictures(coordinators: Vec<Client>, collection: String, seen: Ar
             k: 3,
             ..Default::default()
         };
-        let (collection, consistency) = (collection.clone(), Consistency::Any.into());
+        let collection = collection.clone();
+        let consistency = Consistency::Any.into();
         let request = SearchRequest {
             collection,
             query: Some(query),

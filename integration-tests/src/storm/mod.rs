@@ -139,7 +139,8 @@ async fn storm_and_check(cluster: &Cluster, storm: &StormOptions, events: &[Even
     if !violations.is_empty() {
         bail!("{} violations:\n  {}", violations.len(), violations.join("\n  "));
     }
-    let (counted, expected) = (image_count(&status), (present.len() + Recall::IMAGES) as u64);
+    let counted = image_count(&status);
+    let expected = (present.len() + Recall::IMAGES) as u64;
     if counted != expected {
         bail!("{counted} images in the cluster, but reads find {expected}");
     }
@@ -148,7 +149,8 @@ async fn storm_and_check(cluster: &Cluster, storm: &StormOptions, events: &[Even
     if after_storm < before.min(TARGET_RECALL) - RECALL_LOSS {
         bail!("recall@10 was {before:.4} before and is {after_storm:.4}");
     }
-    let (tally, counts) = (seen.history.tally(), seen.counts());
+    let tally = seen.history.tally();
+    let counts = seen.counts();
     Ok(Report {
         faults,
         kills: cluster.kills(),

@@ -61,7 +61,8 @@ async fn stream_and_search(client: Client, seed: u64, writer: u64) -> Result<u64
         .ingest_images(ReceiverStream::new(receiver))
         .await?
         .into_inner();
-    let (mut checks, mut acknowledged) = (0, Vec::new());
+    let mut checks = 0;
+    let mut acknowledged = Vec::new();
     while let Some(answer) = timeout(STALL, answers.next()).await.context("the stream stalled")? {
         let answer = answer?;
         let result = answer.result.context("an answer without a result")?;

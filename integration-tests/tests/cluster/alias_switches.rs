@@ -126,7 +126,8 @@ async fn the_pages_of_a_list_keep_their_collection() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn later_calls_of_a_deletion_keep_its_collection() -> Result<()> {
     let (omma, [first, second]) = prepare("switch-delete").await?;
-    let (mut client, collection) = (Cluster::shared().await?.client()?.images(), "switch-delete".to_owned());
+    let mut client = Cluster::shared().await?.client()?.images();
+    let collection = "switch-delete".to_owned();
     let by_id = pb::DeleteImagesRequest {
         collection: collection.clone(),
         ids: vec!["a".into()],
@@ -161,7 +162,8 @@ async fn the_pages_of_a_comparison_keep_both_collections() -> Result<()> {
     let (omma, [first, second]) = prepare("switch-compare").await?;
     omma.delete_images(&second.name, vec!["a".to_owned(), "b".to_owned()])
         .await?;
-    let (collection, reference) = ("switch-compare".to_owned(), "switch-compare".to_owned());
+    let collection = "switch-compare".to_owned();
+    let reference = "switch-compare".to_owned();
     let mut request = pb::CompareCollectionsRequest {
         collection,
         reference,
@@ -199,7 +201,8 @@ async fn the_pages_of_a_comparison_keep_both_collections() -> Result<()> {
 async fn a_backup_keeps_its_collection() -> Result<()> {
     let (omma, [_, second]) = prepare("switch-backup").await?;
     omma.put_images(&second.name, vec![image("c")]).await?;
-    let (begun, mut count) = (omma.begin_backup("switch-backup", &[]).await?, 0);
+    let begun = omma.begin_backup("switch-backup", &[]).await?;
+    let mut count = 0;
     omma.set_alias("switch-backup", &second.name).await?;
     for snapshot in begun.group_backups {
         count += omma

@@ -14,7 +14,8 @@ async fn a_coordinator_that_outlives_its_cluster_writes_into_no_other_collection
         ..ClusterOptions::single("another_cluster")
     })
     .await?;
-    let (old, new) = (cluster.client_of(0)?, cluster.client_of(1)?);
+    let old = cluster.client_of(0)?;
+    let new = cluster.client_of(1)?;
     // Each cluster numbers its collections from the same start.
     for name in ["a", "b"] {
         old.create(name, Some(2)).await?;

@@ -21,7 +21,9 @@ async fn collections_are_listed_by_pages_and_deleted_for_good() -> Result<()> {
     for name in &names {
         client.create(name, Some(2)).await?;
     }
-    let (mut listed, mut page_token, mut pages) = (Vec::new(), String::new(), 0);
+    let mut listed = Vec::new();
+    let mut page_token = String::new();
+    let mut pages = 0;
     loop {
         let request = ListCollectionsRequest {
             page_size: 3,

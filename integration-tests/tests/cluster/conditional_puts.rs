@@ -76,7 +76,8 @@ async fn no_update_is_lost_while_slots_move_and_a_node_dies() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("conditional_puts")).await?;
     let client = &cluster.client()?;
     client.create("counted", Some(2)).await?;
-    let (names, cluster) = (["w", "x", "y", "z"], &cluster);
+    let names = ["w", "x", "y", "z"];
+    let cluster = &cluster;
     let write = |name| async move {
         for round in 0..ROUNDS {
             increment(client).await?;
@@ -156,7 +157,8 @@ async fn a_condition_is_about_what_a_read_returns() -> Result<()> {
     );
     let last = etag().await?;
     for (etag, deleted) in [(&first, 0), (&last, 1)] {
-        let (collection, if_match) = ("conditions".into(), [("a".into(), etag.clone())].into());
+        let collection = "conditions".into();
+        let if_match = [("a".into(), etag.clone())].into();
         let request = DeleteImagesRequest {
             collection,
             ids: vec!["a".into()],

@@ -93,7 +93,8 @@ fn id_at(status: &omma_proto::v1::GetClusterStatusResponse, address: &str) -> Op
 
 /// Checks that a process has exited by itself with code 1, and that its log has the text `because`.
 fn ended_in_order(process: &Process, because: &str) -> Result<()> {
-    let (status, said) = (process.ended().context("it runs")?, process.log_tail(4_000));
+    let status = process.ended().context("it runs")?;
+    let said = process.log_tail(4_000);
     ensure!(status.code() == Some(1) && said.contains(because), "{status}: {said}");
     Ok(())
 }

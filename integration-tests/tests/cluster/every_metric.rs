@@ -132,7 +132,8 @@ async fn generate_events(client: &Client, watcher: &Watcher, rng: &mut StdRng) -
         .until_seen("enough for checkpoints", &checkpoint, async || Ok(()))
         .await?;
 
-    let (picture, vector) = (png(&draw(3, 200, 200))?, unit_vector(rng, DIMENSION));
+    let picture = png(&draw(3, 200, 200))?;
+    let vector = unit_vector(rng, DIMENSION);
     client
         .store("pictures", vec![picture_image("p", picture.clone())], PATIENCE)
         .await?;
@@ -273,7 +274,8 @@ async fn leader(cluster: &Cluster) -> Result<usize> {
 
 /// Pauses a leader, kills it, and restarts it when the others no longer have the log entries that it missed.
 async fn lose_a_leader(cluster: &Cluster, client: &Client, watcher: &Watcher, rng: &mut StdRng) -> Result<()> {
-    let (victim, vector) = (leader(cluster).await?, unit_vector(rng, DIMENSION));
+    let victim = leader(cluster).await?;
+    let vector = unit_vector(rng, DIMENSION);
     cluster.pause(victim)?;
     let slow = ["omma_hedged_calls_total", "omma_partial_searches_total"];
     watcher
@@ -323,7 +325,8 @@ async fn every_metric_shows_something_once_it_happens() -> Result<()> {
         .shard_flags(FLAGS)
         .coordinator_flags(&["--max-requests", "15"]);
     let cluster = Cluster::start(options).await?;
-    let (client, mut rng) = (cluster.client()?, generator(seed("every_metric"), 0));
+    let client = cluster.client()?;
+    let mut rng = generator(seed("every_metric"), 0);
     let watcher = Watcher::over(&cluster);
     generate_events(&client, &watcher, &mut rng).await?;
     stall_a_job(&client, &watcher, &mut rng).await?;

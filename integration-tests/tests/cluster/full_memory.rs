@@ -22,7 +22,8 @@ const PATIENCE: Duration = Duration::from_secs(60);
 #[tokio::test(flavor = "multi_thread")]
 async fn one_full_replica_stops_new_images_until_it_has_room() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("full_memory")).await?;
-    let (client, mut rng) = (cluster.client()?, generator(seed("full_memory"), 0));
+    let client = cluster.client()?;
+    let mut rng = generator(seed("full_memory"), 0);
     client.create(COLLECTION, Some(DIMENSION as u32)).await?;
     let vectors: Vec<_> = (0..100).map(|_| unit_vector(&mut rng, DIMENSION)).collect();
     let all = || {

@@ -56,7 +56,8 @@ fn price(attributes: &BTreeMap<String, AttributeValue>) -> Option<i64> {
 }
 
 async fn search(client: &Client, query: Query) -> Result<Vec<Hit>> {
-    let (collection, query) = (COLLECTION.to_owned(), Some(query));
+    let collection = COLLECTION.to_owned();
+    let query = Some(query);
     let request = SearchRequest {
         collection,
         query,
@@ -174,7 +175,9 @@ impl List {
             order("", true),
         ];
         let list = |order: &Option<ImageOrder>, prefix: &str| {
-            let (collection, id_prefix, order) = (COLLECTION.to_owned(), prefix.to_owned(), order.clone());
+            let collection = COLLECTION.to_owned();
+            let id_prefix = prefix.to_owned();
+            let order = order.clone();
             Self {
                 request: ListImagesRequest {
                     collection,
@@ -263,7 +266,9 @@ async fn answers_stay_the_same_when_the_number_of_groups_changes() -> Result<()>
         by_vector(&unit_vector(&mut rng, DIMENSION)),
         Target::ImageId(images[0].id.clone()),
     ];
-    let (mut lists, first_counts, mut wrong) = (List::all(), counts(&client).await?, Vec::new());
+    let mut lists = List::all();
+    let first_counts = counts(&client).await?;
+    let mut wrong = Vec::new();
     for groups in [1, 3, 2] {
         set_groups(&client, groups).await?;
         shared(&cluster, groups as usize).await?;

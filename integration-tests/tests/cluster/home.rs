@@ -138,10 +138,8 @@ impl Home {
 
     /// Starts a command that goes on running.
     pub(crate) fn spawn(&self, name: &str, arguments: &[&str]) -> Result<Process> {
-        let (arguments, log) = (
-            arguments.iter().map(|word| (*word).to_owned()).collect(),
-            self.folder.join(name),
-        );
+        let arguments = arguments.iter().map(|word| (*word).to_owned()).collect();
+        let log = self.folder.join(name);
         let process = Process::new(name.to_owned(), binary("omma")?, arguments, log, &self.folder);
         let process = process.environment(&self.environment());
         process.start()?;

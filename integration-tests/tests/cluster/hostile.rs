@@ -50,7 +50,8 @@ async fn put_files(name: &str, step: usize) -> Result<()> {
         outcome
     };
     let (report, beside) = tokio::join!(all, good_puts(&client, &stop));
-    let (report, (puts, slowest)) = (report?, beside?);
+    let report = report?;
+    let (puts, slowest) = beside?;
     note!("{report:#?}");
     note!("good pictures beside them: {puts}, the slowest took {slowest:.2?}");
 
@@ -133,7 +134,8 @@ fn must_be_the_pictures_fault(name: &str, refusal: &Refusal, valid: &[String]) -
 
 /// Puts valid pictures until `stop`. None may fail.
 async fn good_puts(client: &Client, stop: &AtomicBool) -> Result<(u64, Duration)> {
-    let (mut n, mut slowest) = (0, Duration::ZERO);
+    let mut n = 0;
+    let mut slowest = Duration::ZERO;
     while !stop.load(Ordering::Relaxed) {
         let begin = Instant::now();
         let picture = jpeg(&draw(n, 200, 200), 90)?;
@@ -155,7 +157,8 @@ async fn good_puts(client: &Client, stop: &AtomicBool) -> Result<(u64, Duration)
 
 /// All files below `folder` except the manifest, sorted.
 fn files(folder: &Path) -> Result<Vec<PathBuf>> {
-    let (mut found, mut folders) = (Vec::new(), vec![folder.to_owned()]);
+    let mut found = Vec::new();
+    let mut folders = vec![folder.to_owned()];
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(&folder)? {
             let path = entry?.path();
@@ -175,7 +178,8 @@ fn valid_files(folder: &Path) -> Result<Vec<String>> {
     let manifest = std::fs::read_to_string(folder.join("manifest.csv"))?;
     let valid = manifest.lines().skip(1).filter_map(|line| {
         let mut columns = line.split(',');
-        let (path, note) = (columns.next()?, columns.nth(3)?);
+        let path = columns.next()?;
+        let note = columns.nth(3)?;
         note.trim_start_matches('"')
             .starts_with("VALID")
             .then(|| path.to_owned())

@@ -94,10 +94,8 @@ async fn labels_tune_the_search_and_interests_take_turns() -> Result<()> {
 
     let recommended = home.json("recommend 1 11 21 2 12 7 --dislike 31 -k 6")?;
     let turns = classes(&recommended, "id");
-    let (counts, first) = (
-        ['1', '2', '7'].map(|class| turns.matches(class).count()),
-        BTreeSet::from_iter(turns.chars().take(3)),
-    );
+    let counts = ['1', '2', '7'].map(|class| turns.matches(class).count());
+    let first = BTreeSet::from_iter(turns.chars().take(3));
     ensure!(
         counts == [3, 2, 1] && first.len() == 3 && classes(&recommended, "seed_id") == turns,
         "{recommended}"
@@ -119,7 +117,8 @@ async fn labels_tune_the_search_and_interests_take_turns() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_long_history_of_one_taste_leaves_as_many_hits_as_there_are_images() -> Result<()> {
     let home = Home::start("long_history").await?;
-    let (omma, all) = (home.client().await?, images(0..1_030));
+    let omma = home.client().await?;
+    let all = images(0..1_030);
     omma.create_collection(
         "photos",
         Some(VectorSpace {
@@ -226,7 +225,8 @@ async fn a_node_that_was_away_gets_the_projection_and_a_repeated_request_adds_no
     client.store("things", images(0..200), PATIENCE).await?;
     cluster.kill(0)?;
     client.store("things", images(200..210), PATIENCE).await?;
-    let (collection, label_attribute) = ("things".into(), "kind".into());
+    let collection = "things".into();
+    let label_attribute = "kind".into();
     let request = LearnProjectionRequest {
         collection,
         label_attribute,

@@ -50,7 +50,8 @@ fn cheap() -> Filter {
 }
 
 async fn listed(client: &Client, request: ListImagesRequest) -> Result<Vec<String>> {
-    let (mut page_token, mut ids) = (String::new(), Vec::new());
+    let mut page_token = String::new();
+    let mut ids = Vec::new();
     loop {
         let request = ListImagesRequest {
             collection: COLLECTION.to_owned(),

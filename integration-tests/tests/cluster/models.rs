@@ -40,10 +40,8 @@ fn stored(cluster: &Cluster, node: usize, folder: &str) -> Result<Vec<PathBuf>> 
 
 /// The node's embedding of a picture.
 async fn encode(cluster: &Cluster, node: usize, model: &Model, background: bool) -> Result<bytes::Bytes> {
-    let (picture, vector_space_id) = (
-        png(&draw(1, 64, 48))?,
-        model.vector_space.clone().context("no space")?.id,
-    );
+    let picture = png(&draw(1, 64, 48))?;
+    let vector_space_id = model.vector_space.clone().context("no space")?.id;
     let request = EncodePictureRequest {
         picture,
         vector_space_id,
@@ -135,7 +133,8 @@ async fn every_node_gets_a_model_and_frees_its_disk_afterwards() -> Result<()> {
     omma.delete_model("clip").await?;
     let is_freed = async |cluster: &Cluster, _| {
         for node in 0..=later {
-            let (files, folders) = (stored(cluster, node, "files")?, stored(cluster, node, "folders")?);
+            let files = stored(cluster, node, "files")?;
+            let folders = stored(cluster, node, "folders")?;
             ensure!(
                 (files.len(), folders.len()) == (other.files.len(), 1),
                 "{files:?} {folders:?}"
@@ -155,7 +154,8 @@ async fn every_node_gets_a_model_and_frees_its_disk_afterwards() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn transfers_go_on_after_kills_and_a_missing_model_keeps_no_node_unready() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("models_kills")).await?;
-    let (omma, large) = (Omma::connect(cluster.address()?).await?, vec![7; 40 << 20]);
+    let omma = Omma::connect(cluster.address()?).await?;
+    let large = vec![7; 40 << 20];
     let folder = copy_of("dinov2", &[("large", &large)])?;
     let files = models::files(folder.path())?;
     let file = files
@@ -163,7 +163,9 @@ async fn transfers_go_on_after_kills_and_a_missing_model_keeps_no_node_unready()
         .iter()
         .find(|file| file.path == "large")
         .context("no large file")?;
-    let (digest, size_bytes, data) = (file.digest.clone(), file.size_bytes, large[..1000].to_vec());
+    let digest = file.digest.clone();
+    let size_bytes = file.size_bytes;
+    let data = large[..1000].to_vec();
     cluster
         .client()?
         .models()

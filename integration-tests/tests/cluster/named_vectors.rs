@@ -70,7 +70,9 @@ async fn no_request_fails_while_a_model_takes_over_and_all_nodes_share_the_work(
         ..ClusterOptions::named("named_vectors")
     })
     .await?;
-    let (admin, user, is_done) = (cluster.client_of(0)?, cluster.client_of(1)?, AtomicBool::new(false));
+    let admin = cluster.client_of(0)?;
+    let user = cluster.client_of(1)?;
+    let is_done = AtomicBool::new(false);
     admin.create(NAME, None).await?;
     for first in [0, 200, 400] {
         store(&admin, first..first + 200).await?;
@@ -89,7 +91,8 @@ async fn no_request_fails_while_a_model_takes_over_and_all_nodes_share_the_work(
     let load = async {
         let mut used = Vec::new();
         for n in 1_000.. {
-            let (was_done, id) = (is_done.load(Ordering::Relaxed), n.to_string());
+            let was_done = is_done.load(Ordering::Relaxed);
+            let id = n.to_string();
             let put = user.put(NAME, vec![picture_image(&id, picture(n)?)]).await?;
             ensure!(put.results[0].error.is_none(), "{put:?}");
             search(&user, Target::ImageId(id.clone()), &[]).await?;
@@ -180,7 +183,8 @@ async fn a_vector_in_the_background_says_what_it_has_not_seen() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_old_model_answers_until_the_pictures_without_thumbnails_are_back() -> Result<()> {
     let cluster = start(ClusterOptions::single("no_thumbnails")).await?;
-    let (client, name) = (&cluster.client()?, NAME.to_owned());
+    let client = &cluster.client()?;
+    let name = NAME.to_owned();
     client
         .collections()
         .create_collection(CreateCollectionRequest {

@@ -43,7 +43,8 @@ pub(crate) async fn check(omma: u16, run: &Path) -> Result<()> {
         omma_test_support::skip("nginx");
         return Ok(());
     };
-    let (port, file) = (free_port()?, run.join("nginx.conf"));
+    let port = free_port()?;
+    let file = run.join("nginx.conf");
     std::fs::write(&file, configuration(port, omma)?)?;
     let arguments = vec![
         "-p".into(),

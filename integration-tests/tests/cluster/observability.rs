@@ -112,10 +112,8 @@ fn numbers_make_sense(samples: &[Sample], images: f64) -> Result<()> {
     let compared = samples.iter().filter(|s| s.name == "omma_replica_diverged").count();
     ensure!(compared == 8, "{compared} replicas were compared");
     ensure!(get("omma_replica_diverged", &[])? == 0.0, "replicas differ");
-    let (found, expected) = (
-        get("omma_recall_found_total", &[])?,
-        get("omma_recall_expected_total", &[])?,
-    );
+    let found = get("omma_recall_found_total", &[])?;
+    let expected = get("omma_recall_expected_total", &[])?;
     ensure!(
         expected > 0.0 && found >= 0.95 * expected,
         "recall: {found} of {expected}"

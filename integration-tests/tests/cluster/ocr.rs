@@ -43,7 +43,8 @@ fn lines(home: &Home, collection: &str, id: &str) -> Result<Value> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn old_pictures_are_sent_again_and_their_words_are_found_also_after_a_restore() -> Result<()> {
-    let (home, model) = (Home::start("ocr").await?, tokio::task::block_in_place(model)?);
+    let home = Home::start("ocr").await?;
+    let model = tokio::task::block_in_place(model)?;
     let save = |name: &str, picture: bytes::Bytes| std::fs::write(home.folder.join("signs").join(name), picture);
     std::fs::create_dir(home.folder.join("signs"))?;
     save(

@@ -83,7 +83,8 @@ async fn hits_can_be_limited_by_their_colours() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
     client.create("by_colours", None).await?;
     let [red, blue] = [[220, 0, 0], [0, 0, 220]].map(|rgb| jpeg(&RgbImage::from_pixel(64, 48, Rgb(rgb)), 90));
-    let (red, blue) = (red?, blue?);
+    let red = red?;
+    let blue = blue?;
     let images = (0..12).map(|i| picture_image(&format!("{i:02}"), if i < 8 { red.clone() } else { blue.clone() }));
     client.store("by_colours", images.collect(), PATIENCE).await?;
     for (attribute, hits) in [("omma.colours", 2), ("other", 10)] {

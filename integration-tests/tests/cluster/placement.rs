@@ -77,7 +77,8 @@ async fn at_rest(cluster: &Cluster, nodes: &[usize]) -> Result<()> {
                 );
                 counts.insert(held.len());
             }
-            let (least, most) = (counts.first().context("no nodes")?, counts.last().context("no nodes")?);
+            let least = counts.first().context("no nodes")?;
+            let most = counts.last().context("no nodes")?;
             ensure!(most - least <= 1, "uneven: {counts:?}");
             let metadata = metadata_of(cluster, nodes[0]).await?;
             for group in &metadata.groups {

@@ -36,10 +36,8 @@ async fn a_collection_reports_its_recall_and_follows_its_target() -> Result<()> 
         .shard_flags(&flags),
     )
     .await?;
-    let (omma, rng) = (
-        Omma::connect(cluster.address()?).await?,
-        &mut generator(seed("recall"), 0),
-    );
+    let omma = Omma::connect(cluster.address()?).await?;
+    let rng = &mut generator(seed("recall"), 0);
     let refused = omma
         .create_collection_with("noise", options(Some(1.0)))
         .await
@@ -64,10 +62,8 @@ async fn a_collection_reports_its_recall_and_follows_its_target() -> Result<()> 
     reports(|recall| recall < 0.95).await?;
     // An index may tune itself at any time, so new queries are asked before and after the command.
     let before = found_by_new_queries(&omma, rng).await? as f64 / 1_500.0;
-    let (measured, after) = (
-        measured_by_command(&cluster)?,
-        found_by_new_queries(&omma, rng).await? as f64 / 1_500.0,
-    );
+    let measured = measured_by_command(&cluster)?;
+    let after = found_by_new_queries(&omma, rng).await? as f64 / 1_500.0;
     let is_alike = (before.min(after) - 0.05..before.max(after) + 0.05).contains(&measured);
     ensure!(
         is_alike,
@@ -95,7 +91,8 @@ async fn a_collection_reports_its_recall_and_follows_its_target() -> Result<()> 
 
 /// How many of the ten nearest 150 searches find.
 async fn found_by_new_queries(omma: &Omma, rng: &mut rand::rngs::StdRng) -> Result<usize> {
-    let (mut found, options) = (0, SearchOptions::default());
+    let mut found = 0;
+    let options = SearchOptions::default();
     for _ in 0..150 {
         let usual = query::embedding(unit_vector(rng, DIMENSION), 10);
         let exact = omma
@@ -146,10 +143,8 @@ async fn groups_that_are_searched_together_find_the_best_of_all_in_one_call() ->
         ..ClusterOptions::single("together")
     })
     .await?;
-    let (omma, rng) = (
-        Omma::connect(cluster.address()?).await?,
-        &mut generator(seed("together"), 0),
-    );
+    let omma = Omma::connect(cluster.address()?).await?;
+    let rng = &mut generator(seed("together"), 0);
     omma.create_collection_with("few", options(None)).await?;
     // Each embedding is that of three images, so that ids must decide between groups.
     let vectors = Vec::from_iter((0..80).map(|_| unit_vector(rng, DIMENSION)));
@@ -160,17 +155,16 @@ async fn groups_that_are_searched_together_find_the_best_of_all_in_one_call() ->
         .into_iter()
         .enumerate()
     {
-        let (asked, options) = (
-            unit_vector(rng, DIMENSION),
-            SearchOptions {
-                consistency,
-                ..SearchOptions::default()
-            },
-        );
+        let asked = unit_vector(rng, DIMENSION);
+        let options = SearchOptions {
+            consistency,
+            ..SearchOptions::default()
+        };
         let score = |n: &usize| vectors[n % 80].iter().zip(&asked).map(|(a, b)| a * b).sum::<f32>();
         let mut best = Vec::from_iter(0..240);
         best.sort_by(|a, b| score(b).total_cmp(&score(a)));
-        let (mut token, mut found) = (String::new(), Vec::new());
+        let mut token = String::new();
+        let mut found = Vec::new();
         for _ in 0..3 {
             let page = omma
                 .search_page(

@@ -15,10 +15,8 @@ use crate::home::Home;
 const THING: [f32; 4] = [0.6, 0.05, 0.35, 0.4];
 
 fn part(of: &RgbImage, [left, top, width, height]: [f32; 4]) -> RgbImage {
-    let (x, y) = (
-        |share: f32| (share * of.width() as f32) as u32,
-        |share: f32| (share * of.height() as f32) as u32,
-    );
+    let x = |share: f32| (share * of.width() as f32) as u32;
+    let y = |share: f32| (share * of.height() as f32) as u32;
     crop_imm(of, x(left), y(top), x(width), y(height)).to_image()
 }
 
@@ -84,7 +82,8 @@ async fn the_ends_of_long_pictures_count_and_old_collections_come_over() -> Resu
 async fn a_thing_is_found_in_its_scene() -> Result<()> {
     let home = Home::start("regions").await?;
     (1..=4).try_for_each(|n| save(&home, &format!("scenes/{n}.jpg"), &scene(n)))?;
-    let (thing, mut pasted) = (part(&scene(2), THING), scene(5));
+    let thing = part(&scene(2), THING);
+    let mut pasted = scene(5);
     replace(&mut pasted, &thing, 20, 150);
     save(&home, "thing.jpg", &thing)?;
     save(&home, "later/pasted.jpg", &pasted)?;
@@ -151,7 +150,8 @@ async fn a_thing_is_found_in_its_scene() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_boxes_of_a_detector_stay_with_their_picture() -> Result<()> {
     let home = Home::start("boxes").await?;
-    let (omma, other) = (home.client().await?, [0.1, 0.5, 0.2, 0.3]);
+    let omma = home.client().await?;
+    let other = [0.1, 0.5, 0.2, 0.3];
     let put = async |named: &[[f32; 4]]| {
         let boxes: Vec<BoundingBox> = named.iter().copied().map(boxes::from_array).collect();
         let image = NewImage {

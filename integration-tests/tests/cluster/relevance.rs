@@ -54,8 +54,10 @@ async fn every_kind_of_query_has_a_relevance() -> Result<()> {
         .map(|(i, picture)| picture_image(&format!("p{i}"), picture.clone()));
     client.store("relevance", images.collect(), PATIENCE).await?;
 
-    let (picture, text) = (Part::Picture(pictures[0].clone()), Part::Text("a zebra".to_owned()));
-    let (by_picture, by_text) = (logits(&client, &[&picture]).await?, logits(&client, &[&text]).await?);
+    let picture = Part::Picture(pictures[0].clone());
+    let text = Part::Text("a zebra".to_owned());
+    let by_picture = logits(&client, &[&picture]).await?;
+    let by_text = logits(&client, &[&text]).await?;
     let by_both = logits(&client, &[&picture, &text]).await?;
     let by_id = logits(&client, &[&Part::ImageId("p0".to_owned())]).await?;
     ensure!(by_id.len() == 5 && by_picture["p0"] > 3.0, "{by_id:?} {by_picture:?}");

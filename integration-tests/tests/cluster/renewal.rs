@@ -32,9 +32,11 @@ const EVERY: Duration = Duration::from_millis(60);
 /// Writes and searches in turn until `stop`. None may fail. Returns the number of pairs, and the duration of the slowest one.
 fn work(omma: Omma, stop: Arc<AtomicBool>, count: Arc<AtomicUsize>) -> JoinHandle<Result<(usize, Duration)>> {
     tokio::spawn(async move {
-        let (mut done, mut slowest) = (0, Duration::ZERO);
+        let mut done = 0;
+        let mut slowest = Duration::ZERO;
         while !stop.load(Ordering::Relaxed) {
-            let (id, begin) = (format!("w{done}"), Instant::now());
+            let id = format!("w{done}");
+            let begin = Instant::now();
             let put = omma
                 .put_images("c", vec![image_from_embedding(&id, vec![1.0, done as f32])])
                 .await;
@@ -103,7 +105,8 @@ async fn wait_for_reloads(cluster: &Cluster, by_node: usize, by_coordinator: usi
 /// Replaces the authority and all certificates, in an order in which all processes trust each other at any time.
 /// `between` runs after each step.
 async fn exchange(cluster: &Cluster, between: impl AsyncFn() -> Result<()>) -> Result<()> {
-    let (secured, new) = (cluster.secured()?, Secured::new_authority()?);
+    let secured = cluster.secured()?;
+    let new = Secured::new_authority()?;
     secured.trust_authority(true, &new)?;
     wait_for_reloads(cluster, 2, 1).await?;
     between().await?;
@@ -124,7 +127,8 @@ async fn exchange(cluster: &Cluster, between: impl AsyncFn() -> Result<()>) -> R
 
 /// Puts and searches by picture until `until`, without retries. None may fail. Returns the number of pairs.
 async fn calls(client: Client, worker: usize, until: Instant) -> Result<usize> {
-    let (picture, mut done) = (png(&draw(1, 64, 64))?, 0);
+    let picture = png(&draw(1, 64, 64))?;
+    let mut done = 0;
     while Instant::now() < until {
         let id = format!("{worker}-{done}");
         let put = client.put("c", vec![picture_image(&id, picture.clone())]).await;
@@ -168,7 +172,8 @@ async fn certificates_and_their_authority_are_exchanged_and_only_a_thief_is_refu
         .secured()
         .flags(&["--max-connection-age-seconds", AGE]);
     let cluster = Cluster::start(options).await?;
-    let (client, secured) = (cluster.client()?, cluster.secured()?);
+    let client = cluster.client()?;
+    let secured = cluster.secured()?;
     client.create("c", Some(2)).await?;
     client
         .store("c", vec![vector_image("a", vec![1.0, 0.0])], PATIENCE)
@@ -180,7 +185,8 @@ async fn certificates_and_their_authority_are_exchanged_and_only_a_thief_is_refu
     };
     let before = pids()?;
 
-    let (stop, count) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+    let stop = Arc::new(AtomicBool::new(false));
+    let count = Arc::new(AtomicUsize::new(0));
     let endpoint = format!("https://{}", cluster.address()?);
     let omma = Omma::builder(endpoint)
         .ca(secured.file("ca.pem"))
@@ -201,7 +207,8 @@ async fn certificates_and_their_authority_are_exchanged_and_only_a_thief_is_refu
         .context("the certificate is good as yet")?;
     // However slow the machine is, each step of the exchange meets writes and searches.
     let ten_more = async || {
-        let (wanted, begin) = (count.load(Ordering::Relaxed) + 10, Instant::now());
+        let wanted = count.load(Ordering::Relaxed) + 10;
+        let begin = Instant::now();
         while count.load(Ordering::Relaxed) < wanted && !working.is_finished() {
             ensure!(begin.elapsed() < 10 * PATIENCE, "writes do not go on");
             tokio::time::sleep(Duration::from_millis(20)).await;

@@ -257,7 +257,8 @@ impl Api {
 
     /// What is wrong with a repeated `write`, if anything.
     async fn repeat(&self, before: &[&str], write: &str, between: &[&str]) -> Result<Option<String>> {
-        let (name, key) = (&request_id(), &request_id());
+        let name = &request_id();
+        let key = &request_id();
         self.all(before, name).await?;
         let first = self.send(write, name, key).await?;
         ensure!(first.0 == 200 && first.1.get("error").is_none(), "{write}: {first:?}");
@@ -326,10 +327,8 @@ async fn every_route_that_writes_takes_effect_once() -> Result<()> {
     }
     for (_, write) in OF_IMAGES {
         problems.extend(api.repeat(&[CREATE, PUT], write, &[PUT_NEWER]).await?);
-        let (before, write) = (
-            [CREATE, CREATE_OTHER, PUT, PUT_OTHER, ALIAS],
-            write.replace('$', "$-live"),
-        );
+        let before = [CREATE, CREATE_OTHER, PUT, PUT_OTHER, ALIAS];
+        let write = write.replace('$', "$-live");
         problems.extend(api.repeat(&before, &write, &[PUT_NEWER, SWITCH]).await?);
     }
     for put in PUTS {
@@ -355,7 +354,8 @@ async fn every_route_that_writes_takes_effect_once() -> Result<()> {
 }
 
 async fn other_uses_of_a_key_are_refused(api: &Api) -> Result<()> {
-    let (name, key) = (&request_id(), &request_id());
+    let name = &request_id();
+    let key = &request_id();
     api.send(CREATE, name, key).await?;
     let (status, answer) = api.send("DELETE collections/$", name, key).await?;
     ensure!(

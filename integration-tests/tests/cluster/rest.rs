@@ -85,10 +85,8 @@ impl Rest {
     fn schema(&self, method: &Method, path: &str) -> Result<&Value> {
         let path = path.split('?').next().unwrap_or_default();
         let is_template = |template: &str| {
-            let (parts, template) = (
-                path.split('/').collect::<Vec<_>>(),
-                template.split('/').collect::<Vec<_>>(),
-            );
+            let parts = path.split('/').collect::<Vec<_>>();
+            let template = template.split('/').collect::<Vec<_>>();
             parts.len() == template.len() && parts.iter().zip(template).all(|(a, b)| *a == b || b.starts_with('{'))
         };
         let paths = self.openapi["paths"].as_object().context("no paths")?;
@@ -160,7 +158,8 @@ async fn pictures_go_in_and_are_found_over_http() -> Result<()> {
         .join(format!("rest-{}", std::process::id()));
     std::fs::create_dir_all(&run)?;
     let _watchdog = Watchdog::over(&run)?;
-    let (port, grpc) = (free_port()?, free_port()?);
+    let port = free_port()?;
+    let grpc = free_port()?;
     let arguments = [
         ("--data", run.join("data").display().to_string()),
         ("--listen", format!("127.0.0.1:{grpc}")),
@@ -217,7 +216,8 @@ async fn write_and_search(rest: &Rest) -> Result<()> {
         "{made}"
     );
     rest.json(409, Method::PUT, PICTURES, Value::Null).await?;
-    let (one, two) = (jpeg(&draw(1, 300, 200), 90)?, jpeg(&draw(2, 300, 200), 90)?);
+    let one = jpeg(&draw(1, 300, 200), 90)?;
+    let two = jpeg(&draw(2, 300, 200), 90)?;
     let put = rest
         .put("a%2Fb%20%231.jpg", "price=5&colour=red&consistency=any", &one)
         .await?;
@@ -493,7 +493,8 @@ async fn forms_and_streams(rest: &Rest) -> Result<()> {
         [fields.iter().flat_map(field).collect::<Vec<_>>(), b"--x--\r\n".to_vec()].concat()
     };
     let kind = "multipart/form-data; boundary=x";
-    let (one, two) = (jpeg(&draw(11, 300, 200), 90)?, jpeg(&draw(12, 300, 200), 90)?);
+    let one = jpeg(&draw(11, 300, 200), 90)?;
+    let two = jpeg(&draw(12, 300, 200), 90)?;
     let both = form(&[
         ("picture", "one.jpg", &one),
         ("picture", "two.jpg", &two),

@@ -48,7 +48,8 @@ fn ids_of(hits: Vec<Hit>) -> Vec<String> {
 
 /// The hits of all pages from `token` on.
 async fn read_on(omma: &Omma, name: &str, query: &Query, k: u32, token: &str) -> Result<Vec<String>> {
-    let (mut all, mut token) = (Vec::new(), token.to_owned());
+    let mut all = Vec::new();
+    let mut token = token.to_owned();
     loop {
         let page = omma
             .search_page(name, Query { k, ..query.clone() }, &SearchOptions::default(), &token)
@@ -81,7 +82,8 @@ fn counts(ids: &[String]) -> [usize; 2] {
 #[tokio::test(flavor = "multi_thread")]
 async fn small_pages_have_the_hits_of_one_large_page() -> Result<()> {
     const NAME: &str = "pages";
-    let (omma, plain) = (filled(NAME, (0..IMAGES).map(image)).await?, query::stored("0", 0));
+    let omma = filled(NAME, (0..IMAGES).map(image)).await?;
+    let plain = query::stored("0", 0);
     let grouped = [("product", 1), ("product", 3), ("tags", 1), ("tags", 2)]
         .map(|(by, most)| query::grouped(plain.clone(), by, most));
     for query in grouped.into_iter().chain([
@@ -130,19 +132,19 @@ async fn small_pages_have_the_hits_of_one_large_page() -> Result<()> {
 async fn a_later_page_makes_up_for_what_the_first_one_missed_and_stays_in_its_collection() -> Result<()> {
     const NAME: &str = "pages-missed";
     const ALIAS: &str = "pages-alias";
-    let (omma, plain) = (
-        filled(NAME, (0..IMAGES).map(image)).await?,
-        query::embedding(embedding(999), 5),
-    );
+    let omma = filled(NAME, (0..IMAGES).map(image)).await?;
+    let plain = query::embedding(embedding(999), 5);
     filled("pages-other", (0..1).map(image))
         .await?
         .set_alias(ALIAS, NAME)
         .await?;
-    let (grouped, options) = (query::grouped(plain.clone(), "product", 1), SearchOptions::default());
+    let grouped = query::grouped(plain.clone(), "product", 1);
+    let options = SearchOptions::default();
     let mut firsts = omma
         .batch_search(ALIAS, vec![plain.clone(), grouped.clone()], &options)
         .await?;
-    let (first, of_groups) = (firsts.remove(0)?, firsts.remove(0)?);
+    let first = firsts.remove(0)?;
+    let of_groups = firsts.remove(0)?;
     let mut rest = read_on(&omma, ALIAS, &plain, 50, &first.next_page_token).await?;
     let other_groups = read_on(&omma, ALIAS, &grouped, 3, &of_groups.next_page_token).await?;
     assert_eq!([rest.len(), other_groups.len()], [IMAGES - 5, 13 - 5]);
@@ -176,7 +178,8 @@ async fn a_later_page_makes_up_for_what_the_first_one_missed_and_stays_in_its_co
 async fn verified_hits_and_groups_of_duplicates_come_once_and_bring_their_thumbnails() -> Result<()> {
     const NAME: &str = "pages-pictures";
     let cluster = Cluster::shared().await?;
-    let (client, omma) = (cluster.client()?, Omma::connect(cluster.address()?).await?);
+    let client = cluster.client()?;
+    let omma = Omma::connect(cluster.address()?).await?;
     client.create(NAME, None).await?;
     let pictures = (0..9).map(|n| Ok(image_from_picture(n.to_string(), png(&scene(n % 3))?)));
     client.store(NAME, pictures.collect::<Result<_>>()?, PATIENCE).await?;

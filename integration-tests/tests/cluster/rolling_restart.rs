@@ -52,7 +52,8 @@ impl Seen {
 }
 
 async fn write(omma: Omma, load: u64, seed: u64, stop: Arc<AtomicBool>, count: Arc<AtomicU64>) -> Seen {
-    let (mut rng, mut seen) = (generator(seed, load), Seen::default());
+    let mut rng = generator(seed, load);
+    let mut seen = Seen::default();
     while !stop.load(Ordering::Relaxed) {
         let id = format!("w{load}-{}", seen.done.len() + seen.failures.len());
         let begun = Instant::now();
@@ -67,7 +68,8 @@ async fn write(omma: Omma, load: u64, seed: u64, stop: Arc<AtomicBool>, count: A
 }
 
 async fn search(omma: Omma, load: u64, seed: u64, stop: Arc<AtomicBool>) -> Seen {
-    let (mut rng, mut seen) = (generator(seed, 100 + load), Seen::default());
+    let mut rng = generator(seed, 100 + load);
+    let mut seen = Seen::default();
     let options = SearchOptions {
         consistency: Consistency::Any,
         ..SearchOptions::default()
@@ -129,8 +131,10 @@ async fn a_rolling_restart_costs_no_search_and_no_write() -> Result<()> {
     })
     .await?;
     cluster.client()?.create(COLLECTION, Some(DIMENSION as u32)).await?;
-    let (stop, count) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-    let (mut writers, mut searchers) = (JoinSet::new(), JoinSet::new());
+    let stop = Arc::new(AtomicBool::new(false));
+    let count = Arc::new(AtomicU64::new(0));
+    let mut writers = JoinSet::new();
+    let mut searchers = JoinSet::new();
     for load in 0..LOADS {
         let omma = Omma::connect(cluster.coordinator_address(load as usize % coordinators)?).await?;
         writers.spawn(write(omma.clone(), load, seed, stop.clone(), count.clone()));
@@ -145,7 +149,8 @@ async fn a_rolling_restart_costs_no_search_and_no_write() -> Result<()> {
         tokio::time::sleep(PAUSE).await;
     }
     stop.store(true, Ordering::Relaxed);
-    let (written, searched) = (all(writers).await?, all(searchers).await?);
+    let written = all(writers).await?;
+    let searched = all(searchers).await?;
 
     note!(
         "{} writes, slowest {:.2?}; {} searches, slowest {:.2?}",

@@ -37,7 +37,8 @@ async fn a_locked_cluster_serves_its_own_and_nobody_else() -> Result<()> {
 }
 
 async fn strangers_at_the_public_port(cluster: &Cluster) -> Result<()> {
-    let (secured, address) = (cluster.secured()?, cluster.address()?);
+    let secured = cluster.secured()?;
+    let address = cluster.address()?;
     let plain = Client::to(address)?
         .status()
         .await
@@ -68,7 +69,8 @@ fn the_audit_log_says_who_did_what(cluster: &Cluster) -> Result<()> {
 }
 
 async fn strangers_at_the_peer_port(cluster: &Cluster) -> Result<()> {
-    let (secured, shard) = (cluster.secured()?, cluster.shard_address(0)?);
+    let secured = cluster.secured()?;
+    let shard = cluster.shard_address(0)?;
     // Plaintext is refused.
     let plain = MetadataServiceClient::new(channel(shard)?)
         .discover(DiscoverRequest {})

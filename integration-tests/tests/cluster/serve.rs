@@ -54,7 +54,8 @@ async fn one_process_serves_stops_and_serves_again() -> Result<()> {
         .join(format!("serve-{}", std::process::id()));
     std::fs::create_dir_all(&run)?;
     let _watchdog = Watchdog::over(&run)?;
-    let (public, inner) = (free_port()?, free_port()?);
+    let public = free_port()?;
+    let inner = free_port()?;
     let arguments = [
         ("--data", run.join("data").display().to_string()),
         ("--listen", format!("127.0.0.1:{public}")),

@@ -50,7 +50,8 @@ async fn ranked(omma: &Omma, collection: &str, condition: &str) -> Result<Vec<St
 async fn sharpness_is_backfilled_put_filtered_ordered_and_restored() -> Result<()> {
     let http = format!("127.0.0.1:{}", free_port()?);
     let cluster = Cluster::start(ClusterOptions::single("sharpness").coordinator_flags(&["--http", &http])).await?;
-    let (omma, sharp) = (Omma::connect(cluster.address()?).await?, scene(1));
+    let omma = Omma::connect(cluster.address()?).await?;
+    let sharp = scene(1);
     omma.create_collection("photos", None).await?;
     put(&cluster, "photos", "sharp", &sharp).await?;
     put(&cluster, "photos", "blurred", &blur(&sharp, 5.0)).await?;
@@ -202,7 +203,9 @@ async fn a_value_that_is_missing_deletes_nothing_and_makes_no_event() -> Result<
     omma.get_image("photos", "sharp", &Default::default()).await?;
 
     let watch = async |condition: &str| {
-        let (collection, subscription, image_id) = ("photos".into(), "sharp".into(), "sharp".into());
+        let collection = "photos".into();
+        let subscription = "sharp".into();
+        let image_id = "sharp".into();
         let filter = Some(filter::parse(condition)?);
         let request = CreateSubscriptionRequest {
             collection,

@@ -113,8 +113,11 @@ struct Reader {
 impl Reader {
     /// Reads the `present` images, by id and by their embeddings, at every level.
     fn begin(client: &Client, seed: u64, present: Vec<(String, u64)>) -> Self {
-        let (stop, reads) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-        let (client, stopped, count) = (client.clone(), stop.clone(), reads.clone());
+        let stop = Arc::new(AtomicBool::new(false));
+        let reads = Arc::new(AtomicU64::new(0));
+        let client = client.clone();
+        let stopped = stop.clone();
+        let count = reads.clone();
         let task = tokio::spawn(async move {
             let levels = [Consistency::Linearizable, Consistency::Any, Consistency::Session];
             let mut longest = Duration::ZERO;
@@ -188,7 +191,9 @@ impl Repeats {
     /// Puts batches, then changes half of each and deletes the rest.
     async fn begin(client: &Client, seed: u64) -> Result<Self> {
         let collection = COLLECTION.to_owned();
-        let (mut puts, mut deletes, mut left) = (Vec::new(), Vec::new(), Vec::new());
+        let mut puts = Vec::new();
+        let mut deletes = Vec::new();
+        let mut left = Vec::new();
         for batch in 0..5usize {
             let id = |i: usize| format!("batch-{batch}-{i}");
             let value = |i: usize, round: usize| (1 << 40) + ((batch * BATCH + i) * 2 + round) as u64;
@@ -371,7 +376,8 @@ async fn leave(cluster: &Cluster, client: &Client, nodes: [usize; 2]) -> Result<
     for node in nodes {
         let node = cluster.shard_address(node)?.to_owned();
         retrying("DrainNode", REST, || {
-            let (mut client, node) = (client.cluster(), node.clone());
+            let mut client = client.cluster();
+            let node = node.clone();
             async move {
                 client
                     .drain_node(DrainNodeRequest {

@@ -89,13 +89,11 @@ async fn each_matching_write_is_one_event() -> Result<()> {
 
 /// As many long storms as `OMMA_STORMS` says.
 fn long_storms(test: &str) -> impl Iterator<Item = StormOptions> {
-    let (storms, first) = (
-        std::env::var("OMMA_STORMS")
-            .ok()
-            .and_then(|v| v.parse().ok())
-            .unwrap_or(5),
-        seed(test),
-    );
+    let storms = std::env::var("OMMA_STORMS")
+        .ok()
+        .and_then(|v| v.parse().ok())
+        .unwrap_or(5);
+    let first = seed(test);
     let storm = |seed| StormOptions {
         seed,
         lasts: Duration::from_secs(40),
@@ -132,7 +130,8 @@ async fn nightly_many_subscriptions() -> Result<()> {
 #[ignore = "nightly: repeats a chaos test with more seeds, for a minute each"]
 async fn nightly_many_storms() -> Result<()> {
     let number = |name: &str, default| std::env::var(name).ok().and_then(|v| v.parse().ok()).unwrap_or(default);
-    let (storms, seconds) = (number("OMMA_STORMS", 5), number("OMMA_STORM_SECONDS", 50));
+    let storms = number("OMMA_STORMS", 5);
+    let seconds = number("OMMA_STORM_SECONDS", 50);
     let first = seed("many_storms");
     let path = target_folder()?.join("storms.jsonl");
     let mut failed = Vec::new();
@@ -167,7 +166,8 @@ async fn nightly_many_kills() -> Result<()> {
         .and_then(|v| v.parse().ok())
         .unwrap_or(50);
     let mut seed = seed("many_kills");
-    let (mut kills, mut writes) = (0, 0);
+    let mut kills = 0;
+    let mut writes = 0;
     while kills < wanted {
         let storm = StormOptions {
             seed,

@@ -50,7 +50,8 @@ async fn hits(omma: &Omma, collection: &str, query: Query) -> Result<Vec<Hit>> {
 async fn pages(omma: &Omma, collection: &str) -> Result<Vec<(String, f32)>> {
     let mut all = Vec::new();
     for text in ["zorbix", "Zorbix ship", "a ship", "jpg", "trip 0417"] {
-        let (mut token, first) = (String::new(), all.len());
+        let mut token = String::new();
+        let first = all.len();
         loop {
             let page = omma
                 .search_page(collection, query::text(text, 4), &SearchOptions::default(), &token)
@@ -80,10 +81,8 @@ async fn replicas_groups_and_a_restore_give_the_same_hits() -> Result<()> {
         Cluster::start(ClusterOptions::named("texts")),
         Cluster::start(ClusterOptions::single("texts_single"))
     )?;
-    let (omma, other) = (
-        Omma::connect(three.address()?).await?,
-        Omma::connect(one.address()?).await?,
-    );
+    let omma = Omma::connect(three.address()?).await?;
+    let other = Omma::connect(one.address()?).await?;
     omma.create_collection("photos", None).await?;
     // What is gone must not count, as it would in the statistics of BM25.
     let gone = images()?.into_iter().map(|image| NewImage {

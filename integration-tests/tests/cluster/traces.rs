@@ -102,10 +102,8 @@ fn write_is_whole(spans: &[Span]) -> Result<()> {
     let propose = child(spans, leader, SHARD, "propose")?;
     let append = child(spans, propose, SHARD, "raft append")?;
     // The two followers are a majority, so the write may be answered before the leader's own disk has it.
-    let (queue, fsync) = (
-        only_child(spans, propose, "log queue")?,
-        only_child(spans, propose, "log fsync")?,
-    );
+    let queue = only_child(spans, propose, "log queue")?;
+    let fsync = only_child(spans, propose, "log fsync")?;
     ensure!(
         queue.service == SHARD && fsync.service == SHARD,
         "another process wrote the log"

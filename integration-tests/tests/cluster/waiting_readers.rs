@@ -20,7 +20,9 @@ type Reader = JoinHandle<Result<Response<pb::ListEventsResponse>, Status>>;
 
 /// Subscribes to an embedding, and waits for its first event. Unless it is woken, it ends without one.
 pub(crate) async fn await_event(client: &Client, collection: &str, name: &str, values: Vec<f32>) -> Result<Reader> {
-    let (collection, subscription, mut client) = (collection.to_owned(), name.to_owned(), client.subscriptions());
+    let collection = collection.to_owned();
+    let subscription = name.to_owned();
+    let mut client = client.subscriptions();
     let create = pb::CreateSubscriptionRequest {
         collection: collection.clone(),
         subscription: subscription.clone(),
@@ -77,7 +79,8 @@ async fn only_the_reader_with_an_event_is_woken() -> Result<()> {
         ..ClusterOptions::named("waiting_readers")
     })
     .await?;
-    let (client, mut idle) = (cluster.client()?, Vec::new());
+    let client = cluster.client()?;
+    let mut idle = Vec::new();
     client.create("c", Some(2)).await?;
     for number in 0..IDLE_READERS {
         idle.push(await_event(&client, "c", &format!("idle-{number}"), vec![0.0, 1.0]).await?);

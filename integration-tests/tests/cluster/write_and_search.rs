@@ -41,7 +41,8 @@ async fn altered_copies_find_their_original() -> Result<()> {
     ensure!(client.count("altered").await? == 24);
 
     // The model confuses a few strongly altered drawings. `quality.rs` measures photos.
-    let (mut copies_sent, mut first) = (0, 0);
+    let mut copies_sent = 0;
+    let mut first = 0;
     for (i, original) in originals.iter().enumerate() {
         let copies = [
             ("itself", jpeg(original, 92)?),
@@ -166,7 +167,9 @@ async fn attributes_come_back_as_they_were_sent() -> Result<()> {
 async fn what_is_deleted_or_replaced_is_not_found() -> Result<()> {
     let client = client().await?;
     client.create("gone", Some(3)).await?;
-    let (x, y, z) = (vec![1.0, 0.0, 0.0], vec![0.0, 1.0, 0.0], vec![0.0, 0.0, 1.0]);
+    let x = vec![1.0, 0.0, 0.0];
+    let y = vec![0.0, 1.0, 0.0];
+    let z = vec![0.0, 0.0, 1.0];
     let answer = client
         .store(
             "gone",
@@ -371,7 +374,8 @@ async fn a_session_reads_its_own_writes_every_time() -> Result<()> {
     let mut rng = generator(seed, 0);
     client.create("session", Some(16)).await?;
     for i in 0..150 {
-        let (id, vector) = (format!("i{i}"), unit_vector(&mut rng, 16));
+        let id = format!("i{i}");
+        let vector = unit_vector(&mut rng, 16);
         let stored = client
             .store("session", vec![vector_image(&id, vector.clone())], PATIENCE)
             .await?;
@@ -404,7 +408,8 @@ async fn answers_are_exact_ordered_and_cover_all_groups() -> Result<()> {
         client.store("exact", images, PATIENCE).await?;
     }
     let queries: Vec<_> = (0..20).map(|_| unit_vector(&mut rng, 24)).collect();
-    let (mut right, mut wanted) = (0, 0);
+    let mut right = 0;
+    let mut wanted = 0;
     for query in &queries {
         let found = client.search("exact", by_vector(query), 10).await?;
         let coverage = found.coverage.clone().context("coverage")?;

@@ -23,11 +23,10 @@ const PATIENCE: Duration = Duration::from_secs(600);
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: benchmark of disk usage"]
 async fn overwritten_and_deleted_images_free_their_space() -> Result<()> {
-    let (seed, cluster) = (
-        seed("disk_space"),
-        Cluster::start(ClusterOptions::single("disk_space")).await?,
-    );
-    let (client, data) = (cluster.client()?, cluster.data_folder(0)?);
+    let seed = seed("disk_space");
+    let cluster = Cluster::start(ClusterOptions::single("disk_space")).await?;
+    let client = cluster.client()?;
+    let data = cluster.data_folder(0)?;
     client.create("c", Some(DIMENSION as u32)).await?;
     note!("| MB | records | graphs | journal | Raft log | data folder |");
     write_all(&client, seed, 0).await?;

@@ -32,9 +32,11 @@ async fn leaders_stay_while_nobody_dies() -> Result<()> {
         seed: seed("elections"),
     };
     let ingest = Ingest::begin(&client, &writers);
-    let (before, count) = (terms(&cluster.status().await?), ingest.count());
+    let before = terms(&cluster.status().await?);
+    let count = ingest.count();
     tokio::time::sleep(watch).await;
-    let (after, done) = (terms(&cluster.status().await?), ingest.count() - count);
+    let after = terms(&cluster.status().await?);
+    let done = ingest.count() - count;
     note!(
         "{} elections of 4 groups in {watch:.0?} of load ({done} writes), with nobody harmed",
         after - before

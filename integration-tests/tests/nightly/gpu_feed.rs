@@ -18,7 +18,8 @@ const LEAST_BUSY: f64 = 0.9;
 
 /// Stores so many pictures, in 8 calls at a time.
 async fn ingest(cluster: &Cluster, collection: &str, count: usize) -> Result<()> {
-    let (client, picture) = (cluster.client()?, jpeg(&draw(1, 256, 256), 80)?);
+    let client = cluster.client()?;
+    let picture = jpeg(&draw(1, 256, 256), 80)?;
     client.create(collection, None).await?;
     let batch = |first: usize| {
         (first..first + 32)
@@ -42,13 +43,13 @@ async fn sum(ports: &[&str], name: &str, labels: &[(&str, &str)]) -> Result<f64>
 /// Returns the share of the time of `work` in which the GPU of the only node runs a batch.
 async fn busy(cluster: &Cluster, what: &str, work: impl Future<Output = Result<()>>) -> Result<f64> {
     let counters = async || anyhow::Ok(cluster.status().await?.nodes.remove(0).encoder.unwrap_or_default());
-    let (before, begun) = (counters().await?, Instant::now());
+    let before = counters().await?;
+    let begun = Instant::now();
     work.await?;
-    let (after, seconds) = (counters().await?, begun.elapsed().as_secs_f64());
-    let (batches, pictures) = (
-        (after.batches - before.batches) as f64,
-        (after.images_encoded - before.images_encoded) as f64,
-    );
+    let after = counters().await?;
+    let seconds = begun.elapsed().as_secs_f64();
+    let batches = (after.batches - before.batches) as f64;
+    let pictures = (after.images_encoded - before.images_encoded) as f64;
     // The built-in model runs twice on each picture.
     let views = 2.0 * pictures;
     let busy = batches * BATCH_TIME.as_secs_f64() / seconds;
@@ -101,9 +102,11 @@ async fn equal_nodes_keep_their_pictures_until_an_encoder_node_joins() -> Result
                 sum(ports, "omma_encoder_offloaded_total", &[("outcome", "done")]).await?,
             ))
         };
-        let (before, begun) = (counters().await?, Instant::now());
+        let before = counters().await?;
+        let begun = Instant::now();
         ingest(&cluster, collection, count).await?;
-        let (after, rate) = (counters().await?, count as f64 / begun.elapsed().as_secs_f64());
+        let after = counters().await?;
+        let rate = count as f64 / begun.elapsed().as_secs_f64();
         // The built-in model runs twice on each picture.
         let [here, sent] = [after.0 - before.0, after.1 - before.1].map(|runs| runs / (2 * count) as f64);
         note!("{collection}: {rate:.0} pictures a second; {sent:.2} offloaded; {here:.2} run on shard nodes");

@@ -54,7 +54,8 @@ fn measure(photos: &Path, address: &str) -> Result<Vec<f64>> {
 }
 
 fn files(folder: &Path) -> Result<Vec<String>> {
-    let (mut files, mut folders) = (Vec::new(), vec![folder.to_owned()]);
+    let mut files = Vec::new();
+    let mut folders = vec![folder.to_owned()];
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(&folder)? {
             let path = entry?.path();

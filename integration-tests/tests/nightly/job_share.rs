@@ -31,7 +31,8 @@ const MOST_SLOWDOWN: f64 = 2.0;
 
 /// Adds a model to the pictures, and drops it again. Returns the job's images per second.
 async fn job_rate(omma: &Omma, client: &Client) -> Result<f64> {
-    let (id, begun) = (client.add_model("pictures", MODEL, false).await?, Instant::now());
+    let id = client.add_model("pictures", MODEL, false).await?;
+    let begun = Instant::now();
     let job = client.wait_for_job(id, PATIENCE).await?;
     ensure!(job.state() == JobState::Done, "{job:?}");
     let rate = job.done_count as f64 / begun.elapsed().as_secs_f64();
@@ -46,7 +47,8 @@ async fn beside_searches<T>(
     target: &Target,
     work: impl Future<Output = T>,
 ) -> Result<(T, f64, Duration)> {
-    let (times, begun) = (std::cell::RefCell::new(Vec::new()), Instant::now());
+    let times = std::cell::RefCell::new(Vec::new());
+    let begun = Instant::now();
     let ended = std::cell::Cell::new(false);
     let search = async |_| {
         while !ended.get() {
@@ -79,8 +81,10 @@ async fn a_job_keeps_a_fifth_of_its_rate_and_searches_take_at_most_twice_as_long
         std::fs::read_to_string("/proc/loadavg")?.trim()
     );
     let cluster = Cluster::start(ClusterOptions::single("job_share")).await?;
-    let (omma, client) = (Omma::connect(cluster.address()?).await?, cluster.client()?);
-    let (picture, mut rng) = (jpeg(&draw(1, 400, 300), 90)?, generator(1, 0));
+    let omma = Omma::connect(cluster.address()?).await?;
+    let client = cluster.client()?;
+    let picture = jpeg(&draw(1, 400, 300), 90)?;
+    let mut rng = generator(1, 0);
     for (collection, dimension) in [("pictures", None), ("picture", None), ("embedding", Some(512))] {
         client.create(collection, dimension).await?;
     }
@@ -98,7 +102,8 @@ async fn a_job_keeps_a_fifth_of_its_rate_and_searches_take_at_most_twice_as_long
     }
     omma.load_model(MODEL, &[], |_| {}).await?;
 
-    let (idle, mut is_kept) = (job_rate(&omma, &client).await?, true);
+    let idle = job_rate(&omma, &client).await?;
+    let mut is_kept = true;
     note!("the job alone: {idle:.1} images a second");
     note!("| searches by | a second | p99 | ratio | the job's images a second | share |");
     note!("|---|---|---|---|---|---|");
@@ -110,7 +115,8 @@ async fn a_job_keeps_a_fifth_of_its_rate_and_searches_take_at_most_twice_as_long
         let ((), rate_alone, p99_alone) =
             beside_searches(&client, by, &target, tokio::time::sleep(SEARCH_TIME)).await?;
         let (busy, rate, p99) = beside_searches(&client, by, &target, job_rate(&omma, &client)).await?;
-        let (busy, ratio) = (busy?, p99.div_duration_f64(p99_alone));
+        let busy = busy?;
+        let ratio = p99.div_duration_f64(p99_alone);
         note!(
             "| {by} | {rate_alone:.0} → {rate:.0} | {p99_alone:.1?} → {p99:.1?} | {ratio:.2} | {busy:.1} | {:.2} |",
             busy / idle

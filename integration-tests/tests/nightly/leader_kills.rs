@@ -164,11 +164,10 @@ async fn writes_resume_after_the_leader_is_killed() -> Result<()> {
     cluster.wait_converged(PATIENCE * 2).await?;
 
     gaps.sort();
-    let (median, worst) = (percentile(&gaps, 50), percentile(&gaps, 100));
-    let (answered, failed) = (
-        counts.answered.load(Ordering::Relaxed),
-        counts.failed.load(Ordering::Relaxed),
-    );
+    let median = percentile(&gaps, 50);
+    let worst = percentile(&gaps, 100);
+    let answered = counts.answered.load(Ordering::Relaxed);
+    let failed = counts.failed.load(Ordering::Relaxed);
     note!(
         "{kills} kills of a leader: writes resumed after {median:.2?} (median), {:.2?} (90 %), \
          {worst:.2?} (longest)",

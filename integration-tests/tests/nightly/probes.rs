@@ -129,10 +129,8 @@ impl Watched {
             .zip(&before)
             .map(|(k, n)| k.seen().split_off(*n))
             .collect();
-        let (answered, failed) = (
-            searches.answered.load(Ordering::Relaxed),
-            searches.failed.load(Ordering::Relaxed),
-        );
+        let answered = searches.answered.load(Ordering::Relaxed);
+        let failed = searches.failed.load(Ordering::Relaxed);
         ensure!(answered > 0, "{what}: no search was answered");
         note!(
             "| {what} | {} | {failed} of {} |",

@@ -21,11 +21,10 @@ const PATIENCE: Duration = Duration::from_secs(900);
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: benchmark of the CPU time of updates"]
 async fn an_update_costs_at_most_a_fifth_of_storing_an_embedding() -> Result<()> {
-    let (seed, cluster) = (
-        seed("update_cost"),
-        &Cluster::start(ClusterOptions::single("update_cost")).await?,
-    );
-    let (client, omma) = (cluster.client()?, &Omma::connect(cluster.address()?).await?);
+    let seed = seed("update_cost");
+    let cluster = &Cluster::start(ClusterOptions::single("update_cost")).await?;
+    let client = cluster.client()?;
+    let omma = &Omma::connect(cluster.address()?).await?;
     client.create("c", Some(DIMENSION as u32)).await?;
     let image = |i: usize| NewImage {
         attributes: [
@@ -65,10 +64,8 @@ async fn an_update_costs_at_most_a_fifth_of_storing_an_embedding() -> Result<()>
         });
     let by_ids = cost(cluster, "a new price, by ids", batches).await?;
     let job = async {
-        let (filter, set) = (
-            Some(filter::parse("price >= 1000")?),
-            [("price".into(), integer(5))].into(),
-        );
+        let filter = Some(filter::parse("price >= 1000")?);
+        let set = [("price".into(), integer(5))].into();
         let request = UpdateMatchingImagesRequest {
             collection: "c".into(),
             filter,
@@ -93,9 +90,11 @@ async fn an_update_costs_at_most_a_fifth_of_storing_an_embedding() -> Result<()>
 /// The servers' CPU seconds for `work`, including what it leaves to the indexes. Prints a row of the table.
 async fn cost(cluster: &Cluster, name: &str, work: impl Future<Output = Result<()>>) -> Result<f64> {
     let cpu = || metric(cluster, "omma_process_cpu_seconds_total");
-    let (before, begun) = (cpu().await?, Instant::now());
+    let before = cpu().await?;
+    let begun = Instant::now();
     work.await?;
-    let (seconds, acknowledged) = (begun.elapsed().as_secs_f64(), cpu().await? - before);
+    let seconds = begun.elapsed().as_secs_f64();
+    let acknowledged = cpu().await? - before;
     while metric(cluster, "omma_index_unindexed_images").await? > 0.0 {
         ensure!(begun.elapsed() < PATIENCE, "the images are not indexed");
         // Asking more often would add to the cost.

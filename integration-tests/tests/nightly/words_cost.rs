@@ -64,11 +64,10 @@ async fn fill(cluster: &Cluster, omma: &Omma, seed: u64, count: u64) -> Result<(
     }
     let looks = Vec::from_iter((0..1000).map(|n| unit_vector(&mut generator(!seed, n), things[0].len())));
     let image = |n: u64| {
-        let ((thing, title), rng) = (title(seed, n), &mut generator(seed ^ 1, n));
-        let ([a, b, c], share) = (
-            [(); 3].map(|()| &looks[rng.random_range(0..looks.len())]),
-            rng.random_range(0.1..0.6),
-        );
+        let (thing, title) = title(seed, n);
+        let rng = &mut generator(seed ^ 1, n);
+        let [a, b, c] = [(); 3].map(|()| &looks[rng.random_range(0..looks.len())]);
+        let share = rng.random_range(0.1..0.6);
         let values = (0..a.len()).map(|at| share * things[thing][at] + a[at] + 0.6 * b[at] + 0.4 * c[at]);
         let mut image = image_from_embedding(format!("shop/{}/IMG_{n:07}.jpg", n % 500), values.collect());
         image.attributes.insert("title".into(), string(title));
@@ -90,10 +89,8 @@ async fn fill(cluster: &Cluster, omma: &Omma, seed: u64, count: u64) -> Result<(
 #[ignore = "nightly: benchmark of keyword search in a million images"]
 async fn looking_at_titles_costs_at_most_half_as_much_again() -> Result<()> {
     let count = std::env::var("OMMA_IMAGES").map_or(Ok(1_000_000), |count| count.parse())?;
-    let (seed, cluster) = (
-        seed("words_cost"),
-        &Cluster::start(ClusterOptions::single("words_cost")).await?,
-    );
+    let seed = seed("words_cost");
+    let cluster = &Cluster::start(ClusterOptions::single("words_cost")).await?;
     let omma = &Omma::connect(cluster.address()?).await?;
     omma.load_model(MODEL, &[], |_| {}).await?;
     let fields = vec![Field {

@@ -24,9 +24,11 @@ pub fn derive(config: &mut Config, files: &FileDescriptorSet) {
         .flat_map(|file| &file.message_type)
         .map(|m| (m.name(), m))
         .collect();
-    let (read, written) = (reachable(&messages, "Request"), reachable(&messages, "Response"));
+    let read = reachable(&messages, "Request");
+    let written = reachable(&messages, "Response");
     for name in read.union(&written) {
-        let (path, is_read) = (format!(".omma.v1.{name}"), read.contains(name));
+        let path = format!(".omma.v1.{name}");
+        let is_read = read.contains(name);
         config.message_attribute(&path, "#[derive(schemars::JsonSchema)]");
         if written.contains(name) {
             config.message_attribute(&path, "#[derive(serde::Serialize)]");
@@ -66,7 +68,9 @@ fn reachable<'a>(messages: &BTreeMap<&'a str, &'a DescriptorProto>, end: &str) -
 }
 
 fn attributes(message: &str, field: &FieldDescriptorProto, is_read: bool) -> Vec<String> {
-    let (name, kind, is_list) = (field.name(), type_name(field), field.label() == Label::Repeated);
+    let name = field.name();
+    let kind = type_name(field);
+    let is_list = field.label() == Label::Repeated;
     let serde = |attribute: &str| format!("#[serde({attribute})]");
     let form = |form: &str| serde(&format!("with = \"crate::json::{form}\""));
     let omitted_if = |test: &str| serde(&format!("default, skip_serializing_if = \"{test}\""));

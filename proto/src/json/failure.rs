@@ -27,7 +27,8 @@ pub struct FieldFailure {
 
 impl From<&Status> for Failure {
     fn from(status: &Status) -> Self {
-        let (details, mut code) = (status.get_error_details(), String::new());
+        let details = status.get_error_details();
+        let mut code = String::new();
         for letter in format!("{:?}", Code::from(status.code)).chars() {
             code.extend((letter.is_uppercase() && !code.is_empty()).then_some('_'));
             code.push(letter.to_ascii_uppercase());
@@ -83,7 +84,8 @@ impl Failure {
 fn json_path(path: &str) -> String {
     // Keys of maps are the user's, and stay as they are.
     let (path, key) = path.split_at(path.find("[\"").unwrap_or(path.len()));
-    let (mut names, mut parent) = (Vec::new(), "");
+    let mut names = Vec::new();
+    let mut parent = "";
     for segment in path.split('.') {
         let (name, index) = segment.split_at(segment.find('[').unwrap_or(segment.len()));
         let (renamed, replaces_parent) = match (parent, name) {

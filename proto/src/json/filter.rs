@@ -23,10 +23,8 @@ impl JsonSchema for Filter {
     }
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        let (filters, value) = (
-            generator.subschema_for::<Vec<Self>>(),
-            generator.subschema_for::<AttributeValue>(),
-        );
+        let filters = generator.subschema_for::<Vec<Self>>();
+        let value = generator.subschema_for::<AttributeValue>();
         json_schema!({
             "description": "A text, or an object with one of text, ids, all_of, any_of and not. Parameters are for each $name of its text.",
             "anyOf": [
@@ -141,7 +139,8 @@ impl<'de> Visitor<'de> for FilterVisitor<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<Filter, A::Error> {
-        let (mut filter, part) = (Filter::default(), Counted(self.0, self));
+        let mut filter = Filter::default();
+        let part = Counted(self.0, self);
         let list = |object: &mut A| {
             object
                 .next_value_seed(Counted(self.0, ListVisitor(part)))

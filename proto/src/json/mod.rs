@@ -111,13 +111,11 @@ mod tests {
             replicas: vec![replica],
             ..Default::default()
         };
-        let (group, took) = (
-            json!(group),
-            Some(prost_types::Duration {
-                seconds: 1,
-                nanos: 500_000_000,
-            }),
-        );
+        let group = json!(group);
+        let took = Some(prost_types::Duration {
+            seconds: 1,
+            nanos: 500_000_000,
+        });
         assert_eq!(group["agreement"], "catching_up");
         assert_eq!(
             [&group["replicas"][0]["node_id"], &group["replicas"][0]["digest"]],

@@ -31,7 +31,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         runtime_library: Some(library),
         ..EncoderConfig::default()
     };
-    let (mut pictures, mut texts) = (Vec::new(), None);
+    let mut pictures = Vec::new();
+    let mut texts = None;
     while let Some(argument) = arguments.next() {
         match argument.as_str() {
             "--list" => {
@@ -45,7 +46,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     let encoder = Encoder::start(config)?;
     eprintln!("{:?}", encoder.default_model().info());
-    let (runtime, model) = (tokio::runtime::Runtime::new()?, encoder.default_model());
+    let runtime = tokio::runtime::Runtime::new()?;
+    let model = encoder.default_model();
     let Some(texts) = texts else {
         return runtime.block_on(embed(&encoder, pictures, &out));
     };
@@ -58,7 +60,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 }
 
 async fn embed(encoder: &Encoder, pictures: Vec<String>, out: &Path) -> Result<(), Box<dyn std::error::Error>> {
-    let (mut names, mut errors, mut rows) = (Vec::new(), Vec::new(), Vec::new());
+    let mut names = Vec::new();
+    let mut errors = Vec::new();
+    let mut rows = Vec::new();
     let begin = Instant::now();
     let mut answers = stream::iter(pictures)
         .map(|path| async move {

@@ -19,10 +19,8 @@ async fn main() -> Result<()> {
     let [_, folder, precision] =
         <[String; 3]>::try_from(Vec::from_iter(std::env::args())).map_err(|_| "see the source")?;
     let queries: Value = serde_json::from_reader(std::io::stdin())?;
-    let (model, runtime_library) = (
-        ModelSource::Directory(folder.into()),
-        Some(omma_common::fetch::onnxruntime()?),
-    );
+    let model = ModelSource::Directory(folder.into());
+    let runtime_library = Some(omma_common::fetch::onnxruntime()?);
     let precision = Some(precision.parse()?);
     let config = EncoderConfig {
         model,
@@ -31,7 +29,8 @@ async fn main() -> Result<()> {
         device: Device::Cpu,
         ..EncoderConfig::default()
     };
-    let (begun, cpu) = (Instant::now(), cpu_seconds());
+    let begun = Instant::now();
+    let cpu = cpu_seconds();
     let encoder = Encoder::start(config)?;
     let start = json!({ "seconds": begun.elapsed().as_secs_f64(), "cpu_seconds": cpu_seconds() - cpu });
     let deadline = || Deadline::after(Duration::from_secs(60));
@@ -73,9 +72,11 @@ async fn main() -> Result<()> {
 }
 
 async fn measure(queries: &Value, embed: impl AsyncFn(&str) -> Result<Vec<f32>>) -> Result<Value> {
-    let (mut embeddings, mut costs) = (Vec::new(), [Vec::new(), Vec::new()]);
+    let mut embeddings = Vec::new();
+    let mut costs = [Vec::new(), Vec::new()];
     for query in queries.as_array().into_iter().flatten().filter_map(Value::as_str) {
-        let (begun, cpu) = (Instant::now(), cpu_seconds());
+        let begun = Instant::now();
+        let cpu = cpu_seconds();
         embeddings.push(embed(query).await?);
         costs[0].push(cpu_seconds() - cpu);
         costs[1].push(begun.elapsed().as_secs_f64());

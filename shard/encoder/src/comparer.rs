@@ -134,7 +134,8 @@ impl Comparer {
         client: u64,
         deadline: Deadline,
     ) -> Answer {
-        let (flow, (answer, answered)) = (Flow { client, urgent: true }, oneshot::channel());
+        let flow = Flow { client, urgent: true };
+        let (answer, answered) = oneshot::channel();
         let bytes = thumbnail.len() + candidates.iter().map(|one| one.thumbnail.len()).sum::<usize>();
         self.queue.forget(|call| call.answer.is_closed());
         // However large a call is, it can be admitted, and leaves room for another.

@@ -178,16 +178,14 @@ impl Encoder {
     /// # Errors
     /// If the model cannot be used.
     pub fn load(&self, source: &ModelSource) -> Result<LoadedModel, ApiError> {
-        let (
-            Inner {
-                config,
-                runtime,
-                default_model,
-                requests,
-                jobs,
-            },
-            model,
-        ) = (&*self.0, Model::read(source)?);
+        let Inner {
+            config,
+            runtime,
+            default_model,
+            requests,
+            jobs,
+        } = &*self.0;
+        let model = Model::read(source)?;
         if model.is_same_space(&default_model.0.model) {
             return Ok(default_model.clone());
         }
@@ -202,7 +200,8 @@ impl Encoder {
     /// # Errors
     /// If the model's files are unusable.
     pub fn memory_needed(&self, source: &ModelSource) -> Result<u64, ApiError> {
-        let (config, footprint) = (&self.0.config, Footprint::of(source, &self.0.config)?);
+        let config = &self.0.config;
+        let footprint = Footprint::of(source, &self.0.config)?;
         // The sizes come first, since reading a model takes memory itself.
         let may_be_default = Footprint::of(&config.model, config).is_ok_and(|own| own.pictures == footprint.pictures);
         let is_default = may_be_default && Model::read(source)?.is_same_space(&self.default_model().0.model);

@@ -115,7 +115,8 @@ impl LoadedModel {
             0 => usual,
             given => given,
         };
-        let (gpu_batch, cpu_batch) = (batch_or(CUDA_BATCH), batch_or(1));
+        let gpu_batch = batch_or(CUDA_BATCH);
+        let cpu_batch = batch_or(1);
         let device = if config.device == Device::Auto {
             Device::Cuda(0)
         } else {
@@ -147,7 +148,8 @@ impl LoadedModel {
             calibration: Calibration::of(&model).map_err(|problem| unusable_model(&model.name, problem))?,
         };
         report(&info, config.device, device)?;
-        let (preprocessing, shared_cores) = (model.preprocessing.clone(), gpu.is_err());
+        let preprocessing = model.preprocessing.clone();
+        let shared_cores = gpu.is_err();
         let max_batch = if shared_cores { cpu_batch } else { gpu_batch };
         let tried = KnownAnswer::of(&mut first, &preprocessing).map_err(|problem| unusable_model(&model.name, problem));
         let (known_answer, latency) = tried.map(|(known, took)| (known, took.as_secs_f64()))?;
@@ -159,7 +161,8 @@ impl LoadedModel {
             .as_mut()
             .ok()
             .and_then(|(gpu, test)| Speed::of(gpu.as_mut(), preprocessing.bytes(), test.batch).ok());
-        let (speed, dimension) = (on_gpu.unwrap_or(speed_on_cpu), dimension as usize);
+        let speed = on_gpu.unwrap_or(speed_on_cpu);
+        let dimension = dimension as usize;
         let setup = ModelSetup {
             preprocessing,
             dimension,
@@ -268,10 +271,8 @@ impl Drop for Loaded {
     /// Frees the memory on another thread: that takes long, and an async task may have held the last clone.
     fn drop(&mut self) {
         let threads = [self.for_requests.stop(), self.for_jobs.stop()];
-        let (texts, gpu) = (
-            std::mem::replace(&mut self.texts, TextEncoder::Missing(no_encoder(String::new()))),
-            self.gpu.take(),
-        );
+        let texts = std::mem::replace(&mut self.texts, TextEncoder::Missing(no_encoder(String::new())));
+        let gpu = self.gpu.take();
         // Without a thread, the closure is dropped here, and the model with it.
         let _ = std::thread::Builder::new()
             .name("omma-unload".to_owned())

@@ -147,7 +147,8 @@ impl Model {
             Ok(graph) => (OnnxGraph::File(graph), layout::preprocessing(directory)?),
             Err(no_export) => {
                 let transformer = Transformer::open(directory).map_err(|e| unusable_model(&name, e))?;
-                let (transformer, preprocessing) = (transformer.ok_or(no_export)?, layout::preprocessing(directory)?);
+                let transformer = transformer.ok_or(no_export)?;
+                let preprocessing = layout::preprocessing(directory)?;
                 let (width, height) = preprocessing.output().unwrap_or_default();
                 (
                     OnnxGraph::Built(transformer, Tower::Pictures(width, height)),

@@ -29,7 +29,8 @@ impl KnownAnswer {
         let (width, height) = steps.output().unwrap_or_default();
         let planes = Vec::from_iter(sample([3, height as usize, width as usize], 1));
         let byte = |at: usize| (128.0 + 100.0 * planes[at % 3 * (planes.len() / 3) + at / 3]) as u8;
-        let (pixels, mut numbers) = (Bytes::from_iter((0..planes.len()).map(byte)), Vec::new());
+        let pixels = Bytes::from_iter((0..planes.len()).map(byte));
+        let mut numbers = Vec::new();
         steps.normalise(&pixels, &mut numbers);
         let begun = Instant::now();
         Ok((
@@ -120,14 +121,12 @@ impl Encoder {
     /// # Errors
     /// If the pixels do not fit the model; else as [`Encoder::encode`].
     pub async fn infer(&self, inference: Inference, model: &LoadedModel) -> Result<Vec<f32>, ApiError> {
-        let (pipeline, queue) = (
-            if inference.is_of_job {
-                &self.0.jobs
-            } else {
-                &self.0.requests
-            },
-            model.queue(inference.is_of_job),
-        );
+        let pipeline = if inference.is_of_job {
+            &self.0.jobs
+        } else {
+            &self.0.requests
+        };
+        let queue = model.queue(inference.is_of_job);
         pipeline.infer(inference, queue).await
     }
 }

@@ -240,15 +240,11 @@ impl Pipeline {
             .urgent
             .then(|| LatestStart::admit(deadline, wait(), work()))
             .transpose()?;
-        let (_place, _bytes) = (
-            self.pictures.take(flow, 1)?,
-            self.waiting_bytes.take(flow, picture.len())?,
-        );
+        let _place = self.pictures.take(flow, 1)?;
+        let _bytes = self.waiting_bytes.take(flow, picture.len())?;
         let (answer, answered) = oneshot::channel();
-        let (_announced, queued_at) = (
-            models.iter().map(|model| model.announce(flow)).collect(),
-            Instant::now(),
-        );
+        let _announced = models.iter().map(|model| model.announce(flow)).collect();
+        let queued_at = Instant::now();
         let ticket = Ticket {
             lane,
             models,
@@ -285,20 +281,16 @@ impl Pipeline {
         if pixels.len() != model.setup.preprocessing.bytes() {
             return Err(ApiError::field("pixels", "do not have the size that the model takes"));
         }
-        let (lane, _place) = (
-            Lane {
-                flow,
-                models: model.lane,
-            },
-            self.pictures.take(flow, 1)?,
-        );
-        let ((answer, answered), order) = (
-            oneshot::channel(),
-            Order {
-                framings: Vec::new(),
-                options: Options::default(),
-            },
-        );
+        let lane = Lane {
+            flow,
+            models: model.lane,
+        };
+        let _place = self.pictures.take(flow, 1)?;
+        let (answer, answered) = oneshot::channel();
+        let order = Order {
+            framings: Vec::new(),
+            options: Options::default(),
+        };
         let models = vec![Arc::clone(model)];
         model.dispatch(Decoded {
             inputs: [Input {

@@ -137,13 +137,12 @@ async fn the_compact_model_has_a_space_of_its_own() {
         ),
         (COMPACT_SPACE, 512)
     );
-    let (mut near, mut far) = (Vec::new(), Vec::new());
+    let mut near = Vec::new();
+    let mut far = Vec::new();
     for encoder in [encoder(), &compact] {
         let encode = |seed, format| encoder.embed(picture(seed, format));
-        let (png, bmp) = (
-            encode(1, ImageFormat::Png).await.unwrap(),
-            encode(1, ImageFormat::Bmp).await.unwrap(),
-        );
+        let png = encode(1, ImageFormat::Png).await.unwrap();
+        let bmp = encode(1, ImageFormat::Bmp).await.unwrap();
         near.push(cosine(&png, &bmp));
         far.push(cosine(&png, &encode(9, ImageFormat::Png).await.unwrap()));
     }
@@ -161,7 +160,9 @@ async fn the_compact_model_has_a_space_of_its_own() {
             .embedding
             .unwrap()
     };
-    let (dog, puppy, ship) = (embed("a dog").await, embed("a puppy").await, embed("a ship").await);
+    let dog = embed("a dog").await;
+    let puppy = embed("a puppy").await;
+    let ship = embed("a ship").await;
     assert!(dog.len() == 512 && cosine(&dog, &puppy) > cosine(&dog, &ship));
 }
 

@@ -84,7 +84,8 @@ pub(super) fn open_tower(
     how: Execution,
     shares_graph: bool,
 ) -> Option<Result<TextTower, Problem>> {
-    let ((graph, files), (width, height)) = (tower(model, shares_graph)?, model.preprocessing.output()?);
+    let (graph, files) = tower(model, shares_graph)?;
+    let (width, height) = model.preprocessing.output()?;
     Some(TextTower::open(
         runtime,
         &graph,

@@ -98,7 +98,8 @@ impl Transformer {
     /// # Errors
     /// If a tensor is missing, or has a shape that does not fit the architecture.
     pub(crate) fn graph(&self, tower: Tower, precision: Precision) -> Result<BuiltGraph, Problem> {
-        let (layers, architecture) = (Layers::new(self, tower, precision), self.architecture());
+        let layers = Layers::new(self, tower, precision);
+        let architecture = self.architecture();
         match tower {
             Tower::Pictures(width, height) => pictures::graph(layers, architecture, [height as usize, width as usize]),
             Tower::Texts => texts::graph(layers, architecture),

@@ -106,7 +106,8 @@ mod tests {
             .flat_map(|cores| (1..9).map(move |n| (cores, n)))
         {
             let each = share(cores, builders) as f64 / (second + rest(cores, builders, second)).as_secs_f64();
-            let (all, quarter) = (each * builders as f64, cores as f64 / 4.0);
+            let all = each * builders as f64;
+            let quarter = cores as f64 / 4.0;
             assert!(
                 all > quarter / 2.0 && all < quarter + 1e-6,
                 "{builders} builders on {cores} cores use {all}"

@@ -67,7 +67,8 @@ pub(crate) fn write(
 }
 
 fn write_segment(segment: &Segment, out: &mut Output<impl Write>) -> std::io::Result<()> {
-    let ((graph, linked, count, builder), rows) = (segment.save().map_err(std::io::Error::other)?, &segment.rows);
+    let (graph, linked, count, builder) = segment.save().map_err(std::io::Error::other)?;
+    let rows = &segment.rows;
     out.list(
         if let Codec::Codes(of) = &rows.codec {
             &of.centre
@@ -128,7 +129,8 @@ pub(crate) fn read(export: impl Read, config: &IndexConfig) -> Result<(Vec<Arc<S
         return Err(damaged("an invalid measurement"));
     };
     // Earlier checkpoints lack the fringe. None has the queries, so that no query is familiar after a restart.
-    let (fringe, familiar) = (later.first().copied().unwrap_or(far), 0.0);
+    let fringe = later.first().copied().unwrap_or(far);
+    let familiar = 0.0;
     let efforts = Efforts {
         target,
         near,
@@ -160,7 +162,9 @@ fn read_segment(input: &mut Input<impl Read>, config: &IndexConfig) -> Result<Se
         centre if centre.len() == config.dimension && centre.iter().all(|x| x.abs() < 2.0) => Codec::codes(centre),
         _ => return Err(damaged("an invalid centre")),
     });
-    let (count, linked, mut buffer) = (input.large()?, input.large()?, vec![0; row_bytes(rows.codec.widths())]);
+    let count = input.large()?;
+    let linked = input.large()?;
+    let mut buffer = vec![0; row_bytes(rows.codec.widths())];
     (0..count).try_for_each(|_| read_row(input, &mut buffer, &rows))?;
     let entry = input.list(u32::from_le_bytes)?.pop();
     let copies = input
@@ -196,10 +200,8 @@ fn read_segment(input: &mut Input<impl Read>, config: &IndexConfig) -> Result<Se
 fn read_row(input: &mut Input<impl Read>, buffer: &mut [u8], rows: &Rows) -> Result<(), IndexError> {
     input.0.read_exact(buffer).map_err(damaged)?;
     let mut input = Input(&*buffer);
-    let (key, scales) = (
-        u64::from_le_bytes(input.array()?),
-        [input.array()?, input.array()?].map(f32::from_le_bytes),
-    );
+    let key = u64::from_le_bytes(input.array()?);
+    let scales = [input.array()?, input.array()?].map(f32::from_le_bytes);
     let (high, low) = signed(input.0).split_at(rows.codec.widths().0);
     let is_valid =
         scales.iter().all(|scale| (0.0..1e3).contains(scale)) && rows.append(key, &Row { high, low, scales });
@@ -240,7 +242,8 @@ impl<R: Read> Input<R> {
     fn list<T, const N: usize>(&mut self, item: impl Fn([u8; N]) -> T) -> Result<Vec<T>, IndexError> {
         const AT_ONCE: usize = 1 << 14;
         // A vector that grows may take twice its size. Pages that stay empty take nothing.
-        let (count, mut buffer) = (self.large()?, Vec::new());
+        let count = self.large()?;
+        let mut buffer = Vec::new();
         let mut items = Vec::with_capacity(count.min(1 << 26));
         while items.len() < count {
             buffer.resize((count - items.len()).min(AT_ONCE), [0; N]);

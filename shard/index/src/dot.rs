@@ -6,7 +6,8 @@
 /// bits between machines: never let replicated state depend on them.
 pub fn dot(a: &[f32], b: &[f32]) -> f32 {
     let n = a.len().min(b.len());
-    let (a, b) = (&a[..n], &b[..n]);
+    let a = &a[..n];
+    let b = &b[..n];
     #[cfg(target_arch = "x86_64")]
     if is_x86_feature_detected!("avx2") && is_x86_feature_detected!("fma") {
         // SAFETY: the processor has AVX2 and FMA, which is all that the function asks for.

@@ -86,7 +86,8 @@ impl LiveIndex {
     }
 
     fn of(config: IndexConfig, segments: Vec<Arc<Segment>>, tuner: Tuner) -> Self {
-        let (times, (worker, successor)) = (Mutex::new((Instant::now(), Instant::now())), Default::default());
+        let times = Mutex::new((Instant::now(), Instant::now()));
+        let (worker, successor) = Default::default();
         Self {
             config,
             segments: Arc::new(segments).into(),
@@ -117,7 +118,8 @@ impl LiveIndex {
     pub fn insert_all<'a>(&self, key: u64, embeddings: impl IntoIterator<Item = &'a [f32]>) {
         self.seal_if_full(key);
         let segments = self.segments.read();
-        let (greatest, last) = (greatest_key(&segments), &segments[segments.len() - 1]);
+        let greatest = greatest_key(&segments);
+        let last = &segments[segments.len() - 1];
         let known = segment_of(&segments, key).map_or(0, |segment| segment.rows.find(key).len());
         for embedding in embeddings.into_iter().skip(known) {
             if let Err(why) = validate(embedding, self.config.dimension) {
@@ -167,7 +169,9 @@ impl LiveIndex {
             return Ok(Vec::new());
         }
         activity::note_search();
-        let (segments, efforts, familiar) = (&self.segments(), self.efforts(), &self.familiar());
+        let segments = &self.segments();
+        let efforts = self.efforts();
+        let familiar = &self.familiar();
         let search = Search {
             config: &self.config,
             segments,
@@ -190,7 +194,8 @@ impl LiveIndex {
         let (_worker, segments, mut left, mut is_publishing) = (self.worker.lock(), self.segments(), max, false);
         for (number, segment) in (1..).zip(segments.iter()) {
             left -= segment.link(&self.config, left)?;
-            let (is_sealed, before) = (number < segments.len(), segment.graph().rows());
+            let is_sealed = number < segments.len();
+            let before = segment.graph().rows();
             // All rows are checked for each graph, and searches scan those that it lacks. A bulk load needs only its last graph.
             let lacking = match segment.unlinked(&self.config) {
                 0 if is_sealed => 1,
@@ -251,7 +256,8 @@ impl LiveIndex {
 
     /// Current sizes.
     pub fn stats(&self) -> IndexStats {
-        let (segments, unindexed) = (self.segments(), self.unindexed());
+        let segments = self.segments();
+        let unindexed = self.unindexed();
         IndexStats {
             graph: rows_of(&segments).saturating_sub(unindexed),
             unindexed,

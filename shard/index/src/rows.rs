@@ -75,12 +75,15 @@ impl Rows {
     /// Appends a row of this codec; otherwise like [`Rows::push`].
     pub(crate) fn append(&self, key: u64, row: &Row) -> bool {
         let _writer = self.writer.lock();
-        let ((high, low), len, last) = (self.widths, self.len(), self.keys().map(|keys| *keys.end()));
+        let (high, low) = self.widths;
+        let len = self.len();
+        let last = self.keys().map(|keys| *keys.end());
         assert_eq!((row.high.len(), row.low.len()), self.widths, "a row of another codec");
         if last > Some(key) {
             return false;
         }
-        let ((number, at), stride) = (locate(len), high + SCALES_BYTES);
+        let (number, at) = locate(len);
+        let stride = high + SCALES_BYTES;
         let rows = FIRST_CHUNK_ROWS << number;
         let chunk = self.chunks[number].get_or_init(|| {
             Box::new(Chunk {
@@ -162,7 +165,9 @@ impl Rows {
     /// A row's high bytes with its scales, and its low bytes.
     #[inline(always)]
     fn bytes(&self, row: usize) -> (&[i8], &[i8]) {
-        let ((chunk, at), high, low) = (self.locate(row), self.widths.0 + SCALES_BYTES, self.widths.1);
+        let (chunk, at) = self.locate(row);
+        let high = self.widths.0 + SCALES_BYTES;
+        let low = self.widths.1;
         // SAFETY: rows before `len` are written, and never again.
         unsafe {
             (

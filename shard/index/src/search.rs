@@ -111,18 +111,18 @@ impl Search<'_> {
         embedding: &[f32],
         mut exact: impl FnMut(&[u64]) -> Result<Vec<Option<f32>>, E>,
     ) -> Result<Found, E> {
-        let (probe, SearchOptions { k, .. }) = (Probe::new(embedding), self.options);
+        let probe = Probe::new(embedding);
+        let SearchOptions { k, .. } = self.options;
         let targets = Vec::from_iter(self.segments.iter().map(|segment| Target::new(segment, &probe)));
         let mut sources = Vec::from_iter(targets.iter().flat_map(|target| target.sources(self)));
-        let (all_rows, mut state) = (sources.iter().map(Source::rows).sum::<usize>(), State::default());
+        let all_rows = sources.iter().map(Source::rows).sum::<usize>();
+        let mut state = State::default();
         let mut effort = Effort::new(&self.efforts, &self.options, all_rows);
         sources
             .iter_mut()
             .for_each(|source| source.widen(self, &effort, None, &mut state.unread));
-        let (mut line, likeness) = (
-            effort.line(&[]),
-            LazyCell::new(|| likeness(&self.familiar.queries, embedding)),
-        );
+        let mut line = effort.line(&[]);
+        let likeness = LazyCell::new(|| likeness(&self.familiar.queries, embedding));
         loop {
             let batch = state.next_batch(&self.options, line);
             if !batch.is_empty() {
@@ -174,7 +174,8 @@ impl Search<'_> {
     /// The [`closeness`] of a query whose hits have these `scores`, and what it would be without a filter. A filter only lowers it if
     /// a random one of its share would have left far more good hits.
     fn closeness(&self, scores: impl Iterator<Item = f32> + Clone, sources: &[Source]) -> [f32; 2] {
-        let (SearchOptions { allowed, share, .. }, far_below) = (self.options, self.efforts.far_below);
+        let SearchOptions { allowed, share, .. } = self.options;
+        let far_below = self.efforts.far_below;
         let of_hits = closeness(scores.clone(), share);
         let poor = (1..).zip(scores).find(|(_, score)| *score < far_below);
         let Some((rank, poor)) = poor.filter(|_| allowed.is_some() && of_hits < far_below) else {
@@ -243,14 +244,12 @@ impl<'a> State<'a> {
                 .total_cmp(&b.estimate.score)
                 .then_with(|| b.key().cmp(&a.key()))
         });
-        let (size, mut batch) = (
-            options
-                .k
-                .saturating_sub(self.hits.len())
-                .max(self.asked.len() / 2)
-                .max(1),
-            Vec::new(),
-        );
+        let size = options
+            .k
+            .saturating_sub(self.hits.len())
+            .max(self.asked.len() / 2)
+            .max(1);
+        let mut batch = Vec::new();
         while batch.len() < size
             && let Some(best) = likely.pop()
         {

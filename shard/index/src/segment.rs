@@ -59,16 +59,19 @@ impl Segment {
 
     /// Number of rows that wait for the builder. A segment that is always scanned needs none.
     pub(crate) fn unlinked(&self, config: &IndexConfig) -> usize {
-        let (linked, rows) = (self.linked(), self.rows.len());
+        let linked = self.linked();
+        let rows = self.rows.len();
         if rows < config.exact_below { 0 } else { rows - linked }
     }
 
     /// Gives the builder up to `max` more rows, and returns how many.
     pub(crate) fn link(&self, config: &IndexConfig, max: usize) -> Result<usize, IndexError> {
         let (builder, _) = &mut *self.work.lock();
-        let (from, count) = (self.linked(), max.min(self.unlinked(config)));
+        let from = self.linked();
+        let count = max.min(self.unlinked(config));
         for first in (from..from + count).step_by(BATCH) {
-            let (work, end) = (ThrottleGuard::begin(config.threads), (first + BATCH).min(from + count));
+            let work = ThrottleGuard::begin(config.threads);
+            let end = (first + BATCH).min(from + count);
             builder.extend(config, &self.rows, end, work.threads)?;
             self.linked.store(end, Ordering::Release);
         }

@@ -121,8 +121,11 @@ impl<'a> Indexed<'a> {
 
     /// That of a usual search; see [`search::Found::work`].
     fn work(&self, query: &[f32]) -> usize {
-        let (index, options) = (&self.index, SearchOptions::new(10));
-        let (segments, efforts, familiar) = (&index.segments(), index.efforts(), &index.familiar());
+        let index = &self.index;
+        let options = SearchOptions::new(10);
+        let segments = &index.segments();
+        let efforts = index.efforts();
+        let familiar = &index.familiar();
         let exact = |keys: &[u64]| {
             Ok(keys
                 .iter()

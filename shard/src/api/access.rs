@@ -110,12 +110,14 @@ pub(super) async fn answer(
     request: Request<Body>,
     check_certificates: bool,
 ) -> Result<Response<Body>, Infallible> {
-    let (path, info) = (request.uri().path(), request.extensions().get::<ConnectInfo>());
+    let path = request.uri().path();
+    let info = request.extensions().get::<ConnectInfo>();
     let kind = info.and_then(|info| info.kind);
     if !check_certificates || kind.is_some_and(|kind| is_allowed(kind, path)) {
         return routes.oneshot(request).await;
     }
-    let (address, holder) = (info.map(|info| info.address), kind.map_or("no peer's", PeerKind::uri));
+    let address = info.map(|info| info.address);
+    let holder = kind.map_or("no peer's", PeerKind::uri);
     if let Some(LogPermit { skipped }) = REFUSALS.try_acquire() {
         tracing::warn!(
             ?address,

@@ -52,7 +52,9 @@ impl ShardApi {
     ) -> BudgetedResult<ReadGroupBackupResponse> {
         let client = self.owner(request.header.as_ref());
         let read = self.begin_read(request.header, None, client, deadline).await?;
-        let (backup, uid, after) = (request.backup_id, read.header.collection_uid, request.after_doc);
+        let backup = request.backup_id;
+        let uid = read.header.collection_uid;
+        let after = request.after_doc;
         blocking(move || {
             let page = read
                 .state
@@ -88,10 +90,8 @@ impl ShardApi {
             mode: PutMode::Restore.into(),
             ..record
         };
-        let (mut rest, empty) = (
-            Vec::from_iter(request.records.into_iter().map(restored)),
-            put_of(&header, Vec::new()),
-        );
+        let mut rest = Vec::from_iter(request.records.into_iter().map(restored));
+        let empty = put_of(&header, Vec::new());
         let mut applied_index = 0;
         for length in shard
             .command_lengths(header.collection_uid, split::images_of(&empty, &rest))

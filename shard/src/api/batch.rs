@@ -25,10 +25,8 @@ impl Batch {
     /// An image that is unusable, or for which time, room or a decoder is lacking, gets an error. Any other error fails the whole call, so
     /// that it is retried; so does a lack if no image is done.
     pub(super) async fn prepare(builder: &RecordBuilder<'_>, images: Vec<NewImage>) -> ApiResult<Self> {
-        let (asks, mut batch) = (
-            Vec::from_iter(images.iter().map(|image| image.find_duplicates)),
-            Self::default(),
-        );
+        let asks = Vec::from_iter(images.iter().map(|image| image.find_duplicates));
+        let mut batch = Self::default();
         let count = images.len();
         let mut chunks = builder.records(images).ready_chunks(AT_ONCE).boxed();
         while let Some(mut records) = chunks.next().await {

@@ -27,16 +27,14 @@ impl ShardApi {
         request: MatchPicturesRequest,
         deadline: Deadline,
     ) -> ApiResult<MatchPicturesResponse> {
-        let (
-            MatchPicturesRequest {
-                header,
-                picture,
-                images,
-                are_stored,
-                client,
-            },
-            node,
-        ) = (request, &*self.node);
+        let MatchPicturesRequest {
+            header,
+            picture,
+            images,
+            are_stored,
+            client,
+        } = request;
+        let node = &*self.node;
         let finder = Finder::new(
             node,
             self.local_replica(header)?.1,
@@ -50,10 +48,8 @@ impl ShardApi {
             .for_each(|subject| subject.id.clear());
         if !picture.is_empty() {
             // Without the model, another node encodes the thumbnail.
-            let (model, flow) = (
-                finder.model_space().and_then(|space| node.models.get(space)),
-                Flow { client, urgent: true },
-            );
+            let model = finder.model_space().and_then(|space| node.models.get(space));
+            let flow = Flow { client, urgent: true };
             let digest = blake3::hash(&picture);
             let encoded = node
                 .encoder

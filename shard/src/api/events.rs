@@ -51,10 +51,8 @@ impl ShardApi {
             .begin_read(header, Some(Barrier::Linearizable), client, deadline)
             .await?;
         blocking(move || {
-            let (found, mut budget) = (
-                read.state.events(&after, count as usize)?,
-                ResponseBudget::new(&read.node, client),
-            );
+            let found = read.state.events(&after, count as usize)?;
+            let mut budget = ResponseBudget::new(&read.node, client);
             budget.take(&found)?;
             Ok(budget.attach_to(found))
         })

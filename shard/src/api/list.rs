@@ -54,11 +54,10 @@ impl ShardApi {
 
 impl GroupRead {
     fn get(&self, request: GetImagesRequest) -> BudgetedResult<GetImagesResponse> {
-        let (snapshot, expiry) = (
-            self.state.snapshot_of(self.header.collection_uid)?,
-            Expiry::from_header(&self.header),
-        );
-        let (mut images, mut budget) = (Vec::new(), ResponseBudget::new(&self.node, request.client));
+        let snapshot = self.state.snapshot_of(self.header.collection_uid)?;
+        let expiry = Expiry::from_header(&self.header);
+        let mut images = Vec::new();
+        let mut budget = ResponseBudget::new(&self.node, request.client);
         for id in &request.ids {
             self.check_deadline()?;
             if let Some(image) = snapshot
@@ -83,7 +82,8 @@ impl GroupRead {
     }
 
     fn list(&self, request: ListGroupRequest) -> BudgetedResult<ListGroupResponse> {
-        let (filter, slots) = (self.without_expired(request.filter), slot_set(&request.slots));
+        let filter = self.without_expired(request.filter);
+        let slots = slot_set(&request.slots);
         let options = ListOptions {
             filter: filter.as_ref(),
             id_prefix: &request.id_prefix,
@@ -110,11 +110,9 @@ impl GroupRead {
     }
 
     fn count(&self, request: CountGroupRequest) -> BudgetedResult<CountGroupResponse> {
-        let (period, filter, slots) = (
-            request.period(),
-            self.without_expired(request.filter),
-            slot_set(&request.slots),
-        );
+        let period = request.period();
+        let filter = self.without_expired(request.filter);
+        let slots = slot_set(&request.slots);
         let missing_counts = self.missing_counts();
         let counts = self.state.count_by(
             self.header.collection_uid,

@@ -138,7 +138,9 @@ async fn check_address(dialer: &Dialer, metadata: &Metadata, node: &proto::Node)
     let (reason, text) = match peers::discover(dialer, &node.address, DiscoverRequest {}).await {
         Ok(there) if there.node_id == node.node_id => return Ok(()),
         Ok(there) => {
-            let (here, address, new) = (there.node_id, &node.address, node.node_id);
+            let here = there.node_id;
+            let address = &node.address;
+            let new = node.node_id;
             let text = format!("node {here} answers at {address}, not node {new}: give each node its own --advertise");
             (Reason::AddressInUse, text)
         }
@@ -152,7 +154,8 @@ async fn check_address(dialer: &Dialer, metadata: &Metadata, node: &proto::Node)
 
 /// Refuses a node of another cluster, of too old a version, or with another encoder.
 fn check_join(metadata: &Metadata, request: &JoinRequest) -> ApiResult<()> {
-    let (ours, theirs) = (&metadata.cluster_id, &request.cluster_id);
+    let ours = &metadata.cluster_id;
+    let theirs = &request.cluster_id;
     if ours.is_empty() {
         return Err(cluster_forming());
     }

@@ -20,10 +20,8 @@ impl ShardApi {
         request: StoreModelFileRequest,
         _: Deadline,
     ) -> ApiResult<StoreModelFileResponse> {
-        let (files, part) = (
-            self.node.models.files(),
-            request.part.ok_or_else(|| errors::missing("part"))?,
-        );
+        let files = self.node.models.files();
+        let part = request.part.ok_or_else(|| errors::missing("part"))?;
         Ok(StoreModelFileResponse {
             received_bytes: blocking(move || files.store_for(request.client, &part)).await?,
         })
@@ -34,10 +32,8 @@ impl ShardApi {
         request: ReadModelFileRequest,
         _: Deadline,
     ) -> ApiResult<ReadModelFileResponse> {
-        let (files, digest) = (
-            self.node.models.files(),
-            model_files::digest("digest", &request.digest)?,
-        );
+        let files = self.node.models.files();
+        let digest = model_files::digest("digest", &request.digest)?;
         Ok(ReadModelFileResponse {
             data: blocking(move || files.read(digest, request.offset)).await?,
         })

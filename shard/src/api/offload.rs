@@ -74,16 +74,16 @@ impl OffloadService for OffloadApi {
         let full = |_| ApiError::new(Reason::Overloaded, format!("a shard node takes {MAX_HELPERS} helpers"));
         let place = self.places.clone().try_acquire_owned().map_err(full)?;
         let kind = request.extensions().get::<ConnectInfo>().and_then(|info| info.kind);
-        let (node, shutdown, (tasks, unsent)) = (self.node.clone(), self.shutdown.clone(), mpsc::channel(MAX_UNSENT));
+        let node = self.node.clone();
+        let shutdown = self.shutdown.clone();
+        let (tasks, unsent) = mpsc::channel(MAX_UNSENT);
         let unsent = Arc::new(Mutex::new(unsent));
         let to_send = unsent.clone();
         tokio::spawn(async move {
-            let (
-                Node {
-                    models, encoder_nodes, ..
-                },
-                may_be_shard_node,
-            ) = (&*node, kind != Some(PeerKind::Encoder));
+            let Node {
+                models, encoder_nodes, ..
+            } = &*node;
+            let may_be_shard_node = kind != Some(PeerKind::Encoder);
             let link = Link {
                 models,
                 encoder_nodes,

@@ -43,7 +43,8 @@ impl PlacementService for Node {
     async fn step_slots(&self, request: Request<StepSlotsRequest>) -> RpcResult<StepSlotsResponse> {
         let deadline = Deadline::of(request.metadata());
         let StepSlotsRequest { group_id, step } = request.into_inner();
-        let (shard, step) = (local_replica(self, group_id)?, step.unwrap_or_default());
+        let shard = local_replica(self, group_id)?;
+        let step = step.unwrap_or_default();
         if step.action() == SlotAction::Unspecified {
             shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
         } else {

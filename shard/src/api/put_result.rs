@@ -12,10 +12,8 @@ pub(super) fn result(
     effect: i32,
     outcome: &ImageOutcome,
 ) -> PutResult {
-    let (id, remark) = (
-        record.id.clone(),
-        outcome.remarks.get(&record.id).cloned().unwrap_or_default(),
-    );
+    let id = record.id.clone();
+    let remark = outcome.remarks.get(&record.id).cloned().unwrap_or_default();
     if effect == 0 {
         return failure(id, &error(record, remark.problem()));
     }

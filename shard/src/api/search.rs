@@ -55,15 +55,16 @@ impl GroupRead {
         mut reserve: impl FnMut(&GroupHits) -> ApiResult<()>,
     ) -> ApiResult<SearchGroupResponse> {
         let _span = telemetry::child(|| tracing::debug_span!("search", group = self.header.group_id)).entered();
-        let (slots, expiry) = (
-            Some(slot_set(slots)).filter(|slots| !slots.is_empty()),
-            Expiry::from_header(&self.header),
-        );
-        let (uid, fields, mut hits) = (self.header.collection_uid, &request.field_ids, Vec::new());
+        let slots = Some(slot_set(slots)).filter(|slots| !slots.is_empty());
+        let expiry = Expiry::from_header(&self.header);
+        let uid = self.header.collection_uid;
+        let fields = &request.field_ids;
+        let mut hits = Vec::new();
         let missing_counts = self.missing_counts();
         for (at, query) in request.queries.iter().enumerate() {
             self.check_deadline()?;
-            let (begun, floor) = (Instant::now(), floors.get(at).copied().flatten());
+            let begun = Instant::now();
+            let floor = floors.get(at).copied().flatten();
             let reading = Reading {
                 uid,
                 slots: slots.as_ref(),
@@ -156,7 +157,8 @@ impl GroupRead {
             // The index only takes pains over the hits that are likely to be among those of all groups.
             let k =
                 (query.limit as usize * reading.slots.map_or(SLOTS as usize, SlotSet::len)).div_ceil(SLOTS as usize);
-            let (hits, applied) = (hits.iter().take(k).cloned().collect(), self.applied_index);
+            let hits = hits.iter().take(k).cloned().collect();
+            let applied = self.applied_index;
             Some(AnsweredQuery {
                 uid,
                 field: knn.field_id,

@@ -78,7 +78,8 @@ impl ShardApi {
             .len()
             .div_ceil(((work / IMAGES_PER_THREAD) as usize).clamp(1, cores()))
             .max(1);
-        let (best, budget) = (vec![Vec::new(); queries.len()], ResponseBudget::new(&self.node, client));
+        let best = vec![Vec::new(); queries.len()];
+        let budget = ResponseBudget::new(&self.node, client);
         let joint = Arc::new(Mutex::new(Joint {
             answers: BTreeMap::new(),
             best,
@@ -100,7 +101,8 @@ impl ShardApi {
                 part.into_iter()
                     .map(|(fresh, slots)| (self.read(fresh, permit.clone(), deadline), slots)),
             );
-            let (request, joint) = (request.clone(), joint.clone());
+            let request = request.clone();
+            let joint = joint.clone();
             blocking(move || search(&reads, request, &joint)).await;
         });
         // A slow group must leave time to ask for those behind it.

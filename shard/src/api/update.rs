@@ -18,7 +18,8 @@ pub(super) fn records(request: &mut PutImagesRequest) -> Vec<PutRecord> {
     let record = |mut update: AttributeUpdate| {
         let intent = Bytes::copy_from_slice(&blake3::hash(&update.encode_to_vec()).as_bytes()[..16]);
         retain_kept(&mut update.file_attributes, keep_gps);
-        let (id, etag) = (std::mem::take(&mut update.id), std::mem::take(&mut update.if_match));
+        let id = std::mem::take(&mut update.id);
+        let etag = std::mem::take(&mut update.if_match);
         let expected_etag = (!etag.is_empty()).then_some(etag);
         PutRecord {
             id,

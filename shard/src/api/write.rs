@@ -62,13 +62,11 @@ impl ShardApi {
             deadline: deadline.for_parts(),
         };
         let batch = Batch::prepare(&builder, request.images).await?;
-        let (
-            is_partial,
-            Batch {
-                records: prepared,
-                duplicates,
-            },
-        ) = (batch.unfinished().is_some(), batch);
+        let is_partial = batch.unfinished().is_some();
+        let Batch {
+            records: prepared,
+            duplicates,
+        } = batch;
         if encodes {
             group_commit::delay(self.node.encoder.backlog(flow), builder.deadline).await;
         }

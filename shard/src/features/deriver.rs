@@ -119,7 +119,8 @@ impl Deriver for OfPixels {
 
     fn derive<'a>(&'a self, _: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
         Box::pin(async move {
-            let (number, pixels) = (self.0, image.pixels().await?);
+            let number = self.0;
+            let pixels = image.pixels().await?;
             Ok(values::of_scalar(&float(
                 image.node.compute(image.flow.client, move || number(&pixels)).await,
             )))
@@ -226,7 +227,8 @@ impl<'a> Draft<'a> {
         k: usize,
         filter: Option<&Filter>,
     ) -> Result<Vec<GroupHit>, ApiError> {
-        let ((collection, id), own) = (self.stored()?, [to_bytes(&self.input_embedding(field)?)]);
+        let (collection, id) = self.stored()?;
+        let own = [to_bytes(&self.input_embedding(field)?)];
         let hits = collection.search(field.base().id, &own, k + 1, filter).await?;
         Ok(hits.into_iter().flatten().filter(|hit| hit.id != id).take(k).collect())
     }

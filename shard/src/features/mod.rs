@@ -71,7 +71,8 @@ pub(crate) fn deriver_of(field: FieldView) -> Result<Option<&'static dyn Deriver
 /// The sources that can be added to a collection by their names.
 pub(crate) fn addable() -> Vec<FieldSource> {
     let described = |source: &Source| {
-        let ((kind, description), input) = (source.addable?, source.deriver?.input());
+        let (kind, description) = source.addable?;
+        let input = source.deriver?.input();
         Some(FieldSource {
             name: source.name.to_owned(),
             kind: kind.into(),

@@ -53,7 +53,8 @@ impl<'a> RecordBuilder<'a> {
 
     async fn record(&self, position: usize, mut image: NewImage) -> Result<PutRecord, ApiError> {
         let mut draft = Draft::new(self.node, self.flow, self.deadline, self.sent_values(&mut image)?);
-        let (mut content_digest, mut tasks) = (Bytes::new(), self.tasks(|_, deriver| deriver.input() == Input::Field)?);
+        let mut content_digest = Bytes::new();
+        let mut tasks = self.tasks(|_, deriver| deriver.input() == Input::Field)?;
         if let Some(Content::Picture(picture)) = image.content {
             image.file_attributes.extend(file_attributes::of_boxes(&image.boxes));
             (draft.picture, draft.sent_file_attributes, draft.keep_gps) =
@@ -102,9 +103,8 @@ impl<'a> RecordBuilder<'a> {
     /// Takes the attributes and embeddings out of an image. What an update removes gets an empty value.
     fn sent_values(&self, image: &mut NewImage) -> Result<Values, ApiError> {
         let invalid = |problem: String| ApiError::bad_field(Reason::InvalidEmbedding, "embedding", problem);
-        let (schema, dropped) = (Schema::from(self.header), || {
-            invalid("is for a field that was dropped".to_owned())
-        });
+        let schema = Schema::from(self.header);
+        let dropped = || invalid("is for a field that was dropped".to_owned());
         let mut values = Values::new();
         for name in &image.update_mask {
             values.insert(schema.named(name).ok_or_else(dropped)?.id, Bytes::new());
@@ -139,8 +139,11 @@ impl<'a> RecordBuilder<'a> {
         let computed = Schema::from(self.header)
             .all()
             .filter(|field| field.origin() == Origin::Picture && (!reencode || field.id == FILE));
-        let (fields, picture) = (Vec::from_iter(computed.map(|field| field.id)), draft.picture.clone());
-        let (state, uid, id) = (self.state.clone(), self.header.collection_uid, id.to_owned());
+        let fields = Vec::from_iter(computed.map(|field| field.id));
+        let picture = draft.picture.clone();
+        let state = self.state.clone();
+        let uid = self.header.collection_uid;
+        let id = id.to_owned();
         let work = move || {
             let digest = Bytes::copy_from_slice(blake3::hash(&picture).as_bytes());
             let stored = state

@@ -213,7 +213,8 @@ fn a_cluster() -> Vec<node::MetadataCommand> {
         replicas: vec![1, 2],
         ..Default::default()
     };
-    let (nodes, groups) = (vec![one(1), one(2)], vec![group]);
+    let nodes = vec![one(1), one(2)];
+    let groups = vec![group];
     let move_to = node::ReplicaMove {
         from_node_id: 1,
         to_node_id: 3,

@@ -45,7 +45,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Step<'_> {
     pub(super) async fn backfill(&mut self, id: FieldId) -> Result<(), ApiError> {
-        let (uid, header) = (self.uid, self.node.header_of(self.uid)?);
+        let uid = self.uid;
+        let header = self.node.header_of(self.uid)?;
         let field = Schema::from(&header).get(id).ok_or(StateError::FieldDropped)?;
         if self
             .shard
@@ -56,11 +57,9 @@ impl Step<'_> {
             self.shard.announce_schema(&header).await?;
         }
         self.begin_read().await?;
-        let (state, scan, goes_back) = (
-            self.shard.state.clone(),
-            self.next_scan(field),
-            self.part.last_doc != AT_OLDEST,
-        );
+        let state = self.shard.state.clone();
+        let scan = self.next_scan(field);
+        let goes_back = self.part.last_doc != AT_OLDEST;
         let (
             Scanned {
                 documents,
@@ -81,7 +80,8 @@ impl Step<'_> {
             Ok::<_, StateError>((found, total))
         })
         .await?;
-        let (count, mut unusable) = (documents.len() as u64, 0);
+        let count = documents.len() as u64;
+        let mut unusable = 0;
         if count > 0 {
             // These hold if the step fails.
             (self.part.finished, self.part.remaining_count) = (false, total.saturating_sub(self.part.skipped_count));
@@ -174,7 +174,8 @@ impl Step<'_> {
             drop(permit);
         };
         let store = async {
-            let (mut unusable, mut failure) = (0, None);
+            let mut unusable = 0;
+            let mut failure = None;
             let mut chunks = ReceiverStream::new(unstored).chunks(per_command);
             while let Some(results) = chunks.next().await {
                 let mut values = Vec::new();
@@ -215,7 +216,8 @@ async fn compute(
         of_job: Some((header, &document.record.id)),
         ..Draft::new(node, flow, deadline, document.values)
     };
-    let (schema, mut computed) = (Schema::from(header), Values::new());
+    let schema = Schema::from(header);
+    let mut computed = Values::new();
     for own in Vec::from_iter(
         schema
             .added()

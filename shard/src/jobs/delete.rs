@@ -23,9 +23,12 @@ impl Step<'_> {
         while step_begun.elapsed() < STEP_TIME {
             let begun = Instant::now();
             self.begin_read().await?;
-            let (state, filter, slots) = (self.shard.state.clone(), filter.clone(), self.slots.clone());
+            let state = self.shard.state.clone();
+            let filter = filter.clone();
+            let slots = self.slots.clone();
             let found = blocking(move || state.matching(uid, &filter, &slots)).await?;
-            let (count, mut deleted) = (found.ids.len(), 0);
+            let count = found.ids.len();
+            let mut deleted = 0;
             if count > 0 {
                 let deadline = Deadline::after(PROPOSAL_TIMEOUT);
                 let (outcome, index) = self.shard.propose("", uid, Command::Delete(found), deadline).await?;
@@ -40,7 +43,9 @@ impl Step<'_> {
             // Requests get the group for at least half of the time.
             tokio::time::sleep(begun.elapsed().min(STEP_TIME)).await;
         }
-        let (state, filter, slots) = (self.shard.state.clone(), filter.clone(), self.slots.clone());
+        let state = self.shard.state.clone();
+        let filter = filter.clone();
+        let slots = self.slots.clone();
         let remaining = blocking(move || state.count(uid, Some(&filter), &[], Some(&slots))).await?;
         (self.part.finished, self.part.remaining_count) = (false, remaining.image_count);
         Ok(())

@@ -45,13 +45,15 @@ impl<'a> Step<'a> {
 
     /// Looks at some images: first at those that earlier jobs have skipped, then at the new ones.
     pub(super) async fn match_images(&mut self) -> Result<(), ApiError> {
-        let (uid, finder) = (self.uid, self.finder()?);
+        let uid = self.uid;
+        let finder = self.finder()?;
         self.begin_read().await?;
         let scan = self.next_images(finder.field());
         if scan.most > 0 && self.awaits_backfill(finder.field(), &scan).await? {
             return Ok(());
         }
-        let (state, last_doc) = (self.shard.state.clone(), scan.last_doc);
+        let state = self.shard.state.clone();
+        let last_doc = scan.last_doc;
         let behind = Scan {
             cursor: self.part.retry_cursor,
             last_doc: scan.cursor,
@@ -96,11 +98,9 @@ impl<'a> Step<'a> {
             .filter_map(|(one, found)| changed_value(&finder, one, found))
             .collect();
         self.set_values(MATCHES, &finder.collection.header, values).await?;
-        let (state, slots, is_end) = (
-            self.shard.state.clone(),
-            self.slots.clone(),
-            is_end && not_yet.is_empty(),
-        );
+        let state = self.shard.state.clone();
+        let slots = self.slots.clone();
+        let is_end = is_end && not_yet.is_empty();
         self.part.skipped_count = blocking(move || state.count_not_compared(uid, &slots, is_end)).await?;
 
         let cursor = not_yet
@@ -142,7 +142,9 @@ impl<'a> Step<'a> {
     /// Whether another job has yet to give `field` to images of this one. Until then the index cannot name them as candidates.
     /// Fails if that job does not run.
     async fn awaits_backfill(&self, field: FieldId, own: &Scan) -> Result<bool, ApiError> {
-        let (uid, metadata, state) = (self.uid, self.node.metadata.current(), self.shard.state.clone());
+        let uid = self.uid;
+        let metadata = self.node.metadata.current();
+        let state = self.shard.state.clone();
         let job = metadata
             .jobs
             .iter()
@@ -174,7 +176,8 @@ impl<'a> Step<'a> {
 
     /// Goes on with the grouping for the time of a step, and ends the job after it.
     pub(super) async fn form_groups(&mut self, job_id: u64) -> Result<(), StepError> {
-        let (finder, begun) = (self.finder()?, Instant::now());
+        let finder = self.finder()?;
+        let begun = Instant::now();
         if self.grouping.is_none() {
             let begin = |only_one| Grouping {
                 work: Regrouping::default(),
@@ -208,7 +211,8 @@ fn changed_value(finder: &Finder, document: &Document, mut found: Matches) -> Op
         [false, has_embedding] if may_get_thumbnail || !has_embedding => found.set_skip_reason(SkipReason::NoThumbnail),
         _ => {}
     }
-    let (value, old) = (matches_value(&found), document.values.get(&MATCHES));
+    let value = matches_value(&found);
+    let old = document.values.get(&MATCHES);
     let differs = old.map_or(!value.is_empty(), |old| *old != value);
     differs.then(|| ComputedValue {
         doc: document.doc,

@@ -11,13 +11,12 @@ use crate::node::Node;
 
 /// Runs as long as the node, and acts while it leads the metadata group.
 pub(super) async fn watch(node: &Node) {
-    let (deadline, mut since) = (
-        Duration::from_secs(node.config.flags.job_progress_deadline),
-        HashMap::new(),
-    );
+    let deadline = Duration::from_secs(node.config.flags.job_progress_deadline);
+    let mut since = HashMap::new();
     loop {
         tokio::time::sleep(deadline / 10).await;
-        let (metadata, before) = (node.metadata.current(), std::mem::take(&mut since));
+        let metadata = node.metadata.current();
+        let before = std::mem::take(&mut since);
         let running: Vec<&JobEntry> = metadata
             .jobs
             .iter()

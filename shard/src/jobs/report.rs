@@ -120,7 +120,8 @@ async fn propose(node: &Node, report: Command) -> Result<(), ApiError> {
         command: Some(report),
         request: None,
     };
-    let (deadline, mut backoff) = (Deadline::after(PROPOSAL_TIMEOUT), Backoff::in_cluster());
+    let deadline = Deadline::after(PROPOSAL_TIMEOUT);
+    let mut backoff = Backoff::in_cluster();
     let outcome = loop {
         let leader = node
             .metadata_replica

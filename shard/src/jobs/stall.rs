@@ -97,7 +97,8 @@ mod tests {
 
     /// Seconds until a job fails whose steps fail for these reasons in turn, and whether it has shown a problem before.
     fn given_up(reasons: &[Reason]) -> (u32, bool) {
-        let (mut stall, mut part) = (Stall::default(), JobPart::default());
+        let mut stall = Stall::default();
+        let mut part = JobPart::default();
         let step_errors = reasons
             .iter()
             .cycle()

@@ -27,7 +27,8 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Step<'_> {
     pub(super) async fn update(&mut self, MatchingUpdate { update, limits }: MatchingUpdate) -> Result<(), ApiError> {
-        let (uid, mut update) = (self.uid, update.unwrap_or_default());
+        let uid = self.uid;
+        let mut update = update.unwrap_or_default();
         let filter = Arc::new(
             self.with_current_kept_copies(&update.condition.take().unwrap_or_default())
                 .await?,
@@ -38,21 +39,17 @@ impl Step<'_> {
             _ => 0,
         });
         let values = update.set.len() + update.remove.len() + texts.sum::<usize>();
-        let (most, step_begun) = (
-            (MAX_BYTES / bytes.max(1))
-                .min(MAX_VALUES / values.max(1))
-                .clamp(1, MAX_IMAGES),
-            Instant::now(),
-        );
+        let most = (MAX_BYTES / bytes.max(1))
+            .min(MAX_VALUES / values.max(1))
+            .clamp(1, MAX_IMAGES);
+        let step_begun = Instant::now();
         while step_begun.elapsed() < STEP_TIME {
             let begun = Instant::now();
             self.begin_read().await?;
-            let (state, wanted, slots, cursor) = (
-                self.shard.state.clone(),
-                filter.clone(),
-                self.slots.clone(),
-                self.part.cursor,
-            );
+            let state = self.shard.state.clone();
+            let wanted = filter.clone();
+            let slots = self.slots.clone();
+            let cursor = self.part.cursor;
             let (found, following) = blocking(move || state.next_matching(uid, &wanted, &slots, cursor, most)).await?;
             (self.part.finished, self.part.remaining_count) = (found.is_empty(), (found.len() + following) as u64);
             if self.part.finished {

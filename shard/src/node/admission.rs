@@ -108,7 +108,8 @@ impl Node {
 /// Waits a little for the `backlog` to fall to its `limit`. Searches compare unindexed images one by one: with too many, they would slow
 /// down without limit.
 async fn wait_for_index(backlog: impl Fn() -> usize, limit: usize, deadline: Deadline) -> Result<(), ApiError> {
-    let (patience, mut unindexed) = (Deadline::after(MAX_INDEX_WAIT.min(deadline.left() / 4)), backlog());
+    let patience = Deadline::after(MAX_INDEX_WAIT.min(deadline.left() / 4));
+    let mut unindexed = backlog();
     while unindexed > limit && !patience.passed() {
         tokio::time::sleep(INDEX_POLL.min(patience.left())).await;
         unindexed = backlog();
@@ -137,10 +138,8 @@ mod tests {
     async fn a_write_waits_for_the_index_but_leaves_its_caller_time() {
         // The index takes an image between two looks.
         let wait = async |backlog: usize, milliseconds| {
-            let (looks, deadline) = (
-                std::cell::Cell::new(0),
-                Deadline::after(Duration::from_millis(milliseconds)),
-            );
+            let looks = std::cell::Cell::new(0);
+            let deadline = Deadline::after(Duration::from_millis(milliseconds));
             let outcome = wait_for_index(|| backlog - looks.replace(looks.get() + 1), 100, deadline).await;
             (outcome.err().map(|error| error.reason), looks.get())
         };

@@ -67,7 +67,8 @@ async fn finish(node: &Node, metadata: &Metadata, uid: u64) -> Result<(), String
 
 /// Names the cluster: a replica's address may belong to another one by now, which uses the same numbers.
 fn header(metadata: &Metadata, group_id: GroupId, uid: u64) -> GroupRequestHeader {
-    let (epoch, cluster_id) = (metadata.epoch, metadata.cluster_id.clone());
+    let epoch = metadata.epoch;
+    let cluster_id = metadata.cluster_id.clone();
     GroupRequestHeader {
         group_id,
         collection_uid: uid,

@@ -49,12 +49,14 @@ pub(super) async fn compare_replicas(node: &Node) {
 }
 
 async fn compare_group(node: &Node, replica: &Replica, round: &mut DigestRound) {
-    let (group, state) = (replica.group(), replica.status());
+    let group = replica.group();
+    let state = replica.status();
     let members: Vec<NodeId> = state.voters.iter().chain(&state.learners).copied().collect();
     node.comparisons
         .lock()
         .retain(|(of, peer), _| *of != group || members.contains(peer));
-    let (request, mut all) = (GetDigestsRequest { group_id: group }, Vec::new());
+    let request = GetDigestsRequest { group_id: group };
+    let mut all = Vec::new();
     for peer in members.iter().copied().filter(|peer| *peer != node.node_id) {
         let Some(address) = node.addresses.get(peer) else {
             continue;

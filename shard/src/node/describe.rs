@@ -25,7 +25,8 @@ impl Node {
 
     /// What is wrong if this node's model is not the one with which its cluster was formed.
     pub(crate) fn model_mismatch(&self) -> Option<String> {
-        let (own, metadata) = (self.encoder_space(), self.metadata.current());
+        let own = self.encoder_space();
+        let metadata = self.metadata.current();
         let clusters = metadata.encoder_space.as_ref().filter(|space| **space != own)?;
         Some(format!(
             "the model {} of the node {} has the vector space {}, and the cluster's model has {}: start the node with \
@@ -39,7 +40,8 @@ impl Node {
 
     /// This node as the cluster map lists it.
     pub(crate) fn description(&self) -> internal::Node {
-        let (address, zone) = (self.config.advertise.clone(), self.config.flags.zone.clone());
+        let address = self.config.advertise.clone();
+        let zone = self.config.flags.zone.clone();
         internal::Node {
             node_id: self.node_id,
             address,
@@ -49,7 +51,8 @@ impl Node {
     }
 
     fn encoder_status(&self) -> EncoderStatus {
-        let (info, counters) = (self.encoder.default_model().info(), self.encoder.counters());
+        let info = self.encoder.default_model().info();
+        let counters = self.encoder.counters();
         EncoderStatus {
             model: info.model.clone(),
             vector_space: Some(self.encoder_space()),

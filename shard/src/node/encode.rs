@@ -22,10 +22,8 @@ impl Node {
         let model = self
             .models
             .for_parts(&request.vector_space_id, request.parts(), &request.boxes);
-        let (encoder, model) = (
-            &self.encoder,
-            model.ok_or_else(|| not_loaded(self, &request.vector_space_id))?,
-        );
+        let encoder = &self.encoder;
+        let model = model.ok_or_else(|| not_loaded(self, &request.vector_space_id))?;
         let EncodePictureRequest {
             picture,
             client,
@@ -46,7 +44,8 @@ impl Node {
                 ..Default::default()
             });
         }
-        let (models, flow) = ([model], Flow { client, urgent: true });
+        let models = [model];
+        let flow = Flow { client, urgent: true };
         let encoded = encoder
             .encode_part(picture, crop, &models, flow, deadline, thumbnail)
             .await

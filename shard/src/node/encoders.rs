@@ -85,7 +85,8 @@ impl Node {
         request: EncodePictureRequest,
         deadline: Deadline,
     ) -> Result<Embeddings, ApiError> {
-        let (mut backoff, mut failures) = (Backoff::in_cluster(), 0);
+        let mut backoff = Backoff::in_cluster();
+        let mut failures = 0;
         loop {
             let metadata = self.metadata.current();
             let no_node = || ApiError::new(Reason::ClusterForming, "no node is known that could encode the picture");

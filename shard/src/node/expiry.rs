@@ -29,7 +29,9 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Runs as long as the node. Each tenant has its own rounds, since these wait for its slow reads and its other writes.
 pub(super) async fn delete_expired(node: &Node) {
     let turns = Semaphore::new(TENANTS_AT_ONCE);
-    let (mut rounds, mut running, mut ticks) = (FuturesUnordered::new(), BTreeSet::new(), tokio::time::interval(TICK));
+    let mut rounds = FuturesUnordered::new();
+    let mut running = BTreeSet::new();
+    let mut ticks = tokio::time::interval(TICK);
     loop {
         tokio::select! {
             Some(tenant) = rounds.next() => {
@@ -56,13 +58,11 @@ async fn round(node: &Node, expiring: Vec<(u64, String)>, turns: &Semaphore) {
     {
         for (uid, attribute) in &expiring {
             let until = Timestamp::from(SystemTime::now() - CLOCK_TOLERANCE);
-            let (group, expiry) = (
-                shard.replica.group(),
-                Expiry {
-                    attribute: attribute.clone(),
-                    until,
-                },
-            );
+            let group = shard.replica.group();
+            let expiry = Expiry {
+                attribute: attribute.clone(),
+                until,
+            };
             match delete_in_group(shard, *uid, &expiry).await {
                 Ok(0) => {}
                 Ok(images) => tracing::info!(group, collection_uid = uid, images, "deleted expired images"),
@@ -87,7 +87,8 @@ fn expiring_collections(metadata: &Metadata) -> Vec<(u64, String)> {
 async fn delete_in_group(shard: &LocalReplica, uid: u64, expiry: &Expiry) -> Result<u64, ApiError> {
     let mut deleted = 0;
     for _ in 0..MAX_COMMANDS {
-        let (state, expiry) = (shard.state.clone(), expiry.clone());
+        let state = shard.state.clone();
+        let expiry = expiry.clone();
         let find = move || match state.has_expired(uid, &expiry) {
             true => state.matching(uid, &expiry.filter(), &SlotSet::default()),
             false => Ok(DeleteRecords::default()),

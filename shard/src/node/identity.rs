@@ -93,7 +93,8 @@ fn create(data_dir: &Path) -> Result<NodeId, NodeError> {
 
 /// Writes a temporary file, syncs it and renames it, so that the file is always complete or missing.
 fn write(data_dir: &Path, node_id: NodeId) -> Result<NodeId, NodeError> {
-    let (temporary, path) = (data_dir.join("node.new"), data_dir.join("node.json"));
+    let temporary = data_dir.join("node.new");
+    let path = data_dir.join("node.json");
     let write = || {
         let mut file = File::create(&temporary)?;
         file.write_all(&serde_json::to_vec(&Stored {

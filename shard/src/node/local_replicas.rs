@@ -116,7 +116,8 @@ impl Node {
             return Err(GroupError::unavailable(group, "an earlier copy is still in use").into());
         }
         self.list_copy(group, Some(CopyState::InUse)).await?;
-        let (store, config) = (self.store.clone(), self.config.images.clone());
+        let store = self.store.clone();
+        let config = self.config.images.clone();
         let preloaded = self.preloads.take(group).await;
         let state = blocking(move || ImageState::open_with(store, group, &config, preloaded)).await?;
         let replica = self.host.start(group, Arc::new(state.clone())).await?;

@@ -197,11 +197,9 @@ pub(crate) struct Node {
 impl Node {
     /// Opens everything on disk, and the metadata replica. Replicas of shard groups open later, as the cluster map says.
     pub(crate) async fn open(config: ShardConfig, dialer: Dialer) -> Result<Arc<Self>, NodeError> {
-        let (addresses, data_dir, model) = (
-            AddressBook::default(),
-            config.flags.data_dir.clone(),
-            config.encoder.clone(),
-        );
+        let addresses = AddressBook::default();
+        let data_dir = config.flags.data_dir.clone();
+        let model = config.encoder.clone();
         config.probes.step("taking the data folder");
         let identity = blocking(move || Identity::open(&data_dir)).await?;
         // Loading the model and opening the stores each keep a core busy, so they run at the same time.
@@ -218,7 +216,8 @@ impl Node {
             local_replicas,
             metadata,
         } = stores;
-        let (folder, disk_space) = (config.flags.data_dir.join("models"), config.disk_space.clone());
+        let folder = config.flags.data_dir.join("models");
+        let disk_space = config.disk_space.clone();
         let models = Models::new(Loader {
             encoder: encoder.clone(),
             files: Arc::new(blocking(move || ModelFiles::open(&folder, disk_space)).await),

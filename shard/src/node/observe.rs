@@ -47,7 +47,8 @@ impl Node {
             replica.may_lead = can_encode && stats.unindexed <= max_unindexed;
             replica.image_count = stats.images;
         }
-        let (node_id, group_ids_on_disk) = (self.node_id, self.local_replicas.groups());
+        let node_id = self.node_id;
+        let group_ids_on_disk = self.local_replicas.groups();
         let disk_space_level = self.config.disk_space.assess().into();
         ObserveNodeResponse {
             node_id,

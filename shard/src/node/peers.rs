@@ -82,7 +82,8 @@ impl DigestRound {
                 client.map(|client| client.max_decoding_message_size(MAX_MESSAGE_BYTES)),
             );
         }
-        let (client, deadline) = (self.0.get_mut(address)?, Deadline::after(CALL_TIMEOUT));
+        let client = self.0.get_mut(address)?;
+        let deadline = Deadline::after(CALL_TIMEOUT);
         let answer = client.as_mut()?.get_digests(deadline.request(request)).await;
         // A frozen node still accepts connections.
         client.take_if(|_| deadline.passed());

@@ -148,7 +148,8 @@ impl Driver {
                 s if s > AWAY_AFTER => Health::Away,
                 _ => Health::Up,
             };
-            let (disk_space, feature_level) = (report.disk_space_level(), report.feature_level);
+            let disk_space = report.disk_space_level();
+            let feature_level = report.feature_level;
             let groups_on_disk = report.group_ids_on_disk.into_iter().collect();
             (
                 id,
@@ -207,7 +208,9 @@ impl Driver {
 
 /// Runs the steps; returns whether any of them succeeded.
 async fn run_steps(node: &Node, metadata: &Metadata, groups: &BTreeMap<GroupId, GroupView>, steps: Vec<Step>) -> bool {
-    let (mut epoch, mut done, mut changes) = (metadata.epoch, false, Vec::new());
+    let mut epoch = metadata.epoch;
+    let mut done = false;
+    let mut changes = Vec::new();
     for step in steps {
         if let Some(command) = step.command(epoch, Some(SystemTime::now().into())) {
             match propose(node, command).await {

@@ -29,7 +29,8 @@ impl HealthSource for Node {
             .filter(|g| self.local_replica(g.group_id).is_some())
             .count();
         (open < assigned.len()).then(|| {
-            let (images, entries) = (REPLAYED_IMAGES.get(), APPLIED_ENTRIES.get());
+            let images = REPLAYED_IMAGES.get();
+            let entries = APPLIED_ENTRIES.get();
             format!(
                 "{open} of {} replicas open; read {images} images and {entries} log entries",
                 assigned.len()
@@ -137,7 +138,8 @@ impl HealthSource for Node {
             .nodes
             .iter()
             .any(|node| node.node_id == self.node_id);
-        let (id, zone) = (self.node_id.to_string(), &*self.config.flags.zone);
+        let id = self.node_id.to_string();
+        let zone = &*self.config.flags.zone;
         let labels = [
             ("node", &*id),
             ("zone", zone),

@@ -43,7 +43,8 @@ pub(crate) fn command_for(header: &GroupRequestHeader, request_id: &str, command
 
 /// The put of `records` that makes no events.
 pub(crate) fn put_of(header: &GroupRequestHeader, records: Vec<PutRecord>) -> PutRecords {
-    let (schema, expiry_attribute) = (Some(stored::of(header)), header.expiry_attribute.clone());
+    let schema = Some(stored::of(header));
+    let expiry_attribute = header.expiry_attribute.clone();
     PutRecords {
         schema,
         records,
@@ -139,9 +140,11 @@ impl LocalReplica {
         tenant_limits: TenantLimits,
         deadline: Deadline,
     ) -> Result<Option<(ImageOutcome, u64)>, ApiError> {
-        let (uid, bytes) = (command.collection_uid, command.encode_to_vec());
+        let uid = command.collection_uid;
+        let bytes = command.encode_to_vec();
         // Many small images lower the mean.
-        let (mean, largest) = (self.state.mean_bytes(uid), self.state.largest_bytes(uid));
+        let mean = self.state.mean_bytes(uid);
+        let largest = self.state.largest_bytes(uid);
         let mut cost = write_cost::estimate(
             command.command.as_ref(),
             bytes.len(),

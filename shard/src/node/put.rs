@@ -46,7 +46,9 @@ impl Node {
         mut put: Put<'_>,
         deadline: Deadline,
     ) -> Result<(ImageOutcome, u64), ApiError> {
-        let (mut rest, mut outcome, mut index) = (std::mem::take(&mut put.command.records), ImageOutcome::default(), 0);
+        let mut rest = std::mem::take(&mut put.command.records);
+        let mut outcome = ImageOutcome::default();
+        let mut index = 0;
         for length in shard
             .command_lengths(put.header.collection_uid, split::images_of(&put.command, &rest))
             .await?
@@ -83,7 +85,8 @@ impl Node {
                 .iter()
                 .flat_map(|record| &record.update)
                 .any(|own| own.condition.is_some());
-        let (uid, mut has_raced) = (header.collection_uid, false);
+        let uid = header.collection_uid;
+        let mut has_raced = false;
         loop {
             let announced = shard
                 .state
@@ -117,7 +120,8 @@ impl Node {
                 condition: condition.clone(),
                 max_events,
             };
-            let (state, put) = (shard.state.clone(), command.clone());
+            let state = shard.state.clone();
+            let put = command.clone();
             let put = blocking(move || (evaluation.run(&state, put), permit).0).await?;
             if let Some(applied) = shard
                 .try_propose(command_for(header, request_id, Command::Put(put)), deadline)
@@ -151,7 +155,8 @@ impl Evaluation {
     /// Decides the conditions of records, and gives them their matches. For those, the image counts that each one will make, with all
     /// that it inherits. Leaves out the last records if there would be too many events, or if they take too long. Blocks.
     fn run(&self, state: &ImageState, mut put: PutRecords) -> Result<PutRecords, StateError> {
-        let (snapshot, schema) = (state.snapshot_of(self.header.collection_uid)?, stored::of(&self.header));
+        let snapshot = state.snapshot_of(self.header.collection_uid)?;
+        let schema = stored::of(&self.header);
         let expiry = Expiry {
             attribute: put.expiry_attribute.clone(),
             until: timestamp(put.put_micros),
@@ -162,7 +167,8 @@ impl Evaluation {
             .iter()
             .filter(|(_, field)| stored::has_embeddings(field) && !self.watchlist.is_empty());
         let for_updates = Vec::from_iter(stored::filterable(&schema).chain(compared.map(|(id, _)| *id)));
-        let (mut events, begun) = (0, Instant::now());
+        let mut events = 0;
+        let begun = Instant::now();
         for (position, record) in put.records.iter_mut().enumerate() {
             let fields = if record.update.is_some() { &for_updates } else { &all };
             let old = snapshot.document(&record.id, fields.iter().copied())?;

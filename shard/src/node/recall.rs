@@ -45,7 +45,8 @@ impl RecallSampler {
             return;
         };
         let Some(answered) = answered() else { return };
-        let (state, stopped) = (state.clone(), self.stopped.clone());
+        let state = state.clone();
+        let stopped = self.stopped.clone();
         tokio::task::spawn_blocking(move || {
             measure(state, &answered, &stopped);
             // Only now: whoever waits for the lock closes the state.

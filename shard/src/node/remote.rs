@@ -112,7 +112,9 @@ impl<'a> RemoteCollection<'a> {
         let mut found = Vec::new();
         for embeddings in embeddings.chunks(QUERIES_PER_CALL) {
             let calls = self.groups().into_iter().map(|group| {
-                let (header, slots, client) = (self.header_for(group), group.slots.clone(), self.purpose.client());
+                let header = self.header_for(group);
+                let slots = group.slots.clone();
+                let client = self.purpose.client();
                 let queries = embeddings.iter().map(query).collect();
                 (
                     group,
@@ -155,7 +157,8 @@ impl<'a> RemoteCollection<'a> {
             IMAGES_PER_CALL
         };
         let calls = self.split(ids, String::as_str, most)?.into_iter().map(|(group, ids)| {
-            let (header, client) = (self.header_for(group), self.purpose.client());
+            let header = self.header_for(group);
+            let client = self.purpose.client();
             (
                 group,
                 GetImagesRequest {
@@ -175,7 +178,9 @@ impl<'a> RemoteCollection<'a> {
 
     /// A page of the images of one shard group.
     pub(crate) async fn list(&self, group: &Group, wanted: ListGroupRequest) -> Result<ListGroupResponse, ApiError> {
-        let (header, slots, client) = (self.header_for(group), group.slots.clone(), self.purpose.client());
+        let header = self.header_for(group);
+        let slots = group.slots.clone();
+        let client = self.purpose.client();
         let request = ListGroupRequest {
             header,
             slots,
@@ -215,7 +220,9 @@ impl<'a> RemoteCollection<'a> {
     /// Returns the content keys that hidden images refer to, and that have no kept copy in any shard group.
     pub(crate) async fn orphans(&self) -> Result<Orphans, ApiError> {
         let calls = self.groups().into_iter().map(|group| {
-            let (header, slots, client) = (self.header_for(group), group.slots.clone(), self.purpose.client());
+            let header = self.header_for(group);
+            let slots = group.slots.clone();
+            let client = self.purpose.client();
             (
                 group,
                 GetKeptCopiesRequest {
@@ -235,7 +242,9 @@ impl<'a> RemoteCollection<'a> {
     }
 
     fn header_for(&self, group: &Group) -> Option<GroupRequestHeader> {
-        let (group_id, slots_index, now) = (group.group_id, group.slots_index, Some(SystemTime::now().into()));
+        let group_id = group.group_id;
+        let slots_index = group.slots_index;
+        let now = Some(SystemTime::now().into());
         Some(GroupRequestHeader {
             group_id,
             slots_index,
@@ -247,7 +256,8 @@ impl<'a> RemoteCollection<'a> {
 
     /// Splits `items` by the shard groups of their ids, into parts of at `most` so many.
     fn split<T>(&self, items: Vec<T>, id: fn(&T) -> &str, most: usize) -> Result<Vec<(&Group, Vec<T>)>, ApiError> {
-        let (mut open, mut parts) = (BTreeMap::new(), Vec::new());
+        let mut open = BTreeMap::new();
+        let mut parts = Vec::new();
         for item in items {
             let slot = u32::from(slot_of(id(&item)));
             let owns = |group: &&Group| {

@@ -168,7 +168,8 @@ fn damage_found_at_start(error: &NodeError, fatal_error: Option<StoreError>, not
 
 /// Notes the damage for the next start, which might otherwise find it late.
 async fn damaged_node_error(data_dir: &Path, reason: String) -> NodeError {
-    let (folder, noted) = (data_dir.to_owned(), reason.clone());
+    let folder = data_dir.to_owned();
+    let noted = reason.clone();
     if let Err(error) = blocking(move || rejoin::note(&folder, &noted)).await {
         tracing::error!(%error, "the damage could not be noted for the next start");
     }

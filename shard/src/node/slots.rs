@@ -160,7 +160,9 @@ impl SlotMover {
             self.source.step(node, metadata, StepSlots::default()),
             self.target.step(node, metadata, StepSlots::default())
         );
-        let (source, target, purged) = (source?, target?, self.purge.is_none());
+        let source = source?;
+        let target = target?;
+        let purged = self.purge.is_none();
         match next_action(moving, metadata.moves_paused, self.caught_up, purged, &source, &target) {
             MoveAction::Wait => return Ok(false),
             MoveAction::Step(side, action) => {
@@ -180,7 +182,8 @@ impl SlotMover {
                     MoveSide::Source => (&mut self.source, source),
                     MoveSide::Target => (&mut self.target, target),
                 };
-                let (group, step_name) = (client.group, action.as_str_name());
+                let group = client.group;
+                let step_name = action.as_str_name();
                 if client.step(node, metadata, step).await? == before {
                     return Err(format!("group {group} does not take the step {step_name}"));
                 }
@@ -272,7 +275,8 @@ impl SlotMover {
         self.changes = self.changes.map(|changes| changes + copied);
         // If the cursor stays the same, there was nothing new.
         if to != cursor {
-            let (group_id, collection_uid) = (self.target.group, read.collection_uid);
+            let group_id = self.target.group;
+            let collection_uid = read.collection_uid;
             let request = ImportSlotsRequest {
                 group_id,
                 collection_uid,

@@ -16,7 +16,9 @@ const MAX_BYTES: usize = 2 << 20;
 
 /// The lengths of the runs of `sizes` that have at most [`MAX_BYTES`], or one entry. There is at least one.
 fn runs(sizes: impl IntoIterator<Item = usize>) -> Vec<usize> {
-    let (mut lengths, mut length, mut bytes) = (Vec::new(), 0, 0);
+    let mut lengths = Vec::new();
+    let mut length = 0;
+    let mut bytes = 0;
     for size in sizes {
         if length > 0 && bytes + size > MAX_BYTES {
             lengths.push(length);
@@ -86,7 +88,8 @@ impl LocalReplica {
         mut delete: DeleteRecords,
         deadline: Deadline,
     ) -> Result<(ImageOutcome, u64), ApiError> {
-        let (mut outcome, mut index) = (ImageOutcome::default(), 0);
+        let mut outcome = ImageOutcome::default();
+        let mut index = 0;
         let images = Vec::from_iter(delete.ids.iter().map(|id| (id.clone(), 0)));
         for length in self.command_lengths(request.collection_uid, images).await? {
             let part = DeleteRecords {

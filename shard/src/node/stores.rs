@@ -51,7 +51,9 @@ pub(super) async fn open(
         concurrent_starts(),
     );
     let open = |id| {
-        let (config, addresses, dialer) = (config.clone(), addresses.clone(), dialer.clone());
+        let config = config.clone();
+        let addresses = addresses.clone();
+        let dialer = dialer.clone();
         blocking(move || -> Result<Stores, NodeError> {
             let data_dir = &config.flags.data_dir;
             config.probes.step("opening the store of the state");

@@ -82,7 +82,8 @@ impl Watchlist {
                     r#box: None,
                 });
             }
-            let (wanted, field) = (entry.subscription.as_ref()?, schema.get(entry.field_id)?);
+            let wanted = entry.subscription.as_ref()?;
+            let field = schema.get(entry.field_id)?;
             // As in a search, words are only compared with whole pictures.
             let fields = [Some(field), field.regions_field().filter(|_| wanted.text.is_empty())];
             let scores = fields.map(|field| best_part(query, embeddings.get(&field?.id)?));
@@ -120,7 +121,8 @@ impl Node {
             })
             .await?;
         let metadata = self.metadata.current();
-        let (last_id, entries) = (last_id(&metadata, uid).unwrap_or(least), of_collection(&metadata, uid));
+        let last_id = last_id(&metadata, uid).unwrap_or(least);
+        let entries = of_collection(&metadata, uid);
         let mut known = self.watchlists.lock();
         let watchlist = known.entry(uid).or_default();
         // Subscriptions never change, and their ids are not reused.
@@ -166,7 +168,9 @@ pub(super) async fn forget_old_events(node: &Node) {
 
 async fn forget_in_group(shard: &LocalReplica, uid: u64, metadata: &Arc<Metadata>) -> Result<(), ApiError> {
     for _ in 0..MAX_COMMANDS {
-        let (state, metadata, now) = (shard.state.clone(), metadata.clone(), now_micros());
+        let state = shard.state.clone();
+        let metadata = metadata.clone();
+        let now = now_micros();
         let old = blocking(move || state.old_events(uid, |id| kept_from(&metadata, uid, id, now))).await?;
         if old.expired.is_empty() && old.orphaned.is_empty() {
             break;

@@ -77,7 +77,8 @@ impl Node {
     }
 
     pub(super) fn scrape_tenants(&self, out: &mut Scrape) {
-        let (metadata, shards) = (self.metadata.current(), self.local_replicas());
+        let metadata = self.metadata.current();
+        let shards = self.local_replicas();
         let overdrafts = self.accounts.overdrafts_on(self.node_id);
         for (tenant, account) in quotas::usage_by_tenant(&metadata) {
             for (resource, amount) in RESOURCES.iter().zip(account).filter(|(_, amount)| *amount > 0) {
@@ -89,10 +90,8 @@ impl Node {
                     amount as f64,
                 );
             }
-            let (help, may) = (
-                "1 if a tenant may store more on this node.",
-                !overdrafts.contains_key(tenant),
-            );
+            let help = "1 if a tenant may store more on this node.";
+            let may = !overdrafts.contains_key(tenant);
             out.gauge(
                 "omma_tenant_writable",
                 help,
@@ -147,7 +146,8 @@ fn end_costly_backups(disk: Space, metadata: &Metadata, shards: &[LocalReplica])
 
 /// Finds the tenants that may store no more here. Runs as long as the node.
 pub(super) async fn measure(node: &Node) {
-    let (limits, mut changes) = (node.config.flags.tenants, node.metadata.watch());
+    let limits = node.config.flags.tenants;
+    let mut changes = node.metadata.watch();
     let has_tenants = |metadata: &Arc<Metadata>| {
         metadata
             .collections
@@ -156,20 +156,21 @@ pub(super) async fn measure(node: &Node) {
             .any(|collection| !collection.tenant.is_empty())
     };
     while changes.wait_for(has_tenants).await.is_ok() {
-        let (metadata, shards) = (node.metadata.current(), node.local_replicas());
-        let (memory, disk) = (node.config.images.memory.clone(), node.config.disk_space.clone());
+        let metadata = node.metadata.current();
+        let shards = node.local_replicas();
+        let memory = node.config.images.memory.clone();
+        let disk = node.config.disk_space.clone();
         let measured = blocking(move || {
-            let (begun, reserve_percent) = (Instant::now(), limits.tenant_reserve_percent);
+            let begun = Instant::now();
+            let reserve_percent = limits.tenant_reserve_percent;
             for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
                 shards
                     .iter()
                     .for_each(|shard| shard.state.set_tenant(collection.uid, tenant::id(&collection.tenant)));
             }
             let stored = by_tenant(&metadata, &shards, DISK);
-            let (used, free) = (
-                stored.values().sum(),
-                disk.free().unwrap_or(u64::MAX).saturating_sub(disk.reserve),
-            );
+            let used = stored.values().sum();
+            let free = disk.free().unwrap_or(u64::MAX).saturating_sub(disk.reserve);
             let disk = Space {
                 is_memory: false,
                 used,

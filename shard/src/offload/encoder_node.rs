@@ -80,7 +80,9 @@ pub async fn run_encoder_node(args: EncoderNodeArgs, probes: Probes, shutdown: S
     let (folder, _lock) = take_folder(&args)?;
     omma_encoder::init_metrics();
     probes.step("testing the device");
-    let (device, precision, runtime_library) = (args.device, args.model_precision, args.onnxruntime);
+    let device = args.device;
+    let precision = args.model_precision;
+    let runtime_library = args.onnxruntime;
     let max_batch = args.max_batch.map_or(0, usize::from);
     let config = EncoderConfig {
         device,
@@ -98,7 +100,8 @@ pub async fn run_encoder_node(args: EncoderNodeArgs, probes: Probes, shutdown: S
     let name = args
         .name
         .unwrap_or_else(|| host_name().unwrap_or_else(|| "encoder".to_owned()));
-    let (node_id, (briefings, metadata)) = (rand::random(), watch::channel(Arc::default()));
+    let node_id = rand::random();
+    let (briefings, metadata) = watch::channel(Arc::default());
     let models = Models::new(Loader {
         encoder: encoder.clone(),
         files: Arc::new(ModelFiles::open(
@@ -175,7 +178,8 @@ impl EncoderNode {
     async fn follow(&self, peers: &[String], dialer: &Dialer, briefings: watch::Sender<Arc<Metadata>>) {
         let mut logged = None;
         loop {
-            let (known, mut problem) = (self.models.metadata(), None);
+            let known = self.models.metadata();
+            let mut problem = None;
             for address in peers.iter().chain(known.nodes.iter().map(|node| &node.address)) {
                 let Err(error) = self.follow_one(address, dialer, &briefings).await;
                 let cause = std::iter::successors(std::error::Error::source(&error), |error| error.source()).last();

@@ -48,7 +48,9 @@ pub(crate) struct Helper<'a> {
 impl Helper<'_> {
     /// Helps each other shard node of the cluster. Runs as long as this node.
     pub(crate) async fn help_all(&self) {
-        let (mut changes, mut links, mut linked) = (self.models.watch(), FuturesUnordered::new(), HashSet::new());
+        let mut changes = self.models.watch();
+        let mut links = FuturesUnordered::new();
+        let mut linked = HashSet::new();
         loop {
             changes.mark_unchanged();
             let new = self
@@ -79,7 +81,8 @@ impl Helper<'_> {
 
     /// Returns the address once the cluster has no such node.
     async fn keep_helping(&self, address: String) -> String {
-        let (mut backoff, mut last_problem) = (Backoff::new(RETRY_AFTER[0], RETRY_AFTER[1]), None);
+        let mut backoff = Backoff::new(RETRY_AFTER[0], RETRY_AFTER[1]);
+        let mut last_problem = None;
         while self.others().contains(&address) {
             let begun = Instant::now();
             let error = self
@@ -116,9 +119,11 @@ impl Helper<'_> {
         if self.name.is_some() {
             tracing::info!(address, "encoding for this shard node");
         }
-        let (mut running, mut ticks) = (FuturesUnordered::new(), tokio::time::interval(TICK));
+        let mut running = FuturesUnordered::new();
+        let mut ticks = tokio::time::interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut last, mut last_time) = (HelperReport::default(), Instant::now());
+        let mut last = HelperReport::default();
+        let mut last_time = Instant::now();
         loop {
             let message = tokio::select! {
                 task = tasks.message() => {
@@ -162,7 +167,9 @@ impl Helper<'_> {
     }
 
     async fn answer(&self, task: HelpResponse) -> HelperAnswer {
-        let (task_id, background, begun) = (task.task_id, task.background, Instant::now());
+        let task_id = task.task_id;
+        let background = task.background;
+        let begun = Instant::now();
         let Some(model) = self.models.get(&task.vector_space_id) else {
             return HelperAnswer {
                 task_id,

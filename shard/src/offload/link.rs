@@ -73,7 +73,8 @@ struct Call<'a> {
 impl Link<'_> {
     /// Serves a helper until it leaves or fails.
     pub(crate) async fn serve(self, mut messages: Streaming<HelpRequest>) -> Result<(), Status> {
-        let ((lend, mut lent), (standings, unanswered)) = (unbounded_channel(), Default::default());
+        let (lend, mut lent) = unbounded_channel();
+        let (standings, unanswered) = Default::default();
         let mut call = Call {
             link: self,
             id: rand::random(),
@@ -82,7 +83,8 @@ impl Link<'_> {
             last_task_id: 0,
             lend,
         };
-        let (mut ticks, mut heard_at) = (tokio::time::interval(TICK), Instant::now());
+        let mut ticks = tokio::time::interval(TICK);
+        let mut heard_at = Instant::now();
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while call.unanswered.len() <= MAX_UNANSWERED && call.link.tasks.capacity() > 0 {
             tokio::select! {
@@ -112,7 +114,8 @@ impl Link<'_> {
 
 impl Call<'_> {
     fn note(&mut self, HelperReport { node, mut models }: HelperReport) {
-        let (node, own) = (node.unwrap_or_default(), self.link.models);
+        let node = node.unwrap_or_default();
+        let own = self.link.models;
         let is_shard_node = self.link.may_be_shard_node && node.name.is_empty();
         if !is_shard_node && self.link.encoder_nodes.lock().insert(self.id, node.clone()).is_none() {
             tracing::info!(name = ?node.name, "an encoder node has joined");
@@ -141,7 +144,8 @@ impl Call<'_> {
         let helpers = match known {
             Some(Standing::Helps(helpers)) if model.has_helper(&helpers[0]) => helpers,
             _ => [false, true].map(|is_of_job| {
-                let (lend, space_id) = (self.lend.clone(), offer.vector_space_id.clone());
+                let lend = self.lend.clone();
+                let space_id = offer.vector_space_id.clone();
                 let send = move |loan| drop(lend.send((loan, space_id.clone())));
                 model.add_helper(is_of_job, loads[usize::from(is_of_job)], send)
             }),

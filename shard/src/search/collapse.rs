@@ -26,16 +26,17 @@ impl Search<'_> {
     /// value cannot push out the others.
     pub(super) fn collapsed(&self, Collapse { attribute, max_hits }: &Collapse) -> Result<Vec<Candidate>, StateError> {
         let mut values = Collapser::new(*max_hits as usize).after(self.query.shown.as_ref());
-        let (mut scope, mut kept, wanted) = (
-            Cow::Borrowed(&self.selected.scope),
-            Vec::new(),
-            self.query.limit as usize,
-        );
-        let (mut depth, begun) = (self.limit, Instant::now());
+        let mut scope = Cow::Borrowed(&self.selected.scope);
+        let mut kept = Vec::new();
+        let wanted = self.query.limit as usize;
+        let mut depth = self.limit;
+        let begun = Instant::now();
         while begun.elapsed() < MAX_TIME {
-            let (found, before) = (self.best(&scope, depth)?, kept.len());
+            let found = self.best(&scope, depth)?;
+            let before = kept.len();
             let seen = Vec::from_iter(found.iter().map(|candidate| candidate.doc));
-            let (mut full, mut full_bytes) = (HashMap::new(), 0);
+            let mut full = HashMap::new();
+            let mut full_bytes = 0;
             for candidate in found {
                 let value = self.snapshot.attributes(candidate.doc)?.remove(attribute);
                 let collapsed_by = value_fingerprints(value.as_ref());

@@ -155,7 +155,8 @@ impl<'a> Search<'a> {
     /// At least the `limit` best images of `scope` by the signals, in the order of the whole fusion. Those that these give less than
     /// `least` may be left out.
     fn near(&self, scope: &Scope, limit: usize, least: Option<f32>) -> Result<Vec<Candidate>, StateError> {
-        let (signals, boost) = (&self.fusion.signals, self.fusion.boost.map(|boost| boost as usize));
+        let signals = &self.fusion.signals;
+        let boost = self.fusion.boost.map(|boost| boost as usize);
         // With several signals, one can make up for another.
         let floor = |signal: &Signal| least.filter(|_| signals.len() == 1).map(|least| least / signal.weight);
         let depth = if signals.len() > 1 {
@@ -198,10 +199,8 @@ impl<'a> Search<'a> {
     ) -> Result<(), StateError> {
         for input in &signal.inputs {
             // Most of what a later input finds cannot be among the best, and need not be read.
-            let (at, least) = (
-                input.retriever as usize,
-                floor.map_or(f32::MIN, |floor| fusion::needed(signal, input, floor)),
-            );
+            let at = input.retriever as usize;
+            let least = floor.map_or(f32::MIN, |floor| fusion::needed(signal, input, floor));
             let own = self.retrieve(at, scope, depth, least)?;
             floor = floor.or(own
                 .get(depth.max(1) - 1)
@@ -253,7 +252,8 @@ impl<'a> Search<'a> {
                 .map(|one| self.candidate(at, one.doc, one.record.id.clone(), one.score))
                 .collect());
         }
-        let (mut found, mut tiers) = (Vec::new(), self.selected.tiers(scope, at));
+        let mut found = Vec::new();
+        let mut tiers = self.selected.tiers(scope, at);
         while found.len() < k
             && let Some((score, tier)) = tiers.next()
         {

@@ -26,7 +26,9 @@ const UNRELATED: f32 = 0.5;
 /// The embeddings of a picture, which is a number here. Every fifth has views, and each has 1 to 12 regions that are alike.
 fn embeddings(picture: u64) -> [Embeddings; 2] {
     let rng = &mut StdRng::seed_from_u64(picture);
-    let (mut whole, mut parts, theme) = (Embeddings::from(unit(rng)), Embeddings::default(), unit(rng));
+    let mut whole = Embeddings::from(unit(rng));
+    let mut parts = Embeddings::default();
+    let theme = unit(rng);
     let mut part = |into: &mut Embeddings, n: u64| {
         let mut near: Vec<_> = unit(rng)
             .iter()
@@ -106,7 +108,8 @@ fn fused(retrievers: [Retriever; 2], signals: Vec<Signal>, limit: usize) -> Grou
 
 /// The graph may miss a few; but k hits are k images, and each has the score and the box of its best part.
 fn check(state: &ImageState, pictures: &BTreeMap<String, u64>, rng: &mut StdRng) {
-    let (mut wanted, mut missed) = (0, 0);
+    let mut wanted = 0;
+    let mut missed = 0;
     for (k, filter) in [1, 10, 150, 1000]
         .into_iter()
         .flat_map(|k| [(k, None), (k, Some("odd = 1"))])
@@ -127,7 +130,8 @@ fn check(state: &ImageState, pictures: &BTreeMap<String, u64>, rng: &mut StdRng)
             scores: Default::default(),
             ..hit
         });
-        let (found, best) = (Vec::from_iter(found), &all[..k.min(all.len())]);
+        let found = Vec::from_iter(found);
+        let best = &all[..k.min(all.len())];
         assert!(
             found.len() == best.len() && found.windows(2).all(|pair| pair[0].id != pair[1].id),
             "{k} {filter:?}"
@@ -142,7 +146,8 @@ fn check(state: &ImageState, pictures: &BTreeMap<String, u64>, rng: &mut StdRng)
 
 #[test]
 fn the_best_part_counts_and_an_image_is_a_hit_once() {
-    let (dir, rng) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(seed()));
+    let dir = tempfile::tempdir().unwrap();
+    let rng = &mut StdRng::seed_from_u64(seed());
     let mut pictures: BTreeMap<_, _> = (0..IMAGES).map(|n| (format!("i{n}"), n)).collect();
     let mut state = open(&dir);
     apply(
@@ -163,10 +168,8 @@ fn the_best_part_counts_and_an_image_is_a_hit_once() {
                 .map(|_| format!("i{}", rng.random_range(0..IMAGES)))
                 .collect::<Vec<_>>()
         };
-        let (replaced, ids) = (
-            some().into_iter().zip(round * 1000..).collect::<BTreeMap<_, _>>(),
-            some(),
-        );
+        let replaced = some().into_iter().zip(round * 1000..).collect::<BTreeMap<_, _>>();
+        let ids = some();
         apply(
             &state,
             2 * round,
@@ -185,7 +188,8 @@ fn the_best_part_counts_and_an_image_is_a_hit_once() {
         check(&state, &pictures, rng);
     }
     let other = tempfile::tempdir().unwrap();
-    let (follower, (raft, chunks)) = (open(&other), state.snapshot().unwrap());
+    let follower = open(&other);
+    let (raft, chunks) = state.snapshot().unwrap();
     follower.install(raft, chunks).unwrap();
     assert_eq!(follower.stats().collections, state.stats().collections);
     check(&follower, &pictures, rng);
@@ -201,8 +205,10 @@ fn the_best_part_counts_and_an_image_is_a_hit_once() {
 #[test]
 fn several_fields_rank_by_the_weighted_sum_of_their_scores() {
     const MISSING: f32 = 0.3;
-    let (dir, rng) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(seed()));
-    let (state, [first, second]) = (open(&dir), [unit(rng), unit(rng)]);
+    let dir = tempfile::tempdir().unwrap();
+    let rng = &mut StdRng::seed_from_u64(seed());
+    let state = open(&dir);
+    let [first, second] = [unit(rng), unit(rng)];
     // Every sixth image lacks the second field.
     let images = Vec::from_iter((0..60).map(|n| (format!("i{n}"), unit(rng), (n % 6 > 0).then(|| unit(rng)))));
     let record = |(id, own, other): &(String, Vec<f32>, Option<Vec<f32>>)| {
@@ -242,7 +248,8 @@ fn several_fields_rank_by_the_weighted_sum_of_their_scores() {
 
 #[test]
 fn words_add_to_the_score_whatever_their_weight_and_however_many_images_have_them() {
-    let (dir, rng) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(seed()));
+    let dir = tempfile::tempdir().unwrap();
+    let rng = &mut StdRng::seed_from_u64(seed());
     let names = ["red kettle", "kettle", "red kettles", "kettel", "lamp", "lamp", "lamp"];
     let images = Vec::from_iter((0..60).map(|n| (format!("{} {n}", names[rng.random_range(0..7)]), unit(rng))));
     let state = open(&dir);
@@ -266,14 +273,12 @@ fn words_add_to_the_score_whatever_their_weight_and_however_many_images_have_the
         .into_iter()
         .flat_map(|k| [0.01, 0.1, 0.5, 3.0].map(|weight| (k, weight)))
     {
-        let (embedding, signal) = (
-            unit(rng),
-            Signal {
-                weight: 1.0,
-                baseline: 0.0,
-                inputs: vec![fusion::whole(0)],
-            },
-        );
+        let embedding = unit(rng);
+        let signal = Signal {
+            weight: 1.0,
+            baseline: 0.0,
+            inputs: vec![fusion::whole(0)],
+        };
         let mut query = fused(
             [plan::knn(FIRST, to_bytes(&embedding)), plan::words(asked.clone())],
             vec![signal],
@@ -282,7 +287,8 @@ fn words_add_to_the_score_whatever_their_weight_and_however_many_images_have_the
         let all = query.fusion.get_or_insert_default();
         all.bonus = Some(Bonus { retriever: 1, weight });
         let score = |(id, own): &(String, Vec<f32>)| {
-            let (seen, matched) = (dot(&embedding, own), score::of_image(&asked, id, &BTreeMap::new()));
+            let seen = dot(&embedding, own);
+            let matched = score::of_image(&asked, id, &BTreeMap::new());
             (
                 id.clone(),
                 matched.map_or(seen, |(matched, _)| fusion::with_bonus(all, seen, matched)),

@@ -92,7 +92,8 @@ async fn only_finished_backups_count_and_running_ones_stay() {
 
 #[tokio::test]
 async fn what_is_not_an_older_backup_of_the_series_stays() {
-    let (place, elsewhere) = (Place::new().await, tempfile::tempdir().unwrap());
+    let place = Place::new().await;
+    let elsewhere = tempfile::tempdir().unwrap();
     let root = place.dir.path();
     place.back_up(&Origin::cluster("theirs".into()), 9).await;
     place

@@ -20,7 +20,8 @@ pub(super) fn sentence(status: &GetClusterStatusResponse, model: &str, images: u
         true => " `omma encoder` lends the cluster a GPU.",
         false => " With a GPU, decoding may take longer than that.",
     };
-    let (images, time) = (count(images, "image", "images"), roughly(seconds));
+    let images = count(images, "image", "images");
+    let time = roughly(seconds);
     Some(format!(
         "{images} will take about {time} on idle nodes; the newest come first.{advice}"
     ))
@@ -45,7 +46,8 @@ mod tests {
     #[test]
     fn the_rates_of_all_nodes_add_up() {
         let on = |device: &str, pictures_per_second| {
-            let (name, device) = ("siglip2".into(), device.into());
+            let name = "siglip2".into();
+            let device = device.into();
             vec![ModelStatus {
                 name,
                 device,

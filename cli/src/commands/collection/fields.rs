@@ -100,7 +100,9 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
     check_addition(&before, &args).map_err(CliError::Failed)?;
     let model = handover::model(omma, &args.model, args.name.as_deref()).await?;
     if reads_text(&model) {
-        let (name, background, gated) = (args.name.unwrap_or_default(), args.background, args.gated);
+        let name = args.name.unwrap_or_default();
+        let background = args.background;
+        let gated = args.gated;
         let field = Field {
             name,
             model: model.name,
@@ -125,7 +127,8 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
     estimate::sentence(&status, &model.name, lacking)
         .into_iter()
         .for_each(note);
-    let (name, vector_space) = (args.name.unwrap_or_default(), args.as_published.then_some(space));
+    let name = args.name.unwrap_or_default();
+    let vector_space = args.as_published.then_some(space);
     let field = Field {
         name,
         model: model.name,
@@ -159,7 +162,8 @@ pub(super) async fn fill(
     }
     note(format!("{begun}; searches and writes go on meanwhile."));
     let job = follow(omma, job_id).await?;
-    let (text, after) = (outcome(omma, &job).await?, omma.get_collection(collection).await?);
+    let text = outcome(omma, &job).await?;
+    let after = omma.get_collection(collection).await?;
     context
         .output
         .result(|| json!({ "collection": after, "job_id": job_id, "job": job }), || text)
@@ -167,7 +171,8 @@ pub(super) async fn fill(
 
 /// Finds what the cluster would refuse, before a large model is fetched and uploaded.
 fn check_addition(collection: &Collection, args: &AddModelArgs) -> Result<(), String> {
-    let (name, model) = (&collection.name, name_in_cluster(&args.model));
+    let name = &collection.name;
+    let model = name_in_cluster(&args.model);
     if *name != args.collection {
         return Err(format!("{} is an alias: name its collection, {name}", args.collection));
     }

@@ -186,7 +186,8 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
             )
         }
         CollectionCommand::Update { name, changes } => {
-            let (regions, no_wait) = (changes.regions, changes.no_wait);
+            let regions = changes.regions;
+            let no_wait = changes.no_wait;
             let changes = CollectionChanges {
                 expiry_attribute: changes.expiry_attribute.or(changes.no_expiry.then(String::new)),
                 picture_url: changes.picture_url,

@@ -35,10 +35,8 @@ pub(crate) struct RecallArgs {
 }
 
 pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Result<(), CliError> {
-    let (most, target) = (
-        usize::from(args.queries),
-        omma.get_collection(&args.name).await?.target_recall,
-    );
+    let most = usize::from(args.queries);
+    let target = omma.get_collection(&args.name).await?.target_recall;
     let queries = match &args.texts {
         Some(path) => {
             let text = std::fs::read_to_string(path)
@@ -56,7 +54,9 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
         name,
         ..WeightedField::default()
     }));
-    let (bar, mut recalls, mut refusal) = (progress::bar(queries.len() as u64, "recall"), Vec::new(), None);
+    let bar = progress::bar(queries.len() as u64, "recall");
+    let mut recalls = Vec::new();
+    let mut refusal = None;
     for query in queries {
         let query = Query {
             fields: fields.clone(),
@@ -83,10 +83,12 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
             "no search has found anything, so there is no recall".into()
         })));
     }
-    let (n, target) = (recalls.len() as f64, target.unwrap_or(DEFAULT_TARGET_RECALL));
+    let n = recalls.len() as f64;
+    let target = target.unwrap_or(DEFAULT_TARGET_RECALL);
     let mean = recalls.iter().sum::<f64>() / n;
     let error = recalls.iter().map(|recall| (recall - mean).powi(2)).sum::<f64>().sqrt() / n;
-    let (k, searches) = (args.k, count(recalls.len() as u64, "search", "searches"));
+    let k = args.k;
+    let searches = count(recalls.len() as u64, "search", "searches");
     context.output.result(
         || json!({ "recall": mean, "standard_error": error, "k": k, "queries": recalls.len(), "target_recall": target }),
         || format!("The recall@{k} of {searches} is {mean:.3}, with a standard error of {error:.3}. The target is {target}."),
@@ -95,14 +97,12 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
 
 /// The ids of up to `most` images, at random.
 async fn sample(omma: &Omma, collection: &str, most: usize) -> Result<Vec<String>, CliError> {
-    let (options, mut token, mut ids) = (
-        ListOptions {
-            page_size: 1_000,
-            ..ListOptions::default()
-        },
-        String::new(),
-        Vec::new(),
-    );
+    let options = ListOptions {
+        page_size: 1_000,
+        ..ListOptions::default()
+    };
+    let mut token = String::new();
+    let mut ids = Vec::new();
     let order = std::hash::RandomState::new();
     for _ in 0..MAX_PAGES {
         let page = omma.list_images(collection, &options, &token).await?;

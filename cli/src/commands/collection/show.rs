@@ -83,7 +83,8 @@ fn rows(collections: &[Collection], is_named: bool) -> String {
     let mut table = Table::new(&columns[shown.clone()]);
     for collection in collections {
         // Only the first row of a collection names it, and has the memory of all.
-        let (mut name, mut memory) = (collection.name.clone(), collection.memory_bytes);
+        let mut name = collection.name.clone();
+        let mut memory = collection.memory_bytes;
         for field in Schema::from(collection).added() {
             let space = field.vector_space.clone().unwrap_or_default();
             let cells = [

@@ -75,8 +75,10 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
             }
         })
     };
-    let (mut images, mut token, mut checked, mut skipped) =
-        (Vec::<DuplicatesOfImage>::new(), Some(String::new()), 0, 0);
+    let mut images = Vec::<DuplicatesOfImage>::new();
+    let mut token = Some(String::new());
+    let mut checked = 0;
+    let mut skipped = 0;
     while let Some(next) = token {
         let mut page = omma.compare_collections(collection, reference, next).await?;
         page.images
@@ -97,7 +99,8 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
             count(skipped, "image", "images")
         ));
     }
-    let (found, limit) = (images.len(), args.limit(context));
+    let found = images.len();
+    let limit = args.limit(context);
     images.truncate(limit);
     let pairs = || {
         images
@@ -117,14 +120,12 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
     let for_people = || {
         let mut table = Table::new(&["id", "copy", "to the image"]);
         pairs().for_each(|(id, copy)| table.row([id, copy.id.clone(), described(copy)]));
-        let (table, all) = (
-            if found > 0 {
-                table.render() + "\n"
-            } else {
-                String::new()
-            },
-            count(checked, "image", "images"),
-        );
+        let table = if found > 0 {
+            table.render() + "\n"
+        } else {
+            String::new()
+        };
+        let all = count(checked, "image", "images");
         let more = if found > limit {
             " -n 0 lists all, and so does --csv."
         } else {

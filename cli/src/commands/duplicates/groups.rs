@@ -65,7 +65,9 @@ pub(super) async fn each_group(
     include_parts: bool,
     mut take: impl FnMut(DuplicateGroup),
 ) -> Result<Vec<DuplicateKindCount>, CliError> {
-    let (collection, kind, mut counts) = (collection.to_owned(), kind.into(), Vec::new());
+    let collection = collection.to_owned();
+    let kind = kind.into();
+    let mut counts = Vec::new();
     let mut request = ListDuplicatesRequest {
         collection,
         kind,
@@ -102,7 +104,8 @@ impl Listed {
 }
 
 pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs) -> Result<(), CliError> {
-    let (mut listed, limit) = (Listed::default(), args.limit(context));
+    let mut listed = Listed::default();
+    let limit = args.limit(context);
     listed.counts = each_group(omma, &args.within.collection, copy_kind(args.kind), false, |group| {
         listed.add(group, limit)
     })
@@ -146,8 +149,11 @@ fn row(group: &DuplicateGroup, image: &DuplicateImage) -> [String; 16] {
         json::name(image.doubt()),
     ];
     let [reason, decision, verdict, doubt] = names.map(|name| name.replace("unspecified", ""));
-    let (group, id, keep) = (group.group_id.clone(), image.id.clone(), image.keep.to_string());
-    let (kept, extras) = (image.kept_id.clone(), image.extras.join(" "));
+    let group = group.group_id.clone();
+    let id = image.id.clone();
+    let keep = image.keep.to_string();
+    let kept = image.kept_id.clone();
+    let extras = image.extras.join(" ");
     [
         group,
         id,
@@ -237,7 +243,8 @@ fn cells_for_people(image: &DuplicateImage) -> [String; 5] {
         Decision::Unspecified => json::name(image.verdict()),
         decided => json::name(decided),
     };
-    let (width, height) = (fact(image, "width"), fact(image, "height"));
+    let width = fact(image, "width");
+    let height = fact(image, "height");
     let pixels = if width.is_empty() {
         width
     } else {

@@ -45,8 +45,10 @@ impl Observer for Output {
                 deleted,
                 failed,
             } => {
-                let (took, added) = (duration(took), count(created, "picture was", "pictures were"));
-                let (replaced, deleted) = (thousands(replaced), thousands(deleted));
+                let took = duration(took);
+                let added = count(created, "picture was", "pictures were");
+                let replaced = thousands(replaced);
+                let deleted = thousands(deleted);
                 let failures = if failed > 0 {
                     format!(", {failed} failed")
                 } else {

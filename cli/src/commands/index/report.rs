@@ -62,7 +62,8 @@ fn for_programs(collection: &str, tally: &Tally) -> Value {
 /// The films, the archives, and the files with pages; each with the number of their parts.
 fn containers(tally: &Tally) -> [(Examples, u64); 3] {
     [ContainerKind::Film, ContainerKind::Archive, ContainerKind::Pages].map(|kind| {
-        let (mut files, mut parts) = (Examples::default(), 0);
+        let mut files = Examples::default();
+        let mut parts = 0;
         let has_parts = |count: u64| count > 0 || kind != ContainerKind::Pages;
         for (id, one) in tally
             .containers

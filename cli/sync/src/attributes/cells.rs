@@ -242,11 +242,9 @@ impl<'a> Moment<'a> {
         let digits =
             |text: &str, most: usize| (1..=most).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_digit());
         let mut time = if self.time.is_empty() { "0:00" } else { self.time }.splitn(3, ':');
-        let (hour, minute, second) = (
-            time.next()?,
-            time.next()?,
-            time.next().unwrap_or("00").replace(',', "."),
-        );
+        let hour = time.next()?;
+        let minute = time.next()?;
+        let second = time.next().unwrap_or("00").replace(',', ".");
         let hour = match self.half {
             Some(half) => (hour.parse::<u32>().ok().filter(|hour| (1..=12).contains(hour))? % 12 + half).to_string(),
             None => hour.to_owned(),

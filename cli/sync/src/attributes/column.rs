@@ -27,10 +27,8 @@ fn column(text: &str, wanted: Option<&str>, usual: &[&str]) -> Result<HashMap<St
     })?;
     let mut found = HashMap::new();
     for row in &rows {
-        let (id, cell) = (
-            row.get(id_column).unwrap_or_default(),
-            row.get(column).unwrap_or_default(),
-        );
+        let id = row.get(id_column).unwrap_or_default();
+        let cell = row.get(column).unwrap_or_default();
         if id.is_empty() || cell.is_empty() {
             continue;
         }

@@ -203,10 +203,8 @@ fn unknown_notation(cells: &[(u64, &str)]) -> Option<String> {
 
 /// Whether a cell begins with a digit, or has as many digits as letters.
 fn is_mostly_number(cell: &str) -> bool {
-    let (digits, letters) = (
-        cell.chars().filter(char::is_ascii_digit).count(),
-        cell.chars().filter(|c| c.is_alphabetic()).count(),
-    );
+    let digits = cell.chars().filter(char::is_ascii_digit).count();
+    let letters = cell.chars().filter(|c| c.is_alphabetic()).count();
     cell.starts_with(|c: char| c.is_ascii_digit()) || (digits > 0 && digits >= letters)
 }
 

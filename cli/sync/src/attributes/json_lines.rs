@@ -11,7 +11,8 @@ use super::odd_values::OddValues;
 use super::{AsText, Attributes, Table, keep, split_name, type_name};
 
 pub(super) fn parse(text: &str, as_text: &AsText) -> Result<Table, String> {
-    let (mut named, mut odd) = (Vec::new(), OddValues::default());
+    let mut named = Vec::new();
+    let mut odd = OddValues::default();
     for (line, text) in (1..).zip(text.lines()).filter(|(_, text)| !text.trim().is_empty()) {
         let object: serde_json::Map<String, Value> =
             serde_json::from_str(text).map_err(|e| format!("line {line}: is not a JSON object: {e}"))?;

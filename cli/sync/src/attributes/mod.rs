@@ -314,7 +314,8 @@ mod tests {
 
     #[test]
     fn accents_match_however_they_are_written() {
-        let (composed, decomposed) = ("\u{dc}bung/caf\u{e9}.jpg", "U\u{308}bung/cafe\u{301}.jpg");
+        let composed = "\u{dc}bung/caf\u{e9}.jpg";
+        let decomposed = "U\u{308}bung/cafe\u{301}.jpg";
         for (file, row) in [
             (composed, decomposed),
             (decomposed, composed),

@@ -33,7 +33,9 @@ pub(super) fn parse(text: &str, as_text: &AsText) -> Result<Table, String> {
     rows.retain(|row| row.iter().any(|cell| !cell.is_empty()));
     let is_beyond = |row: &&StringRecord| row.iter().skip(headers.len()).any(|cell| !cell.is_empty());
     if let Some(row) = rows.iter().find(is_beyond) {
-        let (line, cells, columns) = (line(row), row.len(), headers.len());
+        let line = line(row);
+        let cells = row.len();
+        let columns = headers.len();
         return Err(format!(
             "line {line} has {cells} cells for {columns} columns: a cell with a separator in it needs quotes"
         ));
@@ -47,9 +49,12 @@ pub(super) fn parse(text: &str, as_text: &AsText) -> Result<Table, String> {
     // Such as a row with totals.
     rows.retain(has_id);
     let (columns, unnamed) = columns(&headers, &rows, id_column, separator, as_text)?;
-    let (mut named, mut nothing, mut odd) = (Vec::new(), Examples::default(), OddValues::default());
+    let mut named = Vec::new();
+    let mut nothing = Examples::default();
+    let mut odd = OddValues::default();
     for row in &rows {
-        let (line, id) = (line(row), row.get(id_column).unwrap_or_default());
+        let line = line(row);
+        let id = row.get(id_column).unwrap_or_default();
         let mut attributes = Attributes::new();
         for column in &columns {
             let cell = row.get(column.at).unwrap_or_default();
@@ -100,7 +105,9 @@ pub(super) fn parse(text: &str, as_text: &AsText) -> Result<Table, String> {
 /// Sets the line of each row. The reader names the line before if a row follows an empty line or a line break of two
 /// characters. `start`: where the reader began in `text`.
 fn set_lines(text: &str, start: usize, rows: &mut [StringRecord]) {
-    let (bytes, mut line, mut counted) = (text.as_bytes(), 1, 0);
+    let bytes = text.as_bytes();
+    let mut line = 1;
+    let mut counted = 0;
     for row in rows {
         let Some(mut position) = row.position().cloned() else {
             continue;
@@ -173,7 +180,9 @@ fn columns(
     separator: u8,
     as_text: &AsText,
 ) -> Result<(Vec<Column>, usize), String> {
-    let (mut columns, mut unnamed, mut names) = (Vec::new(), 0, HashSet::new());
+    let mut columns = Vec::new();
+    let mut unnamed = 0;
+    let mut names = HashSet::new();
     for (at, header) in headers.iter().enumerate().filter(|(at, _)| *at != id_column) {
         let (name, declared_type) = split_name(header);
         // Headers may contain line breaks that only serve their layout.

@@ -51,7 +51,8 @@ const SEPARATORS: [(u8, &str); 4] = [(b',', "commas"), (b';', "semicolons"), (b'
 /// most columns. Also returns the text without the line "sep=;" that some spreadsheets write first.
 pub(super) fn separator(text: &str, wanted: impl Fn(&str) -> bool) -> (u8, &'static str, &str) {
     let declared = text.strip_prefix("sep=").and_then(|rest| {
-        let (separator, rest) = (rest.bytes().next()?, rest.get(1..)?);
+        let separator = rest.bytes().next()?;
+        let rest = rest.get(1..)?;
         let known = SEPARATORS.iter().find(|(known, _)| *known == separator)?;
         Some((known.0, known.1, rest.trim_start_matches('\r').strip_prefix('\n')?))
     });
@@ -112,10 +113,8 @@ mod tests {
             decode(b"id;Gr\xf6\xdfe\na;1 \x80".to_vec()),
             Ok(("id;Größe\na;1 €".to_owned(), true))
         );
-        let (russian, damaged) = (
-            b"id\n\xf0\xe0\xe7\xec\xe5\xf0".to_vec(),
-            "id\nGrö\u{df}e".as_bytes()[..8].to_vec(),
-        );
+        let russian = b"id\n\xf0\xe0\xe7\xec\xe5\xf0".to_vec();
+        let damaged = "id\nGrö\u{df}e".as_bytes()[..8].to_vec();
         for other in [russian, damaged] {
             assert!(
                 decode(other)

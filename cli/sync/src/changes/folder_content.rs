@@ -151,7 +151,9 @@ mod tests {
 
     #[test]
     fn only_what_is_certainly_gone_is_missing() {
-        let (unsure, others, just_gone) = (vec!["disk".into()], vec!["live.mov".into()], vec!["saved.jpg".into()]);
+        let unsure = vec!["disk".into()];
+        let others = vec!["live.mov".into()];
+        let just_gone = vec!["saved.jpg".into()];
         let mut all = content(&Listing {
             unsure,
             others,

@@ -65,7 +65,8 @@ impl FormerIds {
         let changed: HashMap<&str, Stamp> = changed.map(|file| (file.id.as_str(), file.stamp)).collect();
         let mut former = Self::default();
         for (id, indexed) in &record.indexed {
-            let (file, now) = (file_of(id), changed.get(id.as_str()));
+            let file = file_of(id);
+            let now = changed.get(id.as_str());
             let is_replaced = changed.get(file).is_some_and(|now| *now != indexed.stamp);
             let has_moved = indexed.is_leftover || (is_replaced && is_elsewhere(file));
             if has_moved {
@@ -193,10 +194,8 @@ mod tests {
 
     #[test]
     fn copies_are_told_apart_by_their_times_and_paths() {
-        let (record, digest) = (
-            record(&[file("cats/a.jpg", 7), file("dog/a.jpg", 8)]),
-            blake3::hash(b"1"),
-        );
+        let record = record(&[file("cats/a.jpg", 7), file("dog/a.jpg", 8)]);
+        let digest = blake3::hash(b"1");
         let ids = FormerIds::of(&record, &FolderContent::default(), &[]);
         let find = |id, modified| ids.find(&record, &digest, &file(id, modified));
         assert_eq!(find("archive/dog/a.jpg", 9), ["dog/a.jpg"]);
@@ -218,7 +217,8 @@ mod tests {
         assert!(!has_moved(&[("a.jpg", 7), ("b.jpg", 7)]), "it is still there");
         // Pictures that were written at once may have the same size and time.
         let [old, edited] = [7, 9].map(|modified| file("a.jpg", modified));
-        let (other, mut record) = (file("b.jpg", 7), IndexRecord::default());
+        let other = file("b.jpg", 7);
+        let mut record = IndexRecord::default();
         for file in [&old, &other] {
             let indexed = IndexedFile {
                 is_recent: true,

@@ -57,7 +57,9 @@ pub(crate) async fn find(
     let passed_on = look_up(omma, collection, record, &copies).await?.with_attributes;
     let there = record.indexed.iter().filter(|(id, _)| content.has(id));
     let there: HashSet<_> = there.map(|(_, indexed)| indexed.digest).collect();
-    let (is_unstored, mut images, mut lost) = (content.unstored(record), MissingImages::default(), HashSet::new());
+    let is_unstored = content.unstored(record);
+    let mut images = MissingImages::default();
+    let mut lost = HashSet::new();
     for id in missing {
         let Some((stamp, digest)) = record.indexed.get(&id).map(|file| (file.stamp, file.digest)) else {
             continue;
@@ -220,7 +222,8 @@ pub(crate) async fn delete(
 
 /// Explains why nothing is deleted, if it would be too much.
 fn refusal(prune: Prune, missing_images: &MissingImages, folder_content: &FolderContent) -> Option<String> {
-    let (lost, stayed) = (missing_images.lost, folder_content.stayed);
+    let lost = missing_images.lost;
+    let stayed = folder_content.stayed;
     let question = match folder_content.has_excluded {
         true => "Does --exclude leave out too much, or is a disk missing?",
         false => "Is a disk missing?",
@@ -233,10 +236,8 @@ fn refusal(prune: Prune, missing_images: &MissingImages, folder_content: &Folder
         ));
     }
     (prune == Prune::Few && lost > stayed).then(|| {
-        let (lost, left) = (
-            count(lost as u64, "picture", "pictures"),
-            count(stayed as u64, "picture", "pictures"),
-        );
+        let lost = count(lost as u64, "picture", "pictures");
+        let left = count(stayed as u64, "picture", "pictures");
         format!(
             "nothing was deleted: {lost} of this folder would go, and only {left} would stay. {question} If not, use \
              --prune=most"

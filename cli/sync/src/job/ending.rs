@@ -25,7 +25,8 @@ impl Job<'_> {
         let is_unchanged = is_unchanged && tally.containers.values().all(|container| container.decoded.is_none());
         let recorded = self.record.counts();
         self.record.take(tally);
-        let (interrupted, whole) = (tally.interrupted, self.source.is_whole());
+        let interrupted = tally.interrupted;
+        let whole = self.source.is_whole();
         let complete = tally.fatal_error.is_none() && !interrupted;
         let cleaned = tokio::select! {
             cleaned = self.clean(folder_content, tally), if complete && whole => cleaned,
@@ -88,11 +89,14 @@ impl Job<'_> {
             // The first list may be hours old, and misses a file that was moved while it was made.
             folder_content.add(&self.list().await?);
         }
-        let (omma, name, record) = (&self.omma, &self.collection.name, &mut self.record);
+        let omma = &self.omma;
+        let name = &self.collection.name;
+        let record = &mut self.record;
         tally.missing_images = missing_images::find(omma, name, folder_content, record).await?;
         let is_empty = self.collection.image_count() + tally.created == 0;
         if let Some(prune) = self.args.prune.filter(|_| !is_empty) {
-            let (prefix, missing) = (&self.selection.prefix, &mut tally.missing_images);
+            let prefix = &self.selection.prefix;
+            let missing = &mut tally.missing_images;
             tally.deleted =
                 Some(missing_images::delete(omma, name, prefix, folder_content, record, missing, prune).await?);
         }

@@ -61,11 +61,9 @@ pub(crate) async fn tell_of_twin(
     observer: &dyn Observer,
 ) -> Result<(), SyncError> {
     let Source::Folder(_) = source else { return Ok(()) };
-    let (made, start, sample) = (
-        collection.clone(),
-        prefix.to_owned(),
-        Vec::from_iter(spread(files, SAMPLE).cloned()),
-    );
+    let made = collection.clone();
+    let start = prefix.to_owned();
+    let sample = Vec::from_iter(spread(files, SAMPLE).cloned());
     let look = move || {
         let has_copy = |folder: &Path, file: &PictureFile| {
             let other = folder.join(&file.name).metadata();

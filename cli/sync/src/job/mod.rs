@@ -116,7 +116,8 @@ impl<'a> Job<'a> {
         }
         let record = open_record(&collection, &source, &selection, &observer).await?;
         // A URL names the same picture everywhere.
-        let (may_replace, told_unknown) = (args.replace || matches!(source, Source::Urls(..)), false);
+        let may_replace = args.replace || matches!(source, Source::Urls(..));
+        let told_unknown = false;
         let mut job = Self {
             args,
             omma,
@@ -195,7 +196,9 @@ impl<'a> Job<'a> {
             return Ok(());
         };
         let why = format!("{name} has other pictures with the same ids, such as {id}: they may be from another folder");
-        let (asked, observer, question) = (Instant::now(), self.observer.clone(), format!("{why}. Replace them?"));
+        let asked = Instant::now();
+        let observer = self.observer.clone();
+        let question = format!("{why}. Replace them?");
         if !blocking("asking", move || observer.confirm(&question)).await? {
             let folder = self.source.folder();
             let own = folder
@@ -325,7 +328,8 @@ impl<'a> Job<'a> {
         if self.table == Table::default() {
             return Default::default();
         }
-        let (files, mut unmatched) = (listing.all(), Examples::default());
+        let files = listing.all();
+        let mut unmatched = Examples::default();
         let matched = self.table.clone().for_files(&files);
         // With --watch, this is called again and again.
         if !std::mem::replace(&mut self.told_unknown, true) {
@@ -333,7 +337,8 @@ impl<'a> Job<'a> {
                 matched.unknown.iter().for_each(|name| unmatched.add(name));
             }
             if let Some(example) = matched.unknown.first() {
-                let (n, all) = (matched.unknown.len(), matched.unknown.len() + matched.given.len());
+                let n = matched.unknown.len();
+                let all = matched.unknown.len() + matched.given.len();
                 self.observer.note(&format!(
                     "{n} of {all} ids with attributes name no picture of the folder, such as {example}"
                 ));
@@ -355,7 +360,8 @@ async fn open_record(
     selection: &FileSelection,
     observer: &Arc<dyn Observer>,
 ) -> Result<IndexRecord, SyncError> {
-    let (made, prefix) = (collection.clone(), selection.prefix.clone());
+    let made = collection.clone();
+    let prefix = selection.prefix.clone();
     let folder = selection.base.clone().or_else(|| source.folder());
     let open = move || IndexRecord::open(&made, folder.as_deref(), &prefix);
     let mut record = blocking("reading the list of indexed files", open).await?;

@@ -29,12 +29,10 @@ pub(super) async fn select(
             "ids begin like {prefix}IMG_0001.jpg; --prefix {prefix}/ makes it a folder"
         ));
     }
-    let (made, part, start, is_free) = (
-        collection.clone(),
-        source.clone(),
-        prefix.clone(),
-        args.prefix.is_none(),
-    );
+    let made = collection.clone();
+    let part = source.clone();
+    let start = prefix.clone();
+    let is_free = args.prefix.is_none();
     let look = move || match base_folder(&made, &part, &start) {
         None if made.image_count() > 0 => {
             let former = former_prefix(&made, &part, &start);
@@ -95,7 +93,8 @@ async fn move_records(
             "--moved-from needs a folder, a bucket or a file with URLs, not single files or a pipe".into(),
         ));
     };
-    let (made, former) = (collection.clone(), from.to_owned());
+    let made = collection.clone();
+    let former = from.to_owned();
     let moved = blocking("moving the list of indexed files", move || {
         take_over(&made, &former, &to)
     })

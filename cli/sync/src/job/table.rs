@@ -34,7 +34,8 @@ pub(super) async fn check_types(
     is_replacing: bool,
     observer: &dyn Observer,
 ) -> Result<Table, SyncError> {
-    let (file, name) = (path.display().to_string(), &collection.name);
+    let file = path.display().to_string();
+    let name = &collection.name;
     table
         .check_expiry_times(&collection.expiry_attribute)
         .map_err(|problem| SyncError::Usage(format!("{file}: {problem}")))?;
@@ -83,7 +84,8 @@ async fn other_types(
     files: &[PictureFile],
     is_replacing: bool,
 ) -> Result<BTreeMap<String, (String, AttributeValue)>, ClientError> {
-    let (mut others, mut given) = (BTreeMap::new(), None);
+    let mut others = BTreeMap::new();
+    let mut given = None;
     for (attribute, value) in table.examples() {
         let differs = |old: &AttributeValue| class(old) != class(value);
         let mut options = ListOptions {

@@ -72,10 +72,8 @@ impl IndexRecord {
     /// Reads the record of `folder` in `collection`; an empty one without a folder. Blocks.
     pub(crate) fn open(collection: &Collection, folder: Option<&Path>, prefix: &str) -> Self {
         let file = folder.and_then(|folder| record_file(collection, folder, prefix));
-        let (folder, journal) = (
-            folder.unwrap_or(Path::new("")).to_owned(),
-            Journal::open(file.as_deref()),
-        );
+        let folder = folder.unwrap_or(Path::new("")).to_owned();
+        let journal = Journal::open(file.as_deref());
         let mut record = Self {
             file,
             folder,
@@ -160,7 +158,9 @@ impl IndexRecord {
             return false;
         };
         let read = || {
-            let (own, prefix, observer) = (own.clone(), self.prefix.clone(), self.observer.clone());
+            let own = own.clone();
+            let prefix = self.prefix.clone();
+            let observer = self.observer.clone();
             let warn = move |damaged: &PathBuf| {
                 let Some(observer) = observer else { return };
                 observer.note(&format!(

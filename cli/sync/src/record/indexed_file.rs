@@ -57,10 +57,8 @@ impl IndexedFile {
             is_leftover,
         } = self;
         let leftover = if *is_leftover { LEFTOVER } else { "" };
-        let (recent, expired) = (
-            if *is_recent { RECENT } else { "" },
-            if *is_expired { EXPIRED } else { "" },
-        );
+        let recent = if *is_recent { RECENT } else { "" };
+        let expired = if *is_expired { EXPIRED } else { "" };
         format!(
             "{}{leftover} {}{recent} {}{expired} {id}\n",
             stamp.bytes,
@@ -72,12 +70,13 @@ impl IndexedFile {
     /// The id of an image and what is known of its file; `None` if the line says something else.
     pub(crate) fn parse(line: &str) -> Option<(String, Self)> {
         let mut words = line.splitn(4, ' ');
-        let (bytes, modified, digest) = (words.next()?, words.next()?, words.next()?);
-        let (is_recent, is_expired) = (modified.ends_with(RECENT), digest.ends_with(EXPIRED));
-        let (is_leftover, bytes) = (
-            bytes.ends_with(LEFTOVER),
-            bytes.trim_end_matches(LEFTOVER).parse().ok()?,
-        );
+        let bytes = words.next()?;
+        let modified = words.next()?;
+        let digest = words.next()?;
+        let is_recent = modified.ends_with(RECENT);
+        let is_expired = digest.ends_with(EXPIRED);
+        let is_leftover = bytes.ends_with(LEFTOVER);
+        let bytes = bytes.trim_end_matches(LEFTOVER).parse().ok()?;
         let stamp = Stamp {
             bytes,
             modified: modified.trim_end_matches(RECENT).parse().ok()?,
@@ -102,7 +101,8 @@ mod tests {
 
     #[test]
     fn lines_are_read_back() {
-        let (stamp, digest) = (Stamp { bytes: 5, modified: 7 }, blake3::hash(b"1"));
+        let stamp = Stamp { bytes: 5, modified: 7 };
+        let digest = blake3::hash(b"1");
         let plain = IndexedFile::new(stamp, digest);
         let marked = IndexedFile {
             is_recent: true,

@@ -130,10 +130,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let record = folder.path().join("record");
         std::fs::write(record.with_extension("sent"), b"5 7 half a line \xC3").unwrap();
-        let (stamp, [old, new]) = (
-            Stamp { bytes: 5, modified: 7 },
-            [b"1", b"2"].map(|bytes| blake3::hash(bytes)),
-        );
+        let stamp = Stamp { bytes: 5, modified: 7 };
+        let [old, new] = [b"1", b"2"].map(|bytes| blake3::hash(bytes));
         let number = |n| Attributes::from([("n".to_owned(), integer(n))]);
         let image = |id: &str, n| {
             let content_digest = old.as_bytes().to_vec();

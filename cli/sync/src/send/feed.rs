@@ -129,10 +129,13 @@ impl Feed<'_> {
         } else {
             Duration::MAX
         };
-        let (mut batch, mut batch_bytes, mut pending) = (Vec::new(), 0, VecDeque::new());
+        let mut batch = Vec::new();
+        let mut batch_bytes = 0;
+        let mut pending = VecDeque::new();
         loop {
             let next = tokio::time::timeout(stall, looking.next()).await;
-            let (flush, end) = (!matches!(next, Ok(Some(_))), matches!(next, Ok(None)));
+            let flush = !matches!(next, Ok(Some(_)));
+            let end = matches!(next, Ok(None));
             let next = next.unwrap_or(None).transpose()?;
             if let Some(hashed) = next.flatten() {
                 batch_bytes += hashed.bytes.as_ref().map_or(0, |bytes| bytes.len().max(LEAST_BYTES));
@@ -160,7 +163,8 @@ impl Feed<'_> {
 
     /// Looks up the ids of a batch in the background, and those that renamed pictures had before.
     fn look_up(&self, batch: Vec<HashedFile>) -> PendingLookup {
-        let (omma, collection) = (self.omma.clone(), self.collection.to_owned());
+        let omma = self.omma.clone();
+        let collection = self.collection.to_owned();
         let ids = batch.iter().map(|hashed| hashed.file.id.clone()).collect();
         for HashedFile { file, digest, .. } in &batch {
             let is_new = !self.settings.record.has_digest(&file.id, digest.as_bytes());
@@ -252,7 +256,8 @@ impl Feed<'_> {
         former: &[String],
         stored: &HashMap<String, Image>,
     ) -> Result<Option<Attributes>, ClientError> {
-        let (id, image) = (&hashed.file.id, stored.get(&hashed.file.id));
+        let id = &hashed.file.id;
+        let image = stored.get(&hashed.file.id);
         if self.has_expired(id, &hashed.digest, former, stored).await {
             let mut tally = self.tally.lock();
             tally.expired.add(id);
@@ -305,8 +310,11 @@ impl Feed<'_> {
         let PendingLookup { batch, former, stored } = pending;
         // Only fails while the runtime shuts down.
         let Ok(stored) = stored.await else { return Ok(false) };
-        let (stored, record) = (by_id(stored?), self.settings.record);
-        let (mut wanted, mut noted, mut replaced) = (Vec::new(), Vec::new(), Vec::new());
+        let stored = by_id(stored?);
+        let record = self.settings.record;
+        let mut wanted = Vec::new();
+        let mut noted = Vec::new();
+        let mut replaced = Vec::new();
         for (mut hashed, former) in batch.into_iter().zip(former) {
             let image = stored.get(&hashed.file.id);
             lower_flags(&mut hashed, image);
@@ -322,7 +330,8 @@ impl Feed<'_> {
             noted.push((id.clone(), hashed.indexed()));
             // Another client may write to the image before the picture is stored.
             let if_match = stored.get(id).map(|image| image.etag.clone()).unwrap_or_default();
-            let (if_absent, reencode) = (!stored.contains_key(id), self.settings.reencode);
+            let if_absent = !stored.contains_key(id);
+            let reencode = self.settings.reencode;
             let carry_over = self.carry_over(&hashed, &former, &stored);
             let image = NewImage {
                 attributes,
@@ -372,7 +381,8 @@ impl Feed<'_> {
             .insert(hashed.file.id.clone(), hashed.indexed());
         let picture = hashed.bytes.unwrap_or_default();
         let bytes = picture.len() as u64;
-        let (mut file_attributes, lowered) = (self.kept(hashed.of_file), image.file_attributes.clone());
+        let mut file_attributes = self.kept(hashed.of_file);
+        let lowered = image.file_attributes.clone();
         add(&mut file_attributes, image.file_attributes);
         file_attributes.extend(lowered.into_iter().filter(|(_, value)| *value == boolean(false)));
         let image = NewImage {

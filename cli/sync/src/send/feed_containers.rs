@@ -79,7 +79,9 @@ impl Feed<'_> {
     /// Whether a container need not be opened, which the tally then records: the collection has all its parts, or it has none.
     /// `parts`: those that an earlier run has sent.
     async fn is_settled(&self, file: &PictureFile, parts: &[(String, blake3::Hash)]) -> Result<bool, ClientError> {
-        let (record, kind, count) = (self.settings.record, ContainerKind::of(file), parts.len() as u64);
+        let record = self.settings.record;
+        let kind = ContainerKind::of(file);
+        let count = parts.len() as u64;
         let is_recorded = record.has_container(file) && record.part_count(&file.id) == Some(count);
         if is_recorded && self.again.is_none() && self.has_parts(file, parts).await? {
             let (expired, stored): (Vec<_>, Vec<_>) = parts.iter().partition(|(id, _)| record.has_expired(id));
@@ -134,7 +136,8 @@ impl Feed<'_> {
             Err(reason) => return Ok(Some(Open::failed(file, reason))),
         };
         let path = copy.as_deref().unwrap_or(&file.path);
-        let (stored, mut foreign) = (self.stored_parts(&file.id).await?, HashMap::new());
+        let stored = self.stored_parts(&file.id).await?;
+        let mut foreign = HashMap::new();
         // The members of an archive are pictures of their own.
         let is_new = self.settings.former.has_moved(&file.id) || ContainerKind::of(&file) == ContainerKind::Archive;
         let attributes = if is_new { Attributes::new() } else { shared(&stored) };
@@ -259,10 +262,8 @@ impl Feed<'_> {
                 let deleted = self.delete_old_parts(&open).await;
                 let mut tally = self.tally.lock();
                 // If old parts are left, the next run reads it again.
-                let (kind, decoded) = (
-                    ContainerKind::of(&open.file),
-                    matches!(deleted, Ok(true)).then_some(open.file.stamp),
-                );
+                let kind = ContainerKind::of(&open.file);
+                let decoded = matches!(deleted, Ok(true)).then_some(open.file.stamp);
                 tally.containers.insert(
                     open.file.id.clone(),
                     ContainerOutcome {
@@ -314,7 +315,8 @@ impl Feed<'_> {
             return Ok(old.is_empty());
         }
         // The earlier version may have another name now, and will need their attributes.
-        let (record, images) = (self.settings.record, old.iter().cloned());
+        let record = self.settings.record;
+        let images = old.iter().cloned();
         let replaced: Vec<_> = images
             .filter_map(|image| Some((record.stamp(&image.id)?, image)))
             .collect();
@@ -416,7 +418,8 @@ impl Feed<'_> {
 
     /// A part, as small as the server needs it.
     async fn picture(&self, part: &Part) -> Result<Picture, String> {
-        let (bytes, limits) = (part.bytes.clone(), self.limits);
+        let bytes = part.bytes.clone();
+        let limits = self.limits;
         match tokio::task::spawn_blocking(move || picture::from_bytes(bytes, &limits)).await {
             Ok(Ok(picture)) => Ok(picture),
             Ok(Err(PictureError::Failed(reason))) => Err(reason),

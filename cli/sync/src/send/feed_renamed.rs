@@ -102,7 +102,8 @@ impl Feed<'_> {
     /// Whether the picture that had the id of a changed file is in another file now, so that this is not a new version
     /// of it.
     async fn has_moved(&self, hashed: &HashedFile, stored: &HashMap<String, Image>) -> Result<bool, ClientError> {
-        let (id, former) = (&hashed.file.id, self.settings.former);
+        let id = &hashed.file.id;
+        let former = self.settings.former;
         let Some(before) = stored.get(id).map(|image| &image.content_digest) else {
             return Ok(false);
         };

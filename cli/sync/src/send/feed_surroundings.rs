@@ -29,7 +29,8 @@ pub(super) fn mark_as_indexed(mut file_attributes: Attributes) -> Attributes {
 impl Feed<'_> {
     /// Adds them to what is known of the file.
     pub(super) async fn with_surroundings(&self, hashed: HashedFile) -> HashedFile {
-        let (file, paths) = (&hashed.file, hashed.file.sidecars.clone());
+        let file = &hashed.file;
+        let paths = hashed.file.sidecars.clone();
         let beside = match paths.is_empty() {
             true => Attributes::new(),
             false => tokio::task::spawn_blocking(move || sidecars::read(&paths))

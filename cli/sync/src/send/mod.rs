@@ -102,7 +102,8 @@ pub(crate) async fn index(
     progress: &ProgressBar,
     stop: impl Future<Output = ()>,
 ) -> Tally {
-    let (started, omma) = (Instant::now(), &omma.with_unlimited_retries(SERVER_TIMEOUT));
+    let started = Instant::now();
+    let omma = &omma.with_unlimited_retries(SERVER_TIMEOUT);
     // New files come first: they show which pictures were moved before others take their ids.
     let is_known = |file: &PictureFile| settings.record.indexed.contains_key(&file.id);
     let (known, mut files): (Vec<_>, Vec<_>) = inputs.files.into_iter().partition(is_known);
@@ -127,13 +128,11 @@ pub(crate) async fn index(
             progress,
         };
         pass(&first, inputs.clone()).await?;
-        let (
-            Inputs {
-                mut files,
-                mut containers,
-            },
-            mut limits,
-        ) = (inputs, Limits::default());
+        let Inputs {
+            mut files,
+            mut containers,
+        } = inputs;
+        let mut limits = Limits::default();
         // Pictures are scaled down if the server has lower limits than usual, and changed images are looked up again.
         let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
         for _ in 0..REPEATS {

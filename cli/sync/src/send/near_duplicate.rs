@@ -72,7 +72,8 @@ mod tests {
             ..Field::default()
         });
         for (default, surest) in [("a", "a"), ("own", "b"), ("slow", "b")] {
-            let (fields, default_field) = (fields.to_vec(), default.into());
+            let fields = fields.to_vec();
+            let default_field = default.into();
             assert_eq!(
                 surest_model(&Collection {
                     fields,

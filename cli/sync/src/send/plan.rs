@@ -67,7 +67,8 @@ mod tests {
             attributes: of(&[("a", 1), ("b", 1)]),
             ..Image::default()
         };
-        let (same, other) = (of(&[("a", 1)]), of(&[("b", 2), ("c", 2)]));
+        let same = of(&[("a", 1)]);
+        let other = of(&[("b", 2), ("c", 2)]);
         assert_eq!(decide(b"1", Some(&image), Some(&same), false), None);
         assert_eq!(decide(b"1", Some(&image), Some(&same), true), Some(same));
         let both = of(&[("a", 1), ("b", 2), ("c", 2)]);

@@ -35,7 +35,8 @@ type Visit<'a> = &'a mut dyn FnMut(&str, &mut dyn Read) -> io::Result<()>;
 pub(super) fn read(file: &PictureFile, path: &Path, emit: Emit<'_>) -> Result<(), String> {
     let budget = file.stamp.bytes.saturating_mul(MAX_RATIO).saturating_add(SPARE_BYTES);
     // Takeout scatters its sidecars. Reading twice costs little beside encoding, and the second time reports the errors.
-    let (mut found, mut held) = (HashMap::new(), 0);
+    let mut found = HashMap::new();
+    let mut held = 0;
     let _ = visit(path, budget, &mut |name, content| {
         let mut bytes = Vec::new();
         if sidecars::may_be_one(Path::new(name))
@@ -75,7 +76,8 @@ fn visit(path: &Path, budget: u64, each: Visit<'_>) -> io::Result<()> {
 }
 
 fn visit_zip(archive: BufReader<File>, budget: u64, each: Visit<'_>) -> io::Result<()> {
-    let (mut archive, left) = (zip::ZipArchive::new(archive)?, Budget::new(budget));
+    let mut archive = zip::ZipArchive::new(archive)?;
+    let left = Budget::new(budget);
     let named = |at| Some((archive.name_for_index(at)?.ok()?.into_owned(), at));
     let mut names: Vec<_> = (0..archive.len()).filter_map(named).collect();
     names.sort_unstable();
@@ -92,7 +94,9 @@ fn visit_zip(archive: BufReader<File>, budget: u64, each: Visit<'_>) -> io::Resu
 }
 
 fn visit_tar(archive: impl Read, budget: u64, each: Visit<'_>) -> io::Result<()> {
-    let (left, ahead, mut count) = (Budget::new(budget), Budget::new(MAX_HEADER_BYTES), 0);
+    let left = Budget::new(budget);
+    let ahead = Budget::new(MAX_HEADER_BYTES);
+    let mut count = 0;
     let mut archive = tar::Archive::new(Counted(Counted(archive, &left), &ahead));
     for member in archive.entries()? {
         let mut member = member?;

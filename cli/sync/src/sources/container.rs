@@ -88,14 +88,13 @@ impl Frames {
             return Ok(None);
         };
         if self.count == 0 {
-            let (path, file) = (self.path.clone(), &self.file);
+            let path = self.path.clone();
+            let file = &self.file;
             let digest = tokio::task::spawn_blocking(move || digest_of(&path))
                 .await
                 .map_err(|error| error.to_string())?;
-            let (format, bytes) = (
-                string(extension(&file.name).to_uppercase()),
-                integer(file.stamp.bytes as i64),
-            );
+            let format = string(extension(&file.name).to_uppercase());
+            let bytes = integer(file.stamp.bytes as i64);
             self.of_file = from_json(&self.film.facts());
             self.of_file
                 .extend([("format".to_owned(), format), ("bytes".to_owned(), bytes)]);
@@ -103,7 +102,8 @@ impl Frames {
                 .extend([file_digest(digest.map_err(|error| format!("cannot be read: {error}"))?)]);
         }
         self.count += 1;
-        let (id, mut of_file) = (id_of_frame(&self.file.id, frame.second), self.of_file.clone());
+        let id = id_of_frame(&self.file.id, frame.second);
+        let mut of_file = self.of_file.clone();
         of_file.insert("page".to_owned(), integer(self.count));
         Ok(Some(Item::Part(Part {
             own: frame_attributes(&id),
@@ -119,7 +119,9 @@ impl Container {
     pub(crate) fn open(file: &PictureFile, path: &Path, ffmpeg: Ffmpeg) -> Result<Self, String> {
         let read = match ContainerKind::of(file) {
             ContainerKind::Film => {
-                let (film, file, path) = (ffmpeg.open(path)?, file.clone(), path.to_owned());
+                let film = ffmpeg.open(path)?;
+                let file = file.clone();
+                let path = path.to_owned();
                 return Ok(Self::Film(Box::new(Frames {
                     film,
                     file,
@@ -131,7 +133,9 @@ impl Container {
             ContainerKind::Archive => archive::read,
             ContainerKind::Pages => read_pages,
         };
-        let ((sender, receiver), file, path) = (mpsc::channel(1), file.clone(), path.to_owned());
+        let (sender, receiver) = mpsc::channel(1);
+        let file = file.clone();
+        let path = path.to_owned();
         tokio::task::spawn_blocking(move || {
             let ended = read(&file, &path, &mut |item| {
                 sender.blocking_send(Ok(Some(item))).map_err(|e| e.to_string())
@@ -162,14 +166,14 @@ pub(crate) fn frame_attributes(id: &str) -> Attributes {
 
 fn read_pages(file: &PictureFile, path: &Path, emit: Emit<'_>) -> Result<(), String> {
     let bytes = std::fs::read(path).map_err(|error| format!("cannot be read: {error}"))?;
-    let (mut renderer, limits) = (Renderer::default(), Limits::default().into());
-    let (pages, mut failures) = (renderer.inspect(&bytes, limits).1.ok_or("cannot be read any more")?, 0);
+    let mut renderer = Renderer::default();
+    let limits = Limits::default().into();
+    let pages = renderer.inspect(&bytes, limits).1.ok_or("cannot be read any more")?;
+    let mut failures = 0;
     let digest = file_digest(blake3::hash(&bytes));
     for page in 1..pages.min(MAX_PAGES) {
-        let (id, read) = (
-            id_of_page(&file.id, page + 1),
-            renderer.render(&bytes, true, page, limits),
-        );
+        let id = id_of_page(&file.id, page + 1);
+        let read = renderer.render(&bytes, true, page, limits);
         failures = if read.is_ok() { 0 } else { failures + 1 };
         emit(match read {
             Ok(read) => {

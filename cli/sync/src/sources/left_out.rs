@@ -223,7 +223,8 @@ impl Exclude {
     pub(crate) fn reason(&self, relative: &Path, path: &Path, is_folder: bool) -> Option<LeftOutReason> {
         let name = relative.file_name().unwrap_or_default().to_string_lossy();
         let typed = || self.folder.join(relative).to_string_lossy().into_owned();
-        let (relative, path) = (relative.to_string_lossy(), path.to_string_lossy());
+        let relative = relative.to_string_lossy();
+        let path = path.to_string_lossy();
         let named = |pattern: &Pattern| match pattern.as_str().contains('/') {
             true => matches(pattern, &relative) || matches(pattern, &path) || matches(pattern, &typed()),
             false => matches(pattern, &name),

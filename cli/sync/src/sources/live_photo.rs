@@ -29,10 +29,12 @@ pub(crate) fn is_film_of_one(film: &PictureFile) -> bool {
 
 /// Reads the length of a film. The file consists of parts, each with its size and its kind.
 fn seconds(path: &Path) -> Result<Option<f64>> {
-    let (mut file, mut at) = (File::open(path)?, 0u64);
+    let mut file = File::open(path)?;
+    let mut at = 0u64;
     for _ in 0..PARTS {
         file.seek(SeekFrom::Start(at))?;
-        let (size, kind) = (number(&mut file, 4)?, number(&mut file, 4)? as u32);
+        let size = number(&mut file, 4)?;
+        let kind = number(&mut file, 4)? as u32;
         match &kind.to_be_bytes() {
             // The next part is inside it.
             b"moov" => at += 8,
@@ -40,7 +42,8 @@ fn seconds(path: &Path) -> Result<Option<f64>> {
                 let version = number(&mut file, 4)? >> 24;
                 let width = if version == 1 { 8 } else { 4 };
                 let _times = (number(&mut file, width)?, number(&mut file, width)?);
-                let (a_second, length) = (number(&mut file, 4)?, number(&mut file, width)?);
+                let a_second = number(&mut file, 4)?;
+                let length = number(&mut file, width)?;
                 return Ok((a_second > 0).then(|| length as f64 / a_second as f64));
             }
             _ => {

@@ -36,7 +36,9 @@ fn time(mut text: &str) -> Option<String> {
         text = text.strip_prefix(sign)?;
         number(&mut text, 2)
     };
-    let (month, day, clock) = (next()?, next()?, clock(text));
+    let month = next()?;
+    let day = next()?;
+    let clock = clock(text);
     let has_ended = clock.is_some() || !text.starts_with(|c: char| c.is_ascii_alphanumeric());
     let [hour, minute, second] = clock.unwrap_or_default();
     let first = if sign.is_empty() { YEARS.1 } else { YEARS.0 };

@@ -30,7 +30,8 @@ impl Origin {
     ) -> Result<Option<(Picture, Stamp)>, PictureError> {
         let (bytes, stamp) = match self {
             Self::Disk => {
-                let (path, stamp) = (file.path.clone(), file.stamp);
+                let path = file.path.clone();
+                let stamp = file.stamp;
                 return Ok(Some((
                     decode(move || picture::read(&path, stamp, &limits)).await?,
                     stamp,
@@ -67,7 +68,8 @@ impl Origin {
         let (file, path) = NamedTempFile::with_prefix("omma-film-")
             .map_err(unwritten)?
             .into_parts();
-        let (mut file, name) = (tokio::fs::File::from_std(file), film.name.to_string_lossy());
+        let mut file = tokio::fs::File::from_std(file);
+        let name = film.name.to_string_lossy();
         let mut chunks = pin!(store.chunks(&name, film.stamp.bytes));
         while let Some(chunk) = chunks.try_next().await.map_err(|error| error.to_string())? {
             file.write_all(&chunk).await.map_err(unwritten)?;

@@ -112,7 +112,8 @@ pub(crate) fn read(path: &Path, listed: Stamp, limits: &Limits) -> Result<Pictur
     check()?;
     let size = listed.bytes;
     if size > MOST_BYTES {
-        let (size, most) = (size >> 20, MOST_BYTES >> 20);
+        let size = size >> 20;
+        let most = MOST_BYTES >> 20;
         return Err(PictureError::Failed(format!(
             "is {size} MiB large; at most {most} are allowed"
         )));
@@ -150,7 +151,8 @@ pub(crate) fn from_bytes(bytes: Bytes, limits: &Limits) -> Result<Picture, Pictu
     let small = Renderer::default().render(&bytes, false, 0, limits);
     let small = small
         .map_err(|why| PictureError::Failed(format!("is too large to be sent, and cannot be made smaller: {why}")))?;
-    let (digest, mut of_file) = (blake3::hash(&small.jpeg), from_json(&small.metadata));
+    let digest = blake3::hash(&small.jpeg);
+    let mut of_file = from_json(&small.metadata);
     of_file.extend([file_digest(blake3::hash(&bytes))]);
     Ok(Picture {
         digest,

@@ -270,7 +270,9 @@ struct FolderWalk<'a> {
 
 impl<'a> FolderWalk<'a> {
     fn new(selection: &'a FileSelection) -> Self {
-        let (walked, folders, linked) = (HashSet::new(), Vec::new(), VecDeque::new());
+        let walked = HashSet::new();
+        let folders = Vec::new();
+        let linked = VecDeque::new();
         Self {
             selection,
             listing: Listing::default(),
@@ -341,7 +343,8 @@ impl<'a> FolderWalk<'a> {
 
     /// Returns whether the entry is a folder to read.
     fn entry(&mut self, relative: &Path, entry: &DirEntry) -> bool {
-        let (path, kind) = (entry.path(), entry.file_type());
+        let path = entry.path();
+        let kind = entry.file_type();
         let is_folder = kind.is_dir() || (kind.is_symlink() && path.is_dir());
         if entry.depth() > 0
             && let Some(why) = self.selection.exclude.reason(relative, path, is_folder)
@@ -387,7 +390,8 @@ impl<'a> FolderWalk<'a> {
     }
 
     fn file(&mut self, relative: &Path, path: &Path, metadata: &Metadata, is_link: bool) {
-        let (stamp, identity) = (metadata.into(), Some(identity(metadata)));
+        let stamp = metadata.into();
+        let identity = Some(identity(metadata));
         let file = PictureFile {
             path: path.into(),
             name: relative.into(),

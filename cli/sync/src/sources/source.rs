@@ -123,7 +123,9 @@ impl Source {
     pub(crate) async fn list(&self, origin: &Origin, selection: &Arc<FileSelection>) -> Result<Listing, SyncError> {
         let mut listing = match (self, origin) {
             (Self::Bucket(url), Origin::Bucket(store)) => {
-                let (mut listing, objects, url) = (Listing::default(), store.list().await?, url.to_string());
+                let mut listing = Listing::default();
+                let objects = store.list().await?;
+                let url = url.to_string();
                 if objects.is_empty() && url.trim_start_matches("s3://").contains('/') {
                     let why = "name a folder of the bucket, not a single object";
                     return Err(SyncError::Failed(format!("there are no objects below {url}/: {why}")));
@@ -151,7 +153,8 @@ impl Source {
                 .finish()
             }
             (source, _) => {
-                let (source, selection) = (source.clone(), selection.clone());
+                let source = source.clone();
+                let selection = selection.clone();
                 let list = move || match &source {
                     Self::Folder(folder) => list_selected(folder, &selection),
                     Self::Files(files) => list_files(files, &selection),
@@ -170,7 +173,8 @@ impl Source {
 
 /// Adds an object of a bucket. Only its name says what it is: a request for each object would take long.
 fn add_object(listing: &mut Listing, selection: &FileSelection, bucket: &str, object: &ObjectInfo) {
-    let (text, name) = (&object.name, Path::new(&object.name));
+    let text = &object.name;
+    let name = Path::new(&object.name);
     let stamp = Stamp {
         bytes: object.bytes,
         modified: object.modified,
@@ -281,14 +285,12 @@ mod tests {
     #[test]
     fn objects_are_chosen_by_name() {
         let exclude = Exclude::new(vec![parse_pattern("drafts").unwrap()], Path::new("s3://abc"));
-        let (mut listing, selection) = (
-            Listing::default(),
-            FileSelection {
-                prefix: "p/".into(),
-                exclude,
-                ..FileSelection::default()
-            },
-        );
+        let mut listing = Listing::default();
+        let selection = FileSelection {
+            prefix: "p/".into(),
+            exclude,
+            ..FileSelection::default()
+        };
         for (name, bytes) in [
             ("a/b.jpg", 5),
             ("a", 0),

@@ -141,7 +141,8 @@ fn text(answer: &Response, name: HeaderName) -> Option<&str> {
 }
 
 async fn body(answer: &mut Response, grace: Duration) -> Result<Bytes, FetchError> {
-    let (mut body, begun) = (BytesMut::new(), Instant::now());
+    let mut body = BytesMut::new();
+    let begun = Instant::now();
     let cut_off = |e: reqwest::Error| FetchError::Passing(format!("the answer was cut off: {}", innermost(&e)));
     while let Some(chunk) = answer.chunk().await.map_err(cut_off)? {
         if body.len() + chunk.len() > MOST_BYTES {

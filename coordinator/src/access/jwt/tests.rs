@@ -39,7 +39,8 @@ impl Issuer {
     }
 
     fn sign(&self, claims: &Value) -> String {
-        let (random, kind) = (SystemRandom::new(), &ring_signature::ECDSA_P256_SHA256_FIXED_SIGNING);
+        let random = SystemRandom::new();
+        let kind = &ring_signature::ECDSA_P256_SHA256_FIXED_SIGNING;
         let key = EcdsaKeyPair::from_pkcs8(kind, self.pair.serialized_der(), &random).unwrap();
         token("ES256", self.kid, claims, |message| {
             key.sign(&random, message).unwrap().as_ref().to_vec()
@@ -113,7 +114,8 @@ fn each_algorithm_is_verified() {
     let p384 = &ring_signature::ECDSA_P384_SHA384_FIXED_SIGNING;
     let ec = EcdsaKeyPair::generate_pkcs8(p384, &random).unwrap();
     let ec = EcdsaKeyPair::from_pkcs8(p384, ec.as_ref(), &random).unwrap();
-    let (public, point) = (rsa.public(), ec.public_key().as_ref());
+    let public = rsa.public();
+    let point = ec.public_key().as_ref();
     let RsaPublicKeyComponents { n, e } = RsaPublicKeyComponents::<Vec<u8>>::from(public);
     let keys = json!({ "keys": [
         { "kty": "RSA", "kid": "rsa", "n": b64(&n), "e": b64(&e) },
@@ -214,7 +216,8 @@ fn a_token_may_be_good_for_ever() {
 
 #[test]
 fn only_signatures_of_the_issuers_keys_are_believed() {
-    let (issuer, stranger) = (Issuer::new("k1"), Issuer::new("k1"));
+    let issuer = Issuer::new("k1");
+    let stranger = Issuer::new("k1");
     let tokens = config(&json!({ "keys": [issuer.jwk(), Issuer::new("k2").jwk()] }), "keys")
         .load()
         .unwrap();
@@ -271,7 +274,8 @@ fn only_signatures_of_the_issuers_keys_are_believed() {
 
 #[test]
 fn a_new_key_set_is_taken_without_a_restart() {
-    let (old, new) = (Issuer::new("k1"), Issuer::new("k2"));
+    let old = Issuer::new("k1");
+    let new = Issuer::new("k2");
     let config = config(&json!({ "keys": [old.jwk()] }), "rotated");
     let watched = config.watch().unwrap();
     let known = |issuer: &Issuer| watched.get().holder(&issuer.sign(&claims())).is_ok();

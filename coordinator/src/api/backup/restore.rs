@@ -29,7 +29,8 @@ pub(crate) async fn collection(
     context: Context,
     request: pb::RestoreCollectionRequest,
 ) -> Result<pb::RestoreCollectionResponse, ApiError> {
-    let (identity, name) = (identity(&context, &request, &request.request_id)?, request.collection);
+    let identity = identity(&context, &request, &request.request_id)?;
+    let name = request.collection;
     validate::collection_name("collection", &name)?;
     let pb::BackupMetadata {
         collection,
@@ -158,8 +159,11 @@ pub(crate) async fn images(
 ) -> Result<pb::RestoreImagesResponse, ApiError> {
     let write = &WriteId::new(&context, &request.collection, &request.request_id)?;
     validate::count("images", request.images.len(), "restored images", MAX_IMAGES)?;
-    let (cluster, deadline, limits) = (context.cluster(), context.deadline, context.coordinator.limits);
-    let (sent, into) = (request.clone(), collection.clone());
+    let cluster = context.cluster();
+    let deadline = context.deadline;
+    let limits = context.coordinator.limits;
+    let sent = request.clone();
+    let into = collection.clone();
     let check = move || {
         let checked = |(i, image)| validate::backup_image(&format!("images[{i}]"), image, &into, &limits);
         sent.images
@@ -169,13 +173,15 @@ pub(crate) async fn images(
             .collect::<Result<Vec<_>, _>>()
     };
     let records = context.compute(check).await??;
-    let (collection, records) = (&collection, &records);
+    let collection = &collection;
+    let records = &records;
     let ignore_tenant_limits = context.caller.is_cluster_admin();
     let send = |map: Arc<ClusterMap>| async move {
         let writes = by_group(&map, records.clone(), |record| &record.id)
             .into_iter()
             .map(|(group, records)| {
-                let (header, request_id) = (Some(write.header(collection, group)), write.request_id.clone());
+                let header = Some(write.header(collection, group));
+                let request_id = write.request_id.clone();
                 call_leader(
                     cluster,
                     group,

@@ -72,7 +72,8 @@ async fn try_begin(
     cached: &Collection,
     wanted: &[GroupId],
 ) -> Result<pb::BeginBackupResponse, ApiError> {
-    let (uid, gone) = (cached.entry.uid, || unknown_collection(&cached.entry.name));
+    let uid = cached.entry.uid;
+    let gone = || unknown_collection(&cached.entry.name);
     let before = map_without_moves(context).await?;
     if let Some(unknown) = wanted.iter().find(|id| !before.groups.contains_key(id)) {
         return Err(ApiError::field(

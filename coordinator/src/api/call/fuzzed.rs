@@ -75,11 +75,10 @@ pub(crate) fn coordinator() -> Arc<Coordinator> {
 
 fn context() -> Result<Context, ApiError> {
     static COORDINATOR: LazyLock<Arc<Coordinator>> = LazyLock::new(coordinator);
-    let (client, clients) = (ClientId(0), &COORDINATOR.clients);
-    let (memory, permit) = (
-        RequestMemory::new(clients, client),
-        Arc::new(clients.requests.guard(client.0)),
-    );
+    let client = ClientId(0);
+    let clients = &COORDINATOR.clients;
+    let memory = RequestMemory::new(clients, client);
+    let permit = Arc::new(clients.requests.guard(client.0));
     let mut request = Request::new(());
     request.extensions_mut().insert(Admitted {
         caller: Arc::new(Caller::unrestricted()),

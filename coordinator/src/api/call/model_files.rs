@@ -61,7 +61,9 @@ pub(super) fn take_projections(command: &mut Command) -> Vec<pb::Projection> {
 /// Returns once a majority of the nodes have the weights of a projection.
 pub(super) async fn store(context: &Context, projection: &pb::Projection) -> Result<(), ApiError> {
     let map = context.cluster().map().await?;
-    let (weights, digest, size_bytes) = (&projection.weights, &projection.digest, projection.size_bytes);
+    let weights = &projection.weights;
+    let digest = &projection.digest;
+    let size_bytes = projection.size_bytes;
     let store = async |address: &str| {
         for (offset, data) in (0..)
             .step_by(MAX_MODEL_PART_BYTES)

@@ -185,7 +185,8 @@ impl Table {
             .find_map(|file| find(file, &Req::full_name()))
             .unwrap_or_default();
         // The table is made once, and lives as long as the process.
-        let (path, comment): (&str, &str) = (path.leak(), comment.leak());
+        let path: &str = path.leak();
+        let comment: &str = comment.leak();
         let rpc = Rpc {
             name: Req::NAME.trim_end_matches("Request"),
             is_read: role == Role::Read,

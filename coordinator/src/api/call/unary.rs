@@ -41,10 +41,13 @@ pub(crate) async fn serve<Req: Message, Res: Message, Fut>(
 where
     Fut: Future<Output = Result<Res, ApiError>>,
 {
-    let (context, begun) = (Context::new(&api.0, &request)?, Instant::now());
+    let context = Context::new(&api.0, &request)?;
+    let begun = Instant::now();
     let address = request.extensions().get::<ConnectInfo>().map(|info| info.address);
-    let (time, message) = (CallTime::of(&request), request.into_inner());
-    let (scope, bytes) = (scope(&message), message.encoded_len());
+    let time = CallTime::of(&request);
+    let message = request.into_inner();
+    let scope = scope(&message);
+    let bytes = message.encoded_len();
     let collection = context.audited_name(scope);
     rpc_span::note_collection(&collection);
     let who = context.caller.name.as_deref();
@@ -107,7 +110,8 @@ where
 
 /// Refuses an answer that is too large for gRPC: the caller must ask for less. That of a read is charged to its `memory`.
 fn check_size<Res: Message>(answer: Res, memory: Option<&RequestMemory>) -> Result<Res, ApiError> {
-    let (bytes, limit) = (answer.encoded_len(), MAX_MESSAGE_BYTES);
+    let bytes = answer.encoded_len();
+    let limit = MAX_MESSAGE_BYTES;
     if bytes <= limit {
         return memory
             .map_or(Ok(()), |memory| memory.reserve_answer(bytes))
@@ -120,7 +124,8 @@ fn check_size<Res: Message>(answer: Res, memory: Option<&RequestMemory>) -> Resu
 /// Logs one line per request: bugs and damage as warnings, with a limit, everything else at `debug`.
 fn log(rpc: &'static str, took: Duration, error: Option<&ApiError>) {
     static FAILURES: LogLimit = LogLimit::new();
-    let (millis, trace_id) = (took.as_secs_f64() * 1e3, telemetry::trace_id());
+    let millis = took.as_secs_f64() * 1e3;
+    let trace_id = telemetry::trace_id();
     match error {
         None => tracing::debug!(rpc, millis, trace_id, "answered"),
         Some(e) if matches!(e.reason, Reason::Internal | Reason::DataLoss) => {

@@ -34,13 +34,11 @@ pub(crate) async fn upload(
     part: pb::UploadModelFileRequest,
 ) -> Result<pb::UploadModelFileResponse, ApiError> {
     model_files::check_part(&part)?;
-    let (map, request) = (
-        context.cluster().map().await?,
-        node::StoreModelFileRequest {
-            part: Some(part),
-            client: None,
-        },
-    );
+    let map = context.cluster().map().await?;
+    let request = node::StoreModelFileRequest {
+        part: Some(part),
+        client: None,
+    };
     let mut unreachable = ApiError::new(Reason::NodeUnreachable, "the cluster has no shard nodes");
     for address in addresses(&map) {
         match call(&context, address, request.clone()).await {
@@ -61,14 +59,12 @@ pub(crate) async fn load(context: Context, request: pb::LoadModelRequest) -> Res
     validate::collection_name("model", &name)?;
     model_files::check_files(&files)?;
     files.sort_by(|a, b| a.path.cmp(&b.path));
-    let (map, mut model) = (
-        context.cluster().fresh_map(context.deadline).await?,
-        pb::Model {
-            name,
-            files,
-            vector_space: None,
-        },
-    );
+    let map = context.cluster().fresh_map(context.deadline).await?;
+    let mut model = pb::Model {
+        name,
+        files,
+        vector_space: None,
+    };
     let addresses = addresses(&map);
     if let Some(listed) = find(&map.models, &model)? {
         let count = addresses.len() as u32;
@@ -108,7 +104,8 @@ pub(crate) async fn delete(
     context: Context,
     request: pb::DeleteModelRequest,
 ) -> Result<pb::DeleteModelResponse, ApiError> {
-    let (identity, name) = (identity(&context, &request, &request.request_id)?, request.model);
+    let identity = identity(&context, &request, &request.request_id)?;
+    let name = request.model;
     validate::collection_name("model", &name)?;
     let command = Command::DeleteModel(node::DeleteModel { name: name.clone() });
     let (reason, text) = match propose(&context, Some(&identity), command).await? {
@@ -183,7 +180,9 @@ fn too_many() -> ApiError {
 fn tally(
     answers: Vec<Result<node::PrepareModelResponse, CallError>>,
 ) -> Result<(pb::LoadModelResponse, Option<pb::VectorSpace>), ApiError> {
-    let (asked, mut node_count, mut spaces) = (answers.len() as u32, 0, Vec::new());
+    let asked = answers.len() as u32;
+    let mut node_count = 0;
+    let mut spaces = Vec::new();
     for answer in answers {
         match answer {
             Ok(answer) => {

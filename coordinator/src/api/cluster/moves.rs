@@ -77,7 +77,8 @@ fn slot_move(map: &ClusterMap, answers: &NodeAnswers, moving: &SlotMove, now: Sy
             .filter(|m| m.move_id == moving.move_id);
         moves.max_by_key(|m| m.step_index.max(m.copied))
     };
-    let (source, target) = (seen(moving.from_group_id), seen(moving.to_group_id));
+    let source = seen(moving.from_group_id);
+    let target = seen(moving.to_group_id);
     // Images are spread evenly over slots. Once the source has released the slots, the target has all their images.
     let images = states(moving.from_group_id)
         .filter_map(|r| r.status.as_ref())
@@ -87,7 +88,8 @@ fn slot_move(map: &ClusterMap, answers: &NodeAnswers, moving: &SlotMove, now: Sy
         .groups
         .get(&moving.from_group_id)
         .map_or(0, |g| slot_count(&g.slots));
-    let (slots, copied) = (slot_count(&moving.slots), target.map_or(0, |m| m.copied));
+    let slots = slot_count(&moving.slots);
+    let copied = target.map_or(0, |m| m.copied);
     let expected = images.unwrap_or(0) * u64::from(slots) / u64::from(owned.max(slots).max(1));
     let phase = match (moving.switched, source.map(StoredSlotMove::state)) {
         (_, Some(SlotState::Frozen)) => pb::SlotMovePhase::Switching,

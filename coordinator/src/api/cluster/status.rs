@@ -70,7 +70,8 @@ pub(crate) fn groups(map: &ClusterMap, answers: &NodeAnswers) -> Vec<GroupStatus
 }
 
 fn group(map: &ClusterMap, answers: &NodeAnswers, group_id: GroupId) -> GroupStatus {
-    let (mut term, mut leader_node_id) = (0, 0);
+    let mut term = 0;
+    let mut leader_node_id = 0;
     let mut replicas = Vec::new();
     for &node_id in map.replicas(group_id) {
         let said = answers
@@ -123,7 +124,10 @@ pub(crate) fn with_content(
     answers: &NodeAnswers,
     leader: impl Fn(GroupId) -> Option<NodeId>,
 ) -> Result<Collection, ApiError> {
-    let (mut image_count, mut thumbnail_bytes, mut memory_bytes, mut digest) = (0, 0, 0, Some(0u128));
+    let mut image_count = 0;
+    let mut thumbnail_bytes = 0;
+    let mut memory_bytes = 0;
+    let mut digest = Some(0u128);
     let mut fields = collection.fields.clone();
     // For each field, the sum of its images' recalls; `None` if a group has not measured its own.
     let mut recalls = vec![Some(0.0); fields.len()];

@@ -22,7 +22,8 @@ pub(crate) struct Means {
 impl Means {
     /// Reads them from the metadata leader, for these new `fields`.
     pub(crate) async fn read(context: &Context, fields: &[pb::Field]) -> Result<Self, ApiError> {
-        let (map, mut sources) = (context.cluster().fresh_map(context.deadline).await?, Vec::new());
+        let map = context.cluster().fresh_map(context.deadline).await?;
+        let mut sources = Vec::new();
         if fields
             .iter()
             .any(|field| !field.source.is_empty() || reads_text(&map, field))

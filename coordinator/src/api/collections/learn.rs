@@ -43,7 +43,8 @@ pub(crate) async fn learn(
     let collection = map
         .collection(&request.collection)
         .ok_or_else(|| unknown_collection(&request.collection))?;
-    let (input, freshness) = (input(collection, &request.input)?, Freshness::linearizable());
+    let input = input(collection, &request.input)?;
+    let freshness = Freshness::linearizable();
     let busy = || {
         ApiError::new(
             Reason::Overloaded,
@@ -140,10 +141,8 @@ fn projection(model: &SelectedModel) -> pb::Projection {
         .known_classes
         .or(model.evaluation.new_classes)
         .unwrap_or_default();
-    let (unrelated_score, match_threshold) = (
-        quality.mean_negative_score,
-        quality.mean_negative_score.midpoint(quality.mean_positive_score),
-    );
+    let unrelated_score = quality.mean_negative_score;
+    let match_threshold = quality.mean_negative_score.midpoint(quality.mean_positive_score);
     pb::Projection {
         weights: to_bytes(&model.weights),
         unrelated_score,
@@ -154,7 +153,8 @@ fn projection(model: &SelectedModel) -> pb::Projection {
 
 /// The name that the collection has for this projection, or else a new one.
 fn free_name(collection: &Collection, projection: &pb::Projection) -> String {
-    let (fields, digest) = (&collection.entry.fields, blake3::hash(&projection.weights));
+    let fields = &collection.entry.fields;
+    let digest = blake3::hash(&projection.weights);
     let same = fields
         .iter()
         .find(|field| field.projection.as_ref().is_some_and(|own| digest == own.digest[..]));

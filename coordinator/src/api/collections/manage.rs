@@ -240,7 +240,8 @@ async fn in_use(context: &Context, name: &str) -> ApiError {
 /// Drops the collection in all shard groups, then removes it from the metadata. A group that is added meanwhile may
 /// have received some of its images, and drops it too.
 async fn drop_everywhere(context: &Context, collection: &Collection) -> Result<(), ApiError> {
-    let (cluster, deadline) = (context.cluster(), context.deadline);
+    let cluster = context.cluster();
+    let deadline = context.deadline;
     let mut told = BTreeSet::new();
     loop {
         let map = cluster.fresh_map(deadline).await?;
@@ -262,7 +263,8 @@ async fn drop_everywhere(context: &Context, collection: &Collection) -> Result<(
         }))
         .await?;
         told.extend(new);
-        let (collection_uid, last_group_id) = (collection.entry.uid, told.last().copied().unwrap_or_default());
+        let collection_uid = collection.entry.uid;
+        let last_group_id = told.last().copied().unwrap_or_default();
         let remove = Command::RemoveCollection(node::RemoveCollection {
             collection_uid,
             last_group_id,

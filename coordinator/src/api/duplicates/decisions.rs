@@ -31,11 +31,10 @@ pub(crate) async fn decide(
     collection: Arc<Collection>,
     request: Arc<pb::DecideDuplicatesRequest>,
 ) -> Result<pb::DecideDuplicatesResponse, ApiError> {
-    let (write, changes) = (
-        &WriteId::new(&context, &request.collection, &request.request_id)?,
-        changes(&request)?,
-    );
-    let (context, collection) = (&context, &*collection);
+    let write = &WriteId::new(&context, &request.collection, &request.request_id)?;
+    let changes = changes(&request)?;
+    let context = &context;
+    let collection = &*collection;
     let reader = GroupReader {
         context,
         collection,
@@ -94,7 +93,8 @@ async fn store(
             by_group(&map, changes.to_vec(), |change| &change.id)
                 .into_iter()
                 .map(|(group, changes)| async move {
-                    let (header, request_id) = (Some(write.header(collection, group)), write.request_id.clone());
+                    let header = Some(write.header(collection, group));
+                    let request_id = write.request_id.clone();
                     let request = ChangeDuplicatesRequest {
                         header,
                         changes,

@@ -84,7 +84,8 @@ pub(crate) async fn list(
             .any(|to| is_wanted(to.kind()))
             && (request.include_parts || !repeats_its_files(group))
     };
-    let (mut groups, mut bytes) = (Vec::new(), 0);
+    let mut groups = Vec::new();
+    let mut bytes = 0;
     for one in &representatives {
         let Some(images) = one
             .group_id()

@@ -25,7 +25,8 @@ pub(crate) async fn search_duplicates(
     collection: Arc<Collection>,
     request: Arc<pb::SearchDuplicatesRequest>,
 ) -> Result<pb::SearchDuplicatesResponse, ApiError> {
-    let (picture, id) = (request.picture.clone(), &request.image_id);
+    let picture = request.picture.clone();
+    let id = &request.image_id;
     let wanted = match (picture.is_empty(), id.is_empty()) {
         (false, true) => {
             validate::picture("picture", &picture, &context.coordinator.limits)?;

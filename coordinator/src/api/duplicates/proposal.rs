@@ -26,7 +26,9 @@ pub(super) fn group(members: &[Member], expiry_attribute: &str) -> Option<Duplic
         .rev()
         .map(|one| (one.membership.picture, &one.member.id))
         .collect();
-    let (mut has_representative, mut firsts, mut images) = (false, HashMap::new(), Vec::new());
+    let mut has_representative = false;
+    let mut firsts = HashMap::new();
+    let mut images = Vec::new();
     for (
         Candidate {
             member,
@@ -77,7 +79,8 @@ fn name_twin(image: &mut DuplicateImage, first: &String) {
         .as_mut()
         .filter(|relation| relation.kind() != DuplicateKind::Identical);
     if let Some(relation) = relation.filter(|_| *first != image.id) {
-        let (kind, transform) = (DuplicateKind::Identical.into(), std::mem::take(&mut relation.transform));
+        let kind = DuplicateKind::Identical.into();
+        let transform = std::mem::take(&mut relation.transform);
         (*relation, image.identical_to) = (
             Relation {
                 kind,

@@ -29,13 +29,17 @@ pub(crate) async fn delete_images(
     pending.sort_unstable();
     pending.dedup();
     validate::etags(&request.if_match, &pending)?;
-    let (context, collection, request, write) = (&context, &collection, &request, &write);
+    let context = &context;
+    let collection = &collection;
+    let request = &request;
+    let write = &write;
     let send = |map: Arc<ClusterMap>, pending| {
         join_all(
             by_group(&map, pending, String::as_str)
                 .into_iter()
                 .map(|(group, ids)| async move {
-                    let (header, request_id) = (Some(write.header(collection, group)), write.request_id.clone());
+                    let header = Some(write.header(collection, group));
+                    let request_id = write.request_id.clone();
                     let if_match = ids
                         .iter()
                         .filter_map(|id| Some((id.clone(), request.if_match.get(id)?.clone())))
@@ -53,7 +57,9 @@ pub(crate) async fn delete_images(
                 }),
         )
     };
-    let (mut deleted_count, mut session, mut maybe_applied) = (0, Session::default(), false);
+    let mut deleted_count = 0;
+    let mut session = Session::default();
+    let mut maybe_applied = false;
     let mut collection_uid = collection.entry.uid;
     follow_moves(context, 0, pending, send, |Round { answers, epoch, again }| {
         session.require(METADATA_GROUP, epoch);

@@ -185,7 +185,8 @@ impl Ingest {
     /// Whether another image may be read: few enough are unanswered, and the client has enough memory left for the
     /// largest message. One image is always allowed.
     fn has_room(&self) -> bool {
-        let (limits, client) = (&self.context.coordinator.limits, self.context.client.0);
+        let limits = &self.context.coordinator.limits;
+        let client = self.context.client.0;
         self.writes.is_empty()
             || self.writes.len() < self.at_once
                 && self.bytes < limits.ingest_bytes
@@ -255,10 +256,8 @@ impl Ingest {
             self.context.authorise(&self.destination.scope())?;
             validate::collection_name("collection", &self.destination.name)?;
         }
-        let (context, bytes) = (
-            self.context.with_deadline(self.time.deadline_of_message()),
-            image::memory_bytes(&message),
-        );
+        let context = self.context.with_deadline(self.time.deadline_of_message());
+        let bytes = image::memory_bytes(&message);
         let pending = PendingImage {
             sequence: message.sequence,
             collection: self.collection.clone(),
@@ -293,10 +292,8 @@ impl Ingest {
     }
 
     fn audit(&self, collection: &str, outcome: &str) {
-        let (who, address) = (
-            self.context.caller.name.as_deref(),
-            self.connection.as_ref().map(|info| info.address),
-        );
+        let who = self.context.caller.name.as_deref();
+        let address = self.connection.as_ref().map(|info| info.address);
         drop(AuditEvent {
             who,
             address,
@@ -374,7 +371,8 @@ impl Drop for Ingest {
     fn drop(&mut self) {
         static ENDED: LogLimit = LogLimit::new();
         let millis = self.begun.elapsed().as_secs_f64() * 1e3;
-        let (answered, unanswered) = (self.answered, self.writes.len());
+        let answered = self.answered;
+        let unanswered = self.writes.len();
         if let Some(LogPermit { skipped }) = ENDED.try_acquire() {
             self.span
                 .in_scope(|| tracing::info!(millis, answered, unanswered, skipped, "ingest stream ended"));

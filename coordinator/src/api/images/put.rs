@@ -92,7 +92,8 @@ pub(super) async fn scatter<W: OfImage>(
     write: &WriteId,
     request_of: impl Fn(Vec<W>) -> node::PutImagesRequest + Copy,
 ) -> Result<pb::PutImagesResponse, ApiError> {
-    let (cluster, deadline) = (context.cluster(), context.deadline);
+    let cluster = context.cluster();
+    let deadline = context.deadline;
     let send = |map: Arc<ClusterMap>, pending: Vec<usize>| async move {
         let chunks = chunks(&map, images, &pending);
         let answers = join_all(chunks.iter().map(|chunk| {
@@ -118,7 +119,8 @@ pub(super) async fn scatter<W: OfImage>(
         .await;
         chunks.into_iter().zip(answers).collect::<Vec<_>>()
     };
-    let (mut ended, mut maybe_applied) = (Vec::new(), false);
+    let mut ended = Vec::new();
+    let mut maybe_applied = false;
     let epoch = follow_moves(
         context,
         0,
@@ -162,7 +164,9 @@ struct GroupBatch {
 /// part by group. An image's part does not depend on the map, so that it keeps its request id while slots move.
 fn chunks(map: &ClusterMap, images: &[impl OfImage], pending: &[usize]) -> Vec<GroupBatch> {
     let mut chunks: BTreeMap<(usize, GroupId), Vec<usize>> = BTreeMap::new();
-    let (mut part, mut count, mut size) = (0, 0, 0);
+    let mut part = 0;
+    let mut count = 0;
+    let mut size = 0;
     let mut pending = pending.iter().peekable();
     for (position, image) in images.iter().enumerate() {
         let bytes = image.encoded_len();
@@ -211,7 +215,8 @@ fn merge_put(
         .collect();
     let mut session = Session::default();
     session.require(METADATA_GROUP, epoch);
-    let (mut any, mut failure) = (false, None);
+    let mut any = false;
+    let mut failure = None;
     for (GroupBatch { group, positions, .. }, answer) in answers {
         let answer = answer.and_then(|answer| match (positions.len(), answer.results.len()) {
             (sent, got) if sent == got => Ok(answer),

@@ -69,7 +69,9 @@ pub(crate) async fn batch_get_images(
     } else {
         get::SMALL_AT_ONCE
     };
-    let (field_ids, mut images, mut bytes) = (parts.field_ids(collection.schema()), Vec::new(), 0);
+    let field_ids = parts.field_ids(collection.schema());
+    let mut images = Vec::new();
+    let mut bytes = 0;
     for (step, ids) in request.ids.chunks(at_once).enumerate() {
         let mut found = get::images(reader, ids, &field_ids).await?.into_iter().peekable();
         for (at, id) in ids.iter().enumerate() {

@@ -102,10 +102,8 @@ async fn read(
     map: &ClusterMap,
     start: page::Start,
 ) -> Result<(pb::ListEventsResponse, EventCursor), ApiError> {
-    let (count, after) = (
-        pages::size(request.page_size)?,
-        cursor(map, collection, &request.subscription, &start)?,
-    );
+    let count = pages::size(request.page_size)?;
+    let after = cursor(map, collection, &request.subscription, &start)?;
     let ask = |group| ListGroupEventsRequest {
         header: Some(collection.header(group)),
         after: Some(after.clone()),
@@ -146,10 +144,8 @@ async fn follow(
     rpc: Rpc,
     request: Request<pb::FollowEventsRequest>,
 ) -> RpcResult<BoxStream<'static, Result<pb::FollowEventsResponse, Status>>> {
-    let (context, headers) = (
-        Context::new(&api.0, &request)?,
-        request.metadata().clone().into_headers(),
-    );
+    let context = Context::new(&api.0, &request)?;
+    let headers = request.metadata().clone().into_headers();
     let request = request.map(
         |pb::FollowEventsRequest {
              collection,
@@ -221,10 +217,8 @@ impl Follower {
     /// The next events, or after a [`HEARTBEAT`] none. Without news it asks no shard group.
     async fn next_page(&mut self) -> Result<pb::ListEventsResponse, ApiError> {
         let heartbeat = tokio::time::Instant::now() + HEARTBEAT;
-        let (mut backoff, patience) = (
-            Backoff::new(Duration::from_millis(20), Duration::from_secs(1)),
-            Deadline::after(2 * HEARTBEAT),
-        );
+        let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
+        let patience = Deadline::after(2 * HEARTBEAT);
         loop {
             let has_news = tokio::select! {
                 biased;

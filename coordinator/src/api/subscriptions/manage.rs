@@ -94,14 +94,12 @@ async fn entry(
     }
     let bytes = request.filter.as_ref().map_or(0, Message::encoded_len);
     validate::bytes_at_most("filter", bytes, "subscription filter bytes", MAX_FILTER_BYTES)?;
-    let (reader, query) = (
-        GroupReader {
-            context,
-            collection,
-            freshness: &Freshness::linearizable(),
-        },
-        query(request)?,
-    );
+    let reader = GroupReader {
+        context,
+        collection,
+        freshness: &Freshness::linearizable(),
+    };
+    let query = query(request)?;
     let given = filter::read("filter", request.filter.as_ref())?;
     let bytes = given.as_ref().map_or(0, Message::encoded_len);
     validate::bytes_at_most(
@@ -155,10 +153,8 @@ async fn entry(
 
 /// Those parts of an entry that say how images are compared with the target of a query.
 async fn compared(reader: GroupReader<'_>, query: &pb::Query) -> Result<SubscriptionEntry, ApiError> {
-    let (collection, plan) = (
-        reader.collection,
-        search::plan_literally(reader, QUERY, query).await.map_err(of_request)?,
-    );
+    let collection = reader.collection;
+    let plan = search::plan_literally(reader, QUERY, query).await.map_err(of_request)?;
     if let Some(word) = plan.unknown_words.first() {
         let advice = "a subscription compares what pictures show, so ask for names and texts with a filter such as keywords has words '…'";
         return Err(ApiError::field(
@@ -292,7 +288,8 @@ pub(crate) async fn list(
     request: Arc<pb::ListSubscriptionsRequest>,
 ) -> Result<pb::ListSubscriptionsResponse, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
-    let (uid, after) = (collection.entry.uid, pages::read_token(&request.page_token)?);
+    let uid = collection.entry.uid;
+    let after = pages::read_token(&request.page_token)?;
     context.memory.reserve(
         map.subscriptions(uid)
             .map(|entry| DECODED_BYTES * entry.given_filter.len())

@@ -13,7 +13,8 @@ async fn callers_share_a_run_that_began_after_they_asked() {
     let runs = Arc::new(AtomicU64::new(0));
     let tasks: Vec<_> = (0..10)
         .map(|_| {
-            let (flight, runs) = (Arc::clone(&flight), Arc::clone(&runs));
+            let flight = Arc::clone(&flight);
+            let runs = Arc::clone(&runs);
             tokio::spawn(async move {
                 let work = async {
                     tokio::time::sleep(Duration::from_millis(20)).await;

@@ -98,7 +98,8 @@ fn requests(document: &Value, route: &Route, key: &NewKey) -> Vec<Request<Body>>
             .into_iter()
             .filter(|value| !value.is_object())
         {
-            let (name, value) = (parameter["name"].as_str().unwrap(), value.get(0).unwrap_or(&value));
+            let name = parameter["name"].as_str().unwrap();
+            let value = value.get(0).unwrap_or(&value);
             let text = value.as_str().map_or(value.to_string(), str::to_owned);
             let request = || match parameter["in"].as_str() {
                 Some("query") => request(route, &format!("{name}={text}"), Some(key)),
@@ -151,14 +152,14 @@ fn remove_set_fields(message: &DynamicMessage, names: &mut BTreeSet<String>) {
 #[tokio::test]
 async fn every_field_of_every_request_can_be_set() {
     let key = new_key("all", &[Role::Read, Role::Write, Role::Admin], &["*".to_owned()], None).unwrap();
-    let ((api, arrived), document) = (api(&[&key]), crate::http::openapi::document(&CALLS.routes));
-    let (pool, mut missing) = (DescriptorPool::decode(omma_proto::DESCRIPTORS).unwrap(), Vec::new());
+    let (api, arrived) = api(&[&key]);
+    let document = crate::http::openapi::document(&CALLS.routes);
+    let pool = DescriptorPool::decode(omma_proto::DESCRIPTORS).unwrap();
+    let mut missing = Vec::new();
     let services = pool.services().filter(|service| service.package_name() == "omma.v1");
     for rpc in services.flat_map(|service| service.methods().collect::<Vec<_>>()) {
-        let (path, mut names) = (
-            format!("/{}/{}", rpc.parent_service().full_name(), rpc.name()),
-            BTreeSet::new(),
-        );
+        let path = format!("/{}/{}", rpc.parent_service().full_name(), rpc.name());
+        let mut names = BTreeSet::new();
         add_fields(&rpc.input(), &mut names);
         let routes: Vec<_> = CALLS.routes.iter().filter(|route| route.rpc == path).collect();
         assert!(!routes.is_empty(), "{path} has no route");

@@ -42,10 +42,8 @@ impl Stage for Diversify {
 
     async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
         let reader = context.reader;
-        let (field, ids) = (
-            reader.collection.vector("fields", &self.field)?,
-            ranking.ids(self.depth(self.k)),
-        );
+        let field = reader.collection.vector("fields", &self.field)?;
+        let ids = ranking.ids(self.depth(self.k));
         let mut known = get::embeddings(reader, field, &ids).await?;
         // A hit may lack this field, or be gone by now. It is then like no other.
         let embeddings = Vec::from_iter(
@@ -59,11 +57,9 @@ impl Stage for Diversify {
                 hit.score
             }
         };
-        let (worths, k, diversity) = (
-            Vec::from_iter(ranking.hits.iter().take(ids.len()).map(worth)),
-            self.k,
-            self.diversity,
-        );
+        let worths = Vec::from_iter(ranking.hits.iter().take(ids.len()).map(worth));
+        let k = self.k;
+        let diversity = self.diversity;
         let chosen = reader
             .context
             .compute(move || omma_learn::select_by_mmr(&worths, &embeddings, k, diversity))

@@ -24,10 +24,8 @@ impl Stage for HubsLast {
 
     async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
         let reader = context.reader;
-        let (field, ids) = (
-            reader.collection.vector("field", &self.field)?,
-            ranking.ids(Self::NEIGHBOURHOOD),
-        );
+        let field = reader.collection.vector("field", &self.field)?;
+        let ids = ranking.ids(Self::NEIGHBOURHOOD);
         let known = get::embeddings(reader, field, &ids).await?;
         // The others were deleted meanwhile.
         let mut best = Vec::from_iter(

@@ -55,7 +55,8 @@ impl Verify {
         let pictures = || encoded.iter().filter_map(|one| Some((one, one.picture.as_ref()?)));
         let (_, (thumbnail, _)) = pictures().next()?;
         let signal = pictures().filter(|_| with_regions).find_map(|(one, (_, embedding))| {
-            let (base, regions) = (one.field.base(), one.field.base().regions_field()?);
+            let base = one.field.base();
+            let regions = one.field.base().regions_field()?;
             let [whole, regions] = [base, regions].map(|field| add_knn(query, field, embedding));
             query.retrievers[regions].own_hits = BY_REGION as u32;
             // The hits of a projection need not be the best whole pictures of its input.
@@ -82,7 +83,8 @@ impl Verify {
 
     /// The ids of the images that are worth a look.
     fn candidates(&self, Ranking { hits, reserves, .. }: &Ranking) -> Vec<String> {
-        let (all, mut promising) = (|| hits.iter().chain(reserves), Vec::new());
+        let all = || hits.iter().chain(reserves);
+        let mut promising = Vec::new();
         if let Some(signal @ Signal { inputs, .. }) = &self.signal {
             let score = |hit: &GroupHit, input: &SignalInput| hit.scores.get(&input.retriever).copied();
             let counted = |hit: &GroupHit| {
@@ -103,7 +105,8 @@ impl Verify {
             );
             promising.sort_by(|(a, of_a), (b, of_b)| rank(*a, &of_a.id, *b, &of_b.id));
         }
-        let (others, mut seen) = (if self.has_box { &hits[..] } else { &[] }, HashSet::new());
+        let others = if self.has_box { &hits[..] } else { &[] };
+        let mut seen = HashSet::new();
         let promising = promising.into_iter().take(BY_REGION).map(|(_, hit)| hit);
         let ids = others
             .iter()
@@ -145,20 +148,19 @@ impl Stage for Verify {
 
     async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
         let reader = context.reader;
-        let (begun, ids) = (Instant::now(), self.candidates(ranking));
+        let begun = Instant::now();
+        let ids = self.candidates(ranking);
         if ids.is_empty() {
             return Ok(StageOutcome::Done);
         }
-        let (
-            places,
-            Ranking {
-                hits,
-                reserves,
-                verified,
-                rerank_time,
-                ..
-            },
-        ) = (self.locate(reader, &ids).await?, ranking);
+        let places = self.locate(reader, &ids).await?;
+        let Ranking {
+            hits,
+            reserves,
+            verified,
+            rerank_time,
+            ..
+        } = ranking;
         hits.extend(reserves.extract_if(.., |hit| self.takes_reserves && places.contains_key(&hit.id)));
         for hit in hits.iter_mut() {
             if let Some(place) = places.get(&hit.id) {

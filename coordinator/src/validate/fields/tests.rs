@@ -69,13 +69,11 @@ fn a_model_is_found_by_its_name_or_its_space() {
 
 #[test]
 fn two_spaces_of_one_model_and_their_regions_get_names_of_their_own() {
-    let (collection, plain) = (
-        &mut pb::Collection::default(),
-        Field {
-            model: "m".into(),
-            ..Field::default()
-        },
-    );
+    let collection = &mut pb::Collection::default();
+    let plain = Field {
+        model: "m".into(),
+        ..Field::default()
+    };
     assert!(add(collection, of("regions")).is_err(), "regions of nothing");
     assert_eq!(
         add(

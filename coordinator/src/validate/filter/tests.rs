@@ -53,7 +53,8 @@ fn nested(levels: usize) -> Filter {
 
 #[test]
 fn filters_within_the_limits_are_accepted() {
-    let (int, float) = (Some(kind(Kind::IntegerValue(1))), Some(kind(Kind::FloatValue(2.5))));
+    let int = Some(kind(Kind::IntegerValue(1)));
+    let float = Some(kind(Kind::FloatValue(2.5)));
     for good in [
         exists("a"),
         equals(Some(kind(Kind::StringValue(String::new())))),
@@ -150,10 +151,8 @@ fn a_text_is_one_part_and_a_parameter_is_one_value() {
 
 #[test]
 fn a_parameter_counts_for_each_use() {
-    let (large, long) = (
-        string("x".repeat(MAX_FILTER_BYTES / 10)),
-        strings(vec!["x"; MAX_FILTER_VALUES / 10]),
-    );
+    let large = string("x".repeat(MAX_FILTER_BYTES / 10));
+    let long = strings(vec!["x"; MAX_FILTER_VALUES / 10]);
     for (condition, value) in [("a = $p", large), ("id in $p", long)] {
         let used = |times: usize| text(vec![condition; times].join(" or "), [("p", value.clone())]);
         assert!(read("f", Some(&used(9))).is_ok());

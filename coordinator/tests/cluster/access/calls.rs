@@ -75,10 +75,8 @@ impl As<'_> {
 
     async fn call_images(&self, rpc: &str, collection: &str) -> Result<(), Status> {
         let c = || collection.to_owned();
-        let (mut images, mut search) = (
-            ImageServiceClient::new(self.link()),
-            SearchServiceClient::new(self.link()),
-        );
+        let mut images = ImageServiceClient::new(self.link());
+        let mut search = SearchServiceClient::new(self.link());
         match rpc {
             "PutImages" => {
                 let request = pb::PutImagesRequest {
@@ -175,10 +173,8 @@ impl As<'_> {
     /// Calls the method `rpc` of the services for the cluster and for backups.
     async fn call_cluster_or_backup(&self, rpc: &str, collection: &str) -> Result<(), Status> {
         let c = || collection.to_owned();
-        let (mut cluster, mut backup) = (
-            ClusterServiceClient::new(self.link()),
-            BackupServiceClient::new(self.link()),
-        );
+        let mut cluster = ClusterServiceClient::new(self.link());
+        let mut backup = BackupServiceClient::new(self.link());
         match rpc {
             "GetClusterStatus" => cluster
                 .get_cluster_status(pb::GetClusterStatusRequest {})
@@ -248,8 +244,10 @@ impl As<'_> {
 
     /// Calls the method `rpc` about fields, models or jobs. No job exists.
     async fn call_fields_or_jobs(&self, rpc: &str, collection: &str) -> Result<(), Status> {
-        let (collection, mut fields) = (collection.to_owned(), CollectionServiceClient::new(self.link()));
-        let (mut models, mut jobs) = (ModelServiceClient::new(self.link()), JobServiceClient::new(self.link()));
+        let collection = collection.to_owned();
+        let mut fields = CollectionServiceClient::new(self.link());
+        let mut models = ModelServiceClient::new(self.link());
+        let mut jobs = JobServiceClient::new(self.link());
         match rpc {
             "AddField" => fields
                 .add_field(pb::AddFieldRequest {
@@ -328,10 +326,8 @@ impl As<'_> {
     }
 
     async fn call_learning_or_subscriptions(&self, rpc: &str, collection: String) -> Result<(), Status> {
-        let (mut fields, mut search) = (
-            CollectionServiceClient::new(self.link()),
-            SearchServiceClient::new(self.link()),
-        );
+        let mut fields = CollectionServiceClient::new(self.link());
+        let mut search = SearchServiceClient::new(self.link());
         let mut to = SubscriptionServiceClient::new(self.link());
         match rpc {
             "LearnProjection" => fields

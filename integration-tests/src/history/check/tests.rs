@@ -183,12 +183,11 @@ fn honest(rng: &mut StdRng) -> Vec<Operation> {
     let n = rng.random_range(1..40);
     let mut moments: Vec<u64> = (0..n).map(|_| rng.random_range(0..2000)).collect();
     moments.sort_unstable();
-    let (mut state, mut history) = (None, Vec::new());
+    let mut state = None;
+    let mut history = Vec::new();
     for (i, at) in moments.into_iter().enumerate() {
-        let (start, end) = (
-            at.saturating_sub(rng.random_range(0..200)),
-            at + rng.random_range(0..200),
-        );
+        let start = at.saturating_sub(rng.random_range(0..200));
+        let end = at + rng.random_range(0..200);
         let call = match rng.random_range(0..5) {
             0 | 1 => Call::Put(i as u64),
             2 => Call::Delete,
@@ -256,7 +255,8 @@ fn by_brute_force(operations: &[Operation], left: &mut Vec<usize>, state: State)
 
 #[test]
 fn agrees_with_brute_force_on_random_histories() {
-    let (mut yes, mut no) = (0, 0);
+    let mut yes = 0;
+    let mut no = 0;
     for seed in 0..3000 {
         let mut rng = StdRng::seed_from_u64(seed);
         let n = rng.random_range(1..7);

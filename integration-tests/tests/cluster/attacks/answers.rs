@@ -40,10 +40,12 @@ pub(crate) async fn large_answers(client: &Client) -> Result<String> {
         include_attributes: true,
         ..Default::default()
     };
-    let (mut refused, mut at_once) = (0, 8);
+    let mut refused = 0;
+    let mut at_once = 8;
     while refused == 0 {
         let searches = (0..at_once).map(|_| {
-            let (mut searches, request) = (client.searches(), request.clone());
+            let mut searches = client.searches();
+            let request = request.clone();
             async move { searches.search(request).await }
         });
         for answer in futures::future::join_all(searches).await {
@@ -85,7 +87,8 @@ pub(crate) async fn many_batches(client: &Client) -> Result<String> {
     };
     let (answered, refused, late) = loop {
         let searches = (0..BATCHES).map(|_| {
-            let (mut searches, batch) = (client.searches(), batch.clone());
+            let mut searches = client.searches();
+            let batch = batch.clone();
             async move {
                 searches
                     .batch_search(batch)
@@ -93,7 +96,9 @@ pub(crate) async fn many_batches(client: &Client) -> Result<String> {
                     .map(|answer| answer.into_inner().results.len())
             }
         });
-        let (mut answered, mut refused, mut late) = (0, 0, 0);
+        let mut answered = 0;
+        let mut refused = 0;
+        let mut late = 0;
         for outcome in futures::future::join_all(searches).await {
             match outcome {
                 Ok(16) => answered += 1,

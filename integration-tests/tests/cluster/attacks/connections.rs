@@ -95,7 +95,9 @@ pub(crate) async fn full_streams(client: &Client) -> Result<String> {
         image: Some(picture_image("", vec![7; 25 << 20].into())),
         ..Default::default()
     };
-    let (over, mut streams, mut refused) = (Arc::new(AtomicBool::new(false)), Vec::new(), 0);
+    let over = Arc::new(AtomicBool::new(false));
+    let mut streams = Vec::new();
+    let mut refused = 0;
     for _ in 0..40 {
         let over = over.clone();
         let small = futures::stream::repeat(()).then(async |()| {
@@ -169,7 +171,8 @@ pub(crate) async fn unread_answers(cluster: &Cluster, client: &Client) -> Result
         ..Default::default()
     };
     let searches = (0..20).map(|_| {
-        let (mut searches, batch) = (SearchServiceClient::new(closed.clone()), batch.clone());
+        let mut searches = SearchServiceClient::new(closed.clone());
+        let batch = batch.clone();
         // Errors still arrive, because they are sent as headers, to which the window does not apply.
         async move { tokio::time::timeout(UNREAD, searches.batch_search(batch)).await.ok() }
     });

@@ -96,7 +96,8 @@ pub(crate) async fn concurrent_puts(client: &Client) -> Result<String> {
         let image = picture_image(&format!("w{n}"), vec![7; 15 << 20].into());
         async move { client.put(COLLECTION, vec![image]).await }
     });
-    let (mut answered, mut refused) = (0, 0);
+    let mut answered = 0;
+    let mut refused = 0;
     for put in futures::future::join_all(puts).await {
         match put {
             // The bytes are not a picture, so the result is an error.
@@ -128,11 +129,9 @@ pub(crate) async fn concurrent_puts(client: &Client) -> Result<String> {
 pub(crate) async fn tiny_parts(client: &Client) -> Result<String> {
     // Each message repeats an empty field 2. For a search it is in an InCondition, within SearchRequest.query (2), Query.filter
     // (6) and Filter.in (2).
-    let (search, batch, put) = (
-        "/omma.v1.SearchService/Search",
-        "/omma.v1.SearchService/BatchSearch",
-        "/omma.v1.ImageService/PutImages",
-    );
+    let search = "/omma.v1.SearchService/Search";
+    let batch = "/omma.v1.SearchService/BatchSearch";
+    let put = "/omma.v1.ImageService/PutImages";
     for (path, within) in [(batch, &[][..]), (search, &[0x12, 0x32, 0x12]), (put, &[])] {
         let mut message = [0x12, 0].repeat(15 << 20);
         for key in within {
@@ -141,7 +140,8 @@ pub(crate) async fn tiny_parts(client: &Client) -> Result<String> {
             message = [head, message].concat();
         }
         let calls = (0..4).map(|_| {
-            let (mut grpc, message) = (tonic::client::Grpc::new(client.channel()), message.clone());
+            let mut grpc = tonic::client::Grpc::new(client.channel());
+            let message = message.clone();
             async move {
                 grpc.ready().await?;
                 let path = http::uri::PathAndQuery::from_static(path);

@@ -42,11 +42,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Starts a shard node and a coordinator with low limits.
 async fn start(name: &str) -> Result<Cluster> {
     allow_many_connections()?;
-    let (connections, request_memory, memory) = (
-        CONNECTIONS.to_string(),
-        REQUEST_MEMORY.to_string(),
-        NODE_MEMORY.to_string(),
-    );
+    let connections = CONNECTIONS.to_string();
+    let request_memory = REQUEST_MEMORY.to_string();
+    let memory = NODE_MEMORY.to_string();
     let request = REQUEST_TIMEOUT.as_secs().to_string();
     let mut flags = vec!["--max-connections", &connections, "--idle-stream-seconds", "2"];
     flags.extend([

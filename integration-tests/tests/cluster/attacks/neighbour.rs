@@ -58,7 +58,8 @@ pub(crate) async fn attack(
             .with_context(|| name.to_owned())
     };
     let neighbour = async {
-        let (mut slowest, picture) = (Duration::ZERO, jpeg(&draw(1, 200, 200), 90)?);
+        let mut slowest = Duration::ZERO;
+        let picture = jpeg(&draw(1, 200, 200), 90)?;
         while !stop.load(Ordering::Relaxed) {
             let begin = Instant::now();
             let found = polite.search(COLLECTION, Target::Picture(picture.clone()), 1).await;
@@ -70,11 +71,11 @@ pub(crate) async fn attack(
         Ok(slowest)
     };
     let (outcome, slowest) = tokio::join!(attacking, neighbour);
-    let (outcome, slowest, took) = (outcome?, slowest?, begin.elapsed());
-    let (coordinator, node) = (
-        cluster.coordinator_process(0)?.memory()?,
-        cluster.shard_process(0)?.memory()?,
-    );
+    let outcome = outcome?;
+    let slowest = slowest?;
+    let took = begin.elapsed();
+    let coordinator = cluster.coordinator_process(0)?.memory()?;
+    let node = cluster.shard_process(0)?.memory()?;
     let peak = (coordinator.peak >> 20, node.peak >> 20);
     note!(
         "| {name} | {sent} | {outcome} | {took:.1?} | {} and {} MiB | {slowest:.0?} |",

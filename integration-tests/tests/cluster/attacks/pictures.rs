@@ -107,7 +107,8 @@ pub(crate) async fn nested(client: &Client) -> Result<String> {
     let mut answers = Vec::new();
     for (what, picture) in nested_profiles()? {
         let put = |_| client.put(COLLECTION, vec![picture_image("n", picture.clone())]);
-        let (mut stored, mut refused) = (0, 0);
+        let mut stored = 0;
+        let mut refused = 0;
         for answer in futures::stream::iter(0..4)
             .map(put)
             .buffer_unordered(2)

@@ -31,7 +31,8 @@ const FORGED: [&str; 2] = [
 
 /// Connects to a shard node's port without TLS, and with TLS but without a certificate of the cluster.
 pub(crate) async fn peer_port(cluster: &Cluster) -> Result<String> {
-    let (secured, node) = (cluster.secured()?, cluster.shard_address(0)?);
+    let secured = cluster.secured()?;
+    let node = cluster.shard_address(0)?;
     let begin = Instant::now();
     for n in 0..300 {
         let channel = if n % 2 == 0 {
@@ -108,7 +109,8 @@ pub(crate) async fn wrong_name(cluster: &Cluster) -> Result<String> {
 }
 
 pub(crate) async fn unsigned(cluster: &Cluster) -> Result<String> {
-    let (secured, address) = (cluster.secured()?, cluster.address()?);
+    let secured = cluster.secured()?;
+    let address = cluster.address()?;
     let stranger = Client::with_key(secured.channel(address)?, UNSIGNED)?;
     for _ in 0..500 {
         let refused = stranger.status().await.err().context("an unsigned token was taken")?;
@@ -145,7 +147,8 @@ async fn refused(clients: &[Client], calls: usize) -> Result<String> {
         .iter()
         .cloned()
         .map(|client| tokio::spawn(refusals(client, each)));
-    let (mut said, mut ended) = (0, 0);
+    let mut said = 0;
+    let mut ended = 0;
     for counts in futures::future::try_join_all(callers).await? {
         let (told, cut_off) = counts?;
         said += told;

@@ -54,8 +54,10 @@ pub(crate) fn printed(output: &Output) -> Result<Value> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_keeps_the_collections_that_it_began_with() -> Result<()> {
-    let (cluster, folder) = (start("backup_identity").await?, tempfile::tempdir()?);
-    let (omma, backups) = (connect(&cluster).await?, Backups::in_folder(folder.path()));
+    let cluster = start("backup_identity").await?;
+    let folder = tempfile::tempdir()?;
+    let omma = connect(&cluster).await?;
+    let backups = Backups::in_folder(folder.path());
     let command = |what: &str, to: &str| backups.omma(&cluster, &["backup", what, "--to", &backups.place(to)?]);
     let switch = async |to: &str| Ok(omma.set_alias("live", to).await.map(drop)?);
     for (name, ids) in [
@@ -137,9 +139,12 @@ async fn a_backup_keeps_the_collections_that_it_began_with() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_writes_to_no_other_collection() -> Result<()> {
-    let (cluster, folder) = (start("restore_identity").await?, tempfile::tempdir()?);
-    let (omma, backups) = (connect(&cluster).await?, Backups::in_folder(folder.path()));
-    let (one, all) = (backups.place("one")?, backups.place("all")?);
+    let cluster = start("restore_identity").await?;
+    let folder = tempfile::tempdir()?;
+    let omma = connect(&cluster).await?;
+    let backups = Backups::in_folder(folder.path());
+    let one = backups.place("one")?;
+    let all = backups.place("all")?;
     create(&cluster, "a", &["1"]).await?;
     let changes = CollectionChanges {
         expiry_attribute: Some("until".into()),
@@ -212,7 +217,9 @@ async fn a_restore_writes_to_no_other_collection() -> Result<()> {
 async fn backups_of_another_cluster_are_neither_continued_nor_deleted() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let backups = Backups::in_folder(folder.path());
-    let (one, all, series) = (backups.place("one")?, backups.place("all")?, backups.place("series")?);
+    let one = backups.place("one")?;
+    let all = backups.place("all")?;
+    let series = backups.place("series")?;
     let staging = start("backup_staging").await?;
     create(&staging, "a", &["test"]).await?;
     backups.succeed(&staging, &["backup", "a", "--to", &one]).await?;

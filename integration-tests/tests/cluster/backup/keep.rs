@@ -30,7 +30,8 @@ async fn a_series_in_an_object_store_keeps_its_newest_backups() -> Result<()> {
 
 async fn series(backups: &Backups, name: &str) -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::single(name)).await?;
-    let (omma, place) = (connect(&cluster).await?, backups.place("series")?);
+    let omma = connect(&cluster).await?;
+    let place = backups.place("series")?;
     let back_up = async |what: &str, keep: &str| -> Result<String> {
         let taken = backups
             .succeed(&cluster, &["backup", what, "--to", &place, "--keep", keep])

@@ -379,12 +379,12 @@ async fn an_object_store_that_does_not_do_it_is_a_clear_error() -> Result<()> {
     let folder = target_folder()?
         .join("cluster-data")
         .join(format!("backup-errors-{}", std::process::id()));
-    let (plain, secure) = (folder.join("plain"), folder.join("secure"));
-    let (store, secure) = (
-        ObjectStore::start(&plain, false).await?,
-        ObjectStore::start(&secure, true).await?,
-    );
-    let (here, there) = ("s3://backups/x", "s3://missing/x");
+    let plain = folder.join("plain");
+    let secure = folder.join("secure");
+    let store = ObjectStore::start(&plain, false).await?;
+    let secure = ObjectStore::start(&secure, true).await?;
+    let here = "s3://backups/x";
+    let there = "s3://missing/x";
     let nobody = format!("http://127.0.0.1:{}", free_port()?);
     let cases: [Case<'_>; 9] = [
         (

@@ -45,7 +45,8 @@ async fn what_was_accepted_is_restored() -> Result<()> {
         name: alias,
         collection,
     } = &aliases[0];
-    let (one, all) = (backups.place("one")?, backups.place("all")?);
+    let one = backups.place("one")?;
+    let all = backups.place("all")?;
     backups.succeed(&source, &["backup", alias, "--to", &one]).await?;
     backups
         .succeed(&source, &["restore", "--from", &one, "--as", "again"])
@@ -85,7 +86,8 @@ async fn the_largest_images_are_restored_at_the_lowest_limit_of_messages() -> Re
     let backups = Backups::in_folder(folder.path());
     let options = ClusterOptions::single("restorable_largest").coordinator_flags(&["--max-message-bytes=17825792"]);
     let cluster = Cluster::start(options).await?;
-    let (omma, place) = (connect(&cluster).await?, backups.place("a")?);
+    let omma = connect(&cluster).await?;
+    let place = backups.place("a")?;
     let collection = cluster.client()?.create("a", Some(MAX_DIMENSION)).await?;
     let text = AttributeValue {
         kind: Some(Kind::StringValue("x".repeat(MAX_ATTRIBUTE_BYTES - 16))),
@@ -132,7 +134,8 @@ async fn the_largest_images_are_restored_at_the_lowest_limit_of_messages() -> Re
 
 /// Creates the collections, of which the last stays empty, and their aliases. The first alias leads to pictures.
 async fn fill(omma: &Omma, seed: u64) -> Result<(BTreeMap<String, Content>, Vec<Alias>)> {
-    let (mut rng, mut contents) = (generator(seed, 0), BTreeMap::new());
+    let mut rng = generator(seed, 0);
+    let mut contents = BTreeMap::new();
     for n in 0..COLLECTIONS {
         let name = format!("{n}{}", "-".repeat(rng.random_range(0..64)));
         let collection = omma

@@ -52,7 +52,8 @@ fn too_many(field: &FieldDescriptor, usually: usize, within: &[&str]) -> usize {
 fn sample(kind: &MessageDescriptor) -> DynamicMessage {
     let mut message = DynamicMessage::new(kind.clone());
     let text = |text: &str| Value::String(text.to_owned());
-    let (name, one) = (text("a"), Value::U32(1));
+    let name = text("a");
+    let one = Value::U32(1);
     let values = match kind.name() {
         "Embedding" => vec![("values", Value::List(vec![Value::F32(1.0)]))],
         "AttributeValue" => vec![("integer_value", Value::I64(1))],
@@ -255,7 +256,8 @@ fn error_in(message: &DynamicMessage) -> Option<RpcStatus> {
 /// Checks that `path` was refused for its size, and not for something else that is wrong with such a value.
 fn check(refusal: Option<RpcStatus>, path: &str) -> Result<()> {
     let refusal = refusal.context("was accepted")?;
-    let (details, message) = (refusal.get_error_details(), &refusal.message);
+    let details = refusal.get_error_details();
+    let message = &refusal.message;
     ensure!(
         refusal.code == Code::InvalidArgument as i32,
         "has the code {:?}: {message}",
@@ -288,7 +290,8 @@ async fn every_string_bytes_list_and_map_of_every_request_has_a_bound() -> Resul
     client.create(COLLECTION, Some(1)).await?;
     let pool = DescriptorPool::decode(omma_proto::DESCRIPTORS)?;
     let services = pool.services().filter(|service| service.package_name() == "omma.v1");
-    let (mut tried, mut unbounded) = (0, Vec::new());
+    let mut tried = 0;
+    let mut unbounded = Vec::new();
     for rpc in services.flat_map(|service| service.methods().collect::<Vec<_>>()) {
         for (path, request) in oversized_messages(&rpc.input(), &[]) {
             tried += 1;

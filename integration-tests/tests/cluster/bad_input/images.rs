@@ -173,10 +173,8 @@ async fn in_stream(
     let mut answers: Vec<_> = answers.collect::<Result<_, Status>>().await?;
     answers.sort_by_key(|a| a.sequence);
     let mut results = answers.into_iter().filter_map(|a| a.result);
-    let (first, second) = (
-        results.next().context("no answer")?,
-        results.next().context("no second answer")?,
-    );
+    let first = results.next().context("no answer")?;
+    let second = results.next().context("no second answer")?;
     Ok((first.error, second))
 }
 

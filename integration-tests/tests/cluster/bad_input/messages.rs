@@ -56,7 +56,9 @@ async fn a_stream_that_stops_half_way_leaves_nothing_half_written() -> Result<()
     let begin = Instant::now();
     loop {
         tokio::time::sleep(Duration::from_millis(500)).await;
-        let (count, mut there, mut half_there) = (client.count("half-way").await?, 0, Vec::new());
+        let count = client.count("half-way").await?;
+        let mut there = 0;
+        let mut half_there = Vec::new();
         for i in 0..64 {
             let id = format!("i{i}");
             let stored = client.get("half-way", &id).await?;

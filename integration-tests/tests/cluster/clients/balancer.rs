@@ -28,7 +28,8 @@ impl Balancer {
         let address = listener.local_addr()?.to_string();
         let (is_lossy, mut mode) = watch::channel(false);
         let answered_bytes = Arc::<AtomicUsize>::default();
-        let (answered, mut accepting) = (Arc::clone(&answered_bytes), JoinSet::new());
+        let answered = Arc::clone(&answered_bytes);
+        let mut accepting = JoinSet::new();
         accepting.spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
                 let is_lossy = *mode.borrow_and_update();

@@ -181,7 +181,8 @@ impl Lane {
 
     /// Each write must have made one event, and the client must have read each once.
     pub(super) async fn check_events(&mut self) -> Result<()> {
-        let (collection, subscription) = (self.name.clone(), "all".to_owned());
+        let collection = self.name.clone();
+        let subscription = "all".to_owned();
         let mut request = ListEventsRequest {
             collection,
             subscription,

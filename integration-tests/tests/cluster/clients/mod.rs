@@ -62,7 +62,8 @@ impl Run {
 
     /// Lets a client take part, once it has reported a wrong key.
     async fn add(&mut self, name: &str, kind: Kind) -> Result<()> {
-        let (secured, grpc) = (self.cluster.secured()?, |i| self.cluster.coordinator_address(i));
+        let secured = self.cluster.secured()?;
+        let grpc = |i| self.cluster.coordinator_address(i);
         let address = |i: usize| {
             if name == "typescript" {
                 Ok(self.http[i].clone())
@@ -70,10 +71,8 @@ impl Run {
                 grpc(i).map(str::to_owned)
             }
         };
-        let (balancer, ca) = (
-            Balancer::start(address(VICTIM)?, address(SURVIVOR)?).await?,
-            secured.file("ca.pem"),
-        );
+        let balancer = Balancer::start(address(VICTIM)?, address(SURVIVOR)?).await?;
+        let ca = secured.file("ca.pem");
         let mut stranger = Driver::start(&kind, &balancer.address, &ca, "wrong")?;
         let refusal = stranger
             .ask(json!({ "op": "get", "collection": name, "id": "a" }))

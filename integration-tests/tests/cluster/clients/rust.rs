@@ -58,7 +58,9 @@ async fn call(omma: &Omma, command: &Value) -> Result<Value> {
         }
         "get" => json!(omma.get_image(collection, text("id"), &ReadOptions::default()).await?),
         "update" => {
-            let (set, remove, if_match) = (given!(command.set), given!(command.remove), given!(command.if_match));
+            let set = given!(command.set);
+            let remove = given!(command.remove);
+            let if_match = given!(command.if_match);
             let update = AttributeUpdate {
                 id: given!(command.id),
                 set,
@@ -71,13 +73,11 @@ async fn call(omma: &Omma, command: &Value) -> Result<Value> {
         "delete" => json!({ "deleted_count": omma.delete_images(collection, given!(command.ids)).await? }),
         "search" => json!({ "ids": search(omma, collection, command).await? }),
         "list" => {
-            let (options, mut ids) = (
-                ListOptions {
-                    page_size: given!(command.page_size),
-                    ..Default::default()
-                },
-                Vec::new(),
-            );
+            let options = ListOptions {
+                page_size: given!(command.page_size),
+                ..Default::default()
+            };
+            let mut ids = Vec::new();
             omma.each_image(collection, &options, |image| {
                 ids.push(image.id);
                 true
@@ -86,7 +86,8 @@ async fn call(omma: &Omma, command: &Value) -> Result<Value> {
             json!({ "ids": ids })
         }
         "events" => {
-            let (subscription, cursor) = (given!(command.subscription), given!(command.cursor));
+            let subscription = given!(command.subscription);
+            let cursor = given!(command.cursor);
             let request = ListEventsRequest {
                 collection: collection.into(),
                 subscription,
@@ -122,7 +123,8 @@ async fn search(omma: &Omma, collection: &str, command: &Value) -> Result<Vec<St
         None => query::embedding(given!(command.embedding), given!(command.k)),
     };
     query.filter = from_value(json!({ "text": command["filter"], "parameters": command["parameters"] }))?;
-    let (mut token, mut ids) = (String::new(), Vec::new());
+    let mut token = String::new();
+    let mut ids = Vec::new();
     for _ in 0_u32..given!(command.pages) {
         let page = omma
             .search_page(collection, query.clone(), &SearchOptions::default(), &token)

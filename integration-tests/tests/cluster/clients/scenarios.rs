@@ -85,10 +85,8 @@ fn single_images() -> Vec<Scenario> {
     let id = "a/é ?#%.jpg";
     let before = json!({ "brand": "Levi's", "price": 9.5, "stock": 3, "sale": true, "tags": ["x", "y"] });
     let after = json!({ "brand": "Levi's", "price": 7.5, "stock": 3, "tags": ["x", "y"] });
-    let (create, get) = (
-        json!({ "op": "create", "dimension": 2 }),
-        json!({ "op": "get", "id": id }),
-    );
+    let create = json!({ "op": "create", "dimension": 2 });
+    let get = json!({ "op": "get", "id": id });
     let cheaper = update(id, &json!({ "price": 7.5 }), &["sale"], "$etag");
     vec![
         scenario("get without a collection", get.clone(), error("COLLECTION_NOT_FOUND")),
@@ -162,7 +160,8 @@ fn lost_answers() -> Vec<Scenario> {
 
 fn reads() -> Vec<Scenario> {
     let search = |brand: &str| {
-        let (filter, parameters) = ("brand = $brand and n >= $least", json!({ "brand": brand, "least": 4 }));
+        let filter = "brand = $brand and n >= $least";
+        let parameters = json!({ "brand": brand, "least": 4 });
         json!({ "op": "search", "embedding": [1.0, 0.0], "k": 4, "pages": 3, "filter": filter, "parameters": parameters })
     };
     let events =

@@ -143,13 +143,11 @@ async fn retries_have_no_second_effect(cluster: &Cluster, omma: &Omma) -> Result
             .is_some_and(|job| job.job_id == first.job_id)
     );
 
-    let (ids, about) = (
-        vec!["0-small.jpg".to_owned()],
-        DecideDuplicatesRequest {
-            collection: "photos".into(),
-            ..Default::default()
-        },
-    );
+    let ids = vec!["0-small.jpg".to_owned()];
+    let about = DecideDuplicatesRequest {
+        collection: "photos".into(),
+        ..Default::default()
+    };
     let hide = DecideDuplicatesRequest {
         hide: ids.clone(),
         request_id: request_id(),

@@ -14,7 +14,8 @@ use omma_integration_tests::pictures::{crop, jpeg, scene};
 
 /// The files of a scene, by their names: the original first.
 fn family(seed: u64) -> Result<[(String, Bytes); 5]> {
-    let (picture, name) = (scene(seed), |what: &str| format!("{seed}{what}.jpg"));
+    let picture = scene(seed);
+    let name = |what: &str| format!("{seed}{what}.jpg");
     Ok([
         (name(""), jpeg(&picture, 95)?),
         (name("-again"), jpeg(&picture, 95)?),

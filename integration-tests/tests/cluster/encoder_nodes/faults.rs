@@ -34,10 +34,8 @@ async fn the_cpu_takes_over_from_the_gpu_of_a_shard_node() -> Result<()> {
 async fn an_encoder_node_that_is_wrong_or_hangs_spoils_nothing() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::single("bad_encoders")).await?;
     let world = World::new(&cluster).await?;
-    let (wrong, _hanging) = (
-        cluster.start_encoder(0, "0,lies")?,
-        cluster.start_encoder(1, "1,hangs")?,
-    );
+    let wrong = cluster.start_encoder(0, "0,lies")?;
+    let _hanging = cluster.start_encoder(1, "1,hangs")?;
     let both_have_failed = async |_: &Cluster, _| {
         for log in [wrong.log()?, cluster.shard_process(0)?.log()?] {
             ensure!(log.matches("a test picture is wrong").count() == 1, "{log}");

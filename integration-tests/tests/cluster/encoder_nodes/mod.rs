@@ -133,7 +133,8 @@ async fn a_fast_encoder_node_gets_work_and_may_vanish_at_any_moment() -> Result<
         ..ClusterOptions::named("encoder_node")
     })
     .await?;
-    let (world, encoder) = (World::new(&cluster).await?, cluster.start_encoder(0, GPU)?);
+    let world = World::new(&cluster).await?;
+    let encoder = cluster.start_encoder(0, GPU)?;
     let work = async {
         // Its share depends on what else the machine does, so `gpu_feed` measures that.
         wait_for_work(&cluster, 300).await?;

@@ -30,14 +30,12 @@ fn image(seed: u64, number: usize, axis: usize, label: &str) -> NewImage {
 }
 
 async fn listed(omma: &Omma, collection: &str, order: ImageOrder, page_size: u32) -> Result<Vec<Image>> {
-    let (options, mut all) = (
-        ListOptions {
-            order: Some(order),
-            page_size,
-            ..Default::default()
-        },
-        Vec::new(),
-    );
+    let options = ListOptions {
+        order: Some(order),
+        page_size,
+        ..Default::default()
+    };
+    let mut all = Vec::new();
     let take = |image| {
         all.push(image);
         true
@@ -72,17 +70,15 @@ fn place(image: &Image) -> [f64; 2] {
 fn fields() -> [Field; 4] {
     let axis = |axis: usize| (0..DIMENSION).map(move |at| f32::from(at + 1 == axis));
     let weights = to_bytes(&Vec::from_iter((0..=CLASSES.len()).flat_map(axis)));
-    let (projection, of) = (
-        Projection {
-            weights,
-            match_threshold: 0.6,
-            ..Default::default()
-        },
-        |source: &str| Field {
-            source: source.into(),
-            ..Field::default()
-        },
-    );
+    let projection = Projection {
+        weights,
+        match_threshold: 0.6,
+        ..Default::default()
+    };
+    let of = |source: &str| Field {
+        source: source.into(),
+        ..Field::default()
+    };
     [
         Field {
             words: CLASSES.map(str::to_owned).into(),
@@ -105,11 +101,9 @@ async fn tags_places_outliers_and_wrong_labels_are_found_kept_and_dropped() -> R
         ..ClusterOptions::single("exploring_fields")
     })
     .await?;
-    let (client, omma, seed) = (
-        cluster.client()?,
-        Omma::connect(cluster.address()?).await?,
-        seed("exploring"),
-    );
+    let client = cluster.client()?;
+    let omma = Omma::connect(cluster.address()?).await?;
+    let seed = seed("exploring");
     client.create("shop", Some(DIMENSION as u32)).await?;
     let usual = (0..120).map(|number| image(seed, number, number % 3, CLASSES[number % 3]));
     client
@@ -132,10 +126,8 @@ async fn tags_places_outliers_and_wrong_labels_are_found_kept_and_dropped() -> R
         Ok(())
     };
     cluster.wait_until("the jobs follow", PATIENCE, has_all).await?;
-    let (odd, wrong) = (
-        highest(&omma, "outlier").await?.remove(0),
-        highest(&omma, "mislabelled.score").await?,
-    );
+    let odd = highest(&omma, "outlier").await?.remove(0);
+    let wrong = highest(&omma, "mislabelled.score").await?;
     let wrong = wrong
         .iter()
         .find(|image| image.id != odd.id)
@@ -213,7 +205,9 @@ async fn their_names_are_taken_until_they_are_dropped(omma: &Omma, seed: u64) ->
             .is_ok_and(|all| all[0].result.is_ok())
     };
     let watch = async |condition: &str| {
-        let (collection, subscription, filter) = ("shop".into(), "watch".into(), Some(filter::parse(condition)?));
+        let collection = "shop".into();
+        let subscription = "watch".into();
+        let filter = Some(filter::parse(condition)?);
         anyhow::Ok(
             omma.create_subscription(CreateSubscriptionRequest {
                 collection,

@@ -60,7 +60,8 @@ async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<(
         "{paths}"
     );
     let [by_id, sample] = ["", " --shuffled"].map(|order| home.run(&format!("list -c photos --paths{order}")));
-    let (by_id, sample) = (by_id?.1, sample?.1);
+    let by_id = by_id?.1;
+    let sample = sample?.1;
     ensure!(by_id != sample && by_id.len() == sample.len() && by_id.lines().all(|path| sample.contains(path)));
 
     std::fs::copy(home.folder.join("pictures/4.jpg"), home.folder.join("pictures/5.jpg"))?;

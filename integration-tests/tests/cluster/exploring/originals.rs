@@ -20,7 +20,8 @@ use crate::home::said;
 
 /// The status, and the size of the picture.
 async fn original(http: &str, key: &str, path: &str) -> Result<(u16, Option<(u32, u32)>)> {
-    let (mut stream, mut answer) = (TcpStream::connect(http).await?, Vec::new());
+    let mut stream = TcpStream::connect(http).await?;
+    let mut answer = Vec::new();
     let request = format!("GET /v1/collections/{path} HTTP/1.0\r\nhost: {http}\r\nauthorization: Bearer {key}\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;
     stream.read_to_end(&mut answer).await?;
@@ -42,11 +43,9 @@ async fn only_readers_see_only_the_indexed_files_of_the_named_folder() -> Result
     let run = target_folder()?
         .join("cluster-data")
         .join(format!("originals-{}", std::process::id()));
-    let (folder, grpc, http) = (
-        run.join("pictures"),
-        format!("127.0.0.1:{}", free_port()?),
-        format!("127.0.0.1:{}", free_port()?),
-    );
+    let folder = run.join("pictures");
+    let grpc = format!("127.0.0.1:{}", free_port()?);
+    let http = format!("127.0.0.1:{}", free_port()?);
     std::fs::create_dir_all(folder.join("2024"))?;
     let _watchdog = Watchdog::over(&run)?;
     let [own, secret] = [png(&draw(1, 900, 600))?, png(&draw(2, 64, 64))?];
@@ -64,7 +63,9 @@ async fn only_readers_see_only_the_indexed_files_of_the_named_folder() -> Result
         ("stranger", &[Read], "other"),
     ]
     .map(|(id, roles, collection)| new_key(id, roles, &[collection.to_owned()], None));
-    let (all, writer, stranger) = (all?, writer?, stranger?);
+    let all = all?;
+    let writer = writer?;
+    let stranger = stranger?;
     std::fs::write(run.join("keys"), [&*all.line, &writer.line, &stranger.line].join("\n"))?;
     let arguments = vec![
         "serve".to_owned(),

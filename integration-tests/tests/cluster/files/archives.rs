@@ -112,7 +112,8 @@ async fn members_and_pages_follow_their_files() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn members_get_their_own_descriptions_and_are_left_out_like_files() -> Result<()> {
-    let (home, one) = (Home::start("members").await?, picture(1)?);
+    let home = Home::start("members").await?;
+    let one = picture(1)?;
     let members: [(&str, &[u8]); 10] = [
         ("b(1).jpg", &one),
         ("at 10.00.jpg", &one),

@@ -81,7 +81,8 @@ async fn the_users_attributes_win_and_the_files_follow_the_picture() -> Result<(
         "{hit}"
     );
 
-    let (before, backup) = (home.image("a")?, home.json("backup photos --to first")?);
+    let before = home.image("a")?;
+    let backup = home.json("backup photos --to first")?;
     home.says("collection delete photos", "Deleted")?;
     home.says("restore --from first", "1 image restored")?;
     ensure!(home.image("a")? == before && home.json("backup photos --to second")?["digest"] == backup["digest"]);

@@ -62,7 +62,8 @@ async fn result(omma: &Omma, name: &str, jobs: [u64; 3]) -> Result<String> {
         .iter()
         .map(|image| Some((&image.id, image.fields.get("sharpness")?)))
         .collect();
-    let (values, groups) = (values.context("an image lacks the field")?, groups(omma, name).await?);
+    let values = values.context("an image lacks the field")?;
+    let groups = groups(omma, name).await?;
     ensure!(
         (values.len(), groups.len()) == (2 * PAIRS as usize, PAIRS as usize),
         "{name}: {values:?} {groups:?}"
@@ -83,7 +84,8 @@ async fn with_killed_children(cluster: &Cluster, omma: &Omma, work: &str) -> Res
     };
     // Nothing shows that a child has got its task. If it was killed too early, the next try waits longer.
     for millis in [500, 2_000, 8_000] {
-        let (name, before) = (&format!("{work}-{millis}"), were_killed()?);
+        let name = &format!("{work}-{millis}");
+        let before = were_killed()?;
         omma.create_collection(name, None).await?;
         fill(cluster, name).await?;
         let deletion = omma.start_deletion(name, filter::exists("doomed")).await?.job_id;

@@ -106,7 +106,8 @@ async fn skipped_images_are_listed_and_tried_again() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_image_that_was_alone_joins_however_many_twins_come_later() -> Result<()> {
     let cluster = Cluster::shared().await?;
-    let (client, omma) = (cluster.client()?, Omma::connect(cluster.address()?).await?);
+    let client = cluster.client()?;
+    let omma = Omma::connect(cluster.address()?).await?;
     let twin = |id: &str| vector_image(id, vec![0.6, 0.8]);
     for count in [2, 250] {
         let name = &format!("twins-{count}");

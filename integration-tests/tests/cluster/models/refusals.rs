@@ -47,7 +47,8 @@ async fn unusable_and_hostile_models_are_refused() -> Result<()> {
         "2",
     ];
     let cluster = Cluster::start(ClusterOptions::single("models_refused").shard_flags(&flags)).await?;
-    let (omma, client) = (Omma::connect(cluster.address()?).await?, cluster.client()?);
+    let omma = Omma::connect(cluster.address()?).await?;
+    let client = cluster.client()?;
     let lie = UploadModelFileRequest {
         digest: vec![1; 32],
         size_bytes: 3,
@@ -164,7 +165,8 @@ async fn only_admins_of_the_cluster_change_its_models() -> Result<()> {
         secured.file("keys"),
         format!("{lines}{}\n{}\n", others[0].line, others[1].line),
     )?;
-    let (folder, mut admin) = (models::tiny("dinov2"), cluster.client()?.models());
+    let folder = models::tiny("dinov2");
+    let mut admin = cluster.client()?.models();
     let load = LoadModelRequest {
         model: "m".to_owned(),
         files: models::files(&folder)?.files().to_vec(),

@@ -172,7 +172,8 @@ async fn part(browser: &mut Browser) -> Result<()> {
     shows(browser, "c Keep,c2 Look").await?;
     browser.wait(&lies_in(".stays polygon", ".stays image")).await?;
     browser.press("f").await?;
-    let (shown, other) = ("#flip [visibility=visible]", "#flip [visibility=hidden]");
+    let shown = "#flip [visibility=visible]";
+    let other = "#flip [visibility=hidden]";
     browser.wait(&lies_in(shown, other)).await?;
     accessibility::check(browser, "the flip").await?;
     // The other picture, and then the other way of aligning them.

@@ -57,19 +57,18 @@ fn number(bytes: &[u8], at: usize) -> usize {
 
 /// Byte ranges of the values of all records of this kind and group in a segment.
 fn values(segment: &[u8], group: u32, (tag, which): Kind) -> Vec<Range<usize>> {
-    let (mut found, mut frame) = (Vec::new(), HEADER);
+    let mut found = Vec::new();
+    let mut frame = HEADER;
     while frame + HEADER < segment.len() && number(segment, frame) != 0 {
         let mut at = frame + HEADER;
         let heads_end = at + number(segment, frame + 4);
         let mut entry = heads_end;
         let frame_end = heads_end + number(segment, frame + 8) + 1;
         while at < heads_end {
-            let (is, of, index, length) = (
-                segment[at],
-                number(segment, at + 1),
-                number(segment, at + 5),
-                number(segment, at + 13),
-            );
+            let is = segment[at];
+            let of = number(segment, at + 1);
+            let index = number(segment, at + 5);
+            let length = number(segment, at + 13);
             at += HEAD;
             let place = if is == ENTRY.0 { &mut entry } else { &mut at };
             let value = *place..*place + length;

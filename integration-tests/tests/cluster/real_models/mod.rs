@@ -39,7 +39,8 @@ async fn serve(model: &str, precision: &str, least_cosine: f32) -> Result<Option
     }
     let options = ClusterOptions::single(&format!("real_{model}_{precision}"));
     let cluster = Cluster::start(options.shard_flags(&["--model", model, "--model-precision", precision])).await?;
-    let (client, omma) = (cluster.client()?, Omma::connect(cluster.address()?).await?);
+    let client = cluster.client()?;
+    let omma = Omma::connect(cluster.address()?).await?;
     // In the model's own vector space, pictures are cropped as in `transformers`.
     omma.create_collection("photos", omma.list_models().await?.models.remove(0).vector_space)
         .await?;

@@ -110,7 +110,8 @@ async fn load_model(rest: &Rest) -> Result<()> {
         let answer = rest.json(200, Method::POST, "/v1/model-files", part).await?;
         ensure!(answer["received_bytes"] == file.size_bytes, "{answer}");
     }
-    let (begin, files) = (Instant::now(), json!({ "files": folder.files() }));
+    let begin = Instant::now();
+    let files = json!({ "files": folder.files() });
     while rest.json(200, Method::PUT, "/v1/models/tiny", files.clone()).await?["model"].is_null() {
         ensure!(begin.elapsed() < PATIENCE, "the model is not loaded");
         sleep(Duration::from_millis(20)).await;

@@ -17,10 +17,8 @@ pub(super) async fn check(rest: &Rest, collection: &str) -> Result<()> {
             .await
     };
     let first = get(200, "search?text=cat&k=1&attribute_names=format&include_thumbnail=true").await?;
-    let (hit, token) = (
-        &first["hits"][0],
-        first["next_page_token"].as_str().context("no token")?,
-    );
+    let hit = &first["hits"][0];
+    let token = first["next_page_token"].as_str().context("no token")?;
     ensure!(
         hit["attributes"] == json!({}) && hit["file_attributes"] == json!({ "format": "JPEG" }),
         "{first}"

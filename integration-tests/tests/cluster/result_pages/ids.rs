@@ -8,10 +8,8 @@ use super::*;
 #[tokio::test(flavor = "multi_thread")]
 async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<()> {
     const NAME: &str = "by-ids";
-    let (omma, client) = (
-        filled(NAME, (0..20).map(image)).await?,
-        Cluster::shared().await?.client()?,
-    );
+    let omma = filled(NAME, (0..20).map(image)).await?;
+    let client = Cluster::shared().await?.client()?;
     let count = async |filter| {
         let request = CountImagesRequest {
             collection: NAME.into(),

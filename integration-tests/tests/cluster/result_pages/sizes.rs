@@ -17,21 +17,15 @@ async fn large_answers_come_in_parts() -> Result<()> {
             .extend((0..6).map(|part| (part.to_string(), string(format!("{n:10000}")))));
         image
     };
-    let (omma, channel) = (
-        filled(NAME, (0..IMAGES).map(large)).await?,
-        Cluster::shared().await?.client()?.channel(),
-    );
-    let (mut images, mut searches) = (
-        ImageServiceClient::new(channel.clone()),
-        SearchServiceClient::new(channel),
-    );
-    let (collection, options) = (
-        || NAME.to_owned(),
-        SearchOptions {
-            include_attributes: true,
-            ..Default::default()
-        },
-    );
+    let omma = filled(NAME, (0..IMAGES).map(large)).await?;
+    let channel = Cluster::shared().await?.client()?.channel();
+    let mut images = ImageServiceClient::new(channel.clone());
+    let mut searches = SearchServiceClient::new(channel);
+    let collection = || NAME.to_owned();
+    let options = SearchOptions {
+        include_attributes: true,
+        ..Default::default()
+    };
     let ranked = read_on(&omma, NAME, &query::stored("0", 0), 1000, "").await?;
 
     let search = SearchRequest {
@@ -134,7 +128,8 @@ async fn large_answers_come_in_parts() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn embeddings_count_with_the_size_in_which_they_are_sent() -> Result<()> {
-    let (client, collection) = (Cluster::shared().await?.client()?, "long-embeddings".to_owned());
+    let client = Cluster::shared().await?.client()?;
+    let collection = "long-embeddings".to_owned();
     client.create(&collection, Some(8192)).await?;
     let images = (0..140).map(|n| image_from_embedding(n.to_string(), unit_vector(&mut generator(0, n), 8192)));
     client.store(&collection, images.collect(), PATIENCE).await?;

@@ -25,7 +25,8 @@ async fn prepare(omma: &Omma) -> Result<()> {
     let not_duplicates = vec![ImageIds {
         ids: vec!["long".into(), "other".into()],
     }];
-    let (keep, hide) = (vec!["apart".into()], vec!["twin".into()]);
+    let keep = vec!["apart".into()];
+    let hide = vec!["twin".into()];
     omma.decide_duplicates(DecideDuplicatesRequest {
         keep,
         hide,
@@ -70,7 +71,8 @@ async fn change(omma: &Omma) -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_under_change_is_restored_exactly_also_in_another_cluster() -> Result<()> {
     let (first, second) = tokio::try_join!(sample::start("seams_backup", 2), sample::start("seams_restore", 3))?;
-    let ((cluster, omma), folder) = (&first, tempfile::tempdir()?);
+    let (cluster, omma) = &first;
+    let folder = tempfile::tempdir()?;
     prepare(omma).await?;
     let before = Content::of(omma, NAME).await?;
     ensure!(
@@ -112,7 +114,9 @@ async fn a_backup_under_change_is_restored_exactly_also_in_another_cluster() -> 
     omma.delete_images("again", vec!["unwanted".into(), "wanted".into()])
         .await?;
     omma.delete_subscription("again", "own").await?;
-    let (collection, subscription, image_id) = ("again".into(), "own".into(), "long".into());
+    let collection = "again".into();
+    let subscription = "own".into();
+    let image_id = "long".into();
     let other = CreateSubscriptionRequest {
         collection,
         subscription,
@@ -129,7 +133,8 @@ async fn a_backup_under_change_is_restored_exactly_also_in_another_cluster() -> 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_job_that_completes_a_restore_leaves_the_default_alone() -> Result<()> {
-    let ((cluster, omma), folder) = (sample::start("seams_default", 1).await?, tempfile::tempdir()?);
+    let (cluster, omma) = sample::start("seams_default", 1).await?;
+    let folder = tempfile::tempdir()?;
     sample::create(&omma, NAME).await?;
     let jobs = omma.list_jobs(Some(NAME)).await?;
     omma.pause_job(

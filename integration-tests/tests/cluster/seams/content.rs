@@ -24,7 +24,8 @@ impl Content {
     /// Reads it once the collection's jobs have caught up.
     pub(super) async fn of(omma: &Omma, name: &str) -> Result<Self> {
         backfilled(omma, name).await?;
-        let (mut settings, mut projections) = (omma.get_collection(name).await?, Vec::new());
+        let mut settings = omma.get_collection(name).await?;
+        let mut projections = Vec::new();
         (
             settings.name,
             settings.uid,

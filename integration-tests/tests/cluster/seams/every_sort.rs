@@ -68,7 +68,8 @@ async fn the_order_of_fields_changes_no_hit(omma: &Omma) -> Result<()> {
         let query = query::using(query::picture(sample::detail()?, 4), names.map(|name| (name, 1.0)));
         anyhow::Ok(search(omma, NAME, query).await?.hits)
     };
-    let (one, other) = (hits(["whole", "published"]).await?, hits(["published", "whole"]).await?);
+    let one = hits(["whole", "published"]).await?;
+    let other = hits(["published", "whole"]).await?;
     let is_same = |(a, b): (&Hit, &Hit)| (&a.id, a.verified) == (&b.id, b.verified) && (a.score - b.score).abs() < 1e-4;
     ensure!(
         one.len() == other.len() && one[0].verified && one.iter().zip(&other).all(is_same),
@@ -78,7 +79,8 @@ async fn the_order_of_fields_changes_no_hit(omma: &Omma) -> Result<()> {
 }
 
 async fn restore(cluster: &Cluster, omma: &Omma) -> Result<()> {
-    let (before, folder) = (Content::of(omma, NAME).await?, tempfile::tempdir()?);
+    let before = Content::of(omma, NAME).await?;
+    let folder = tempfile::tempdir()?;
     ensure!(
         before.found.iter().eq(["long", "scene"]),
         "the twin is not hidden: {:?}",
@@ -269,7 +271,8 @@ impl Sort<'_> {
     }
 
     async fn recommend(&self) -> Result<()> {
-        let (likes, dislikes) = (vec!["scene".into(), "long".into()], vec!["other".into()]);
+        let likes = vec!["scene".into(), "long".into()];
+        let dislikes = vec!["other".into()];
         let found = self
             .omma
             .recommend(RecommendRequest {
@@ -305,7 +308,8 @@ impl Sort<'_> {
         );
         let long = self.omma.get_image(NAME, "long", &options).await?;
         ensure!(long == listed[0] && long.embeddings.len() == VECTORS.len(), "{long:?}");
-        let (own, base) = (&long.embeddings[self.field].values, &long.embeddings[self.base].values);
+        let own = &long.embeddings[self.field].values;
+        let base = &long.embeddings[self.base].values;
         let is_reversed = own
             .iter()
             .zip(base.iter().rev())

@@ -86,7 +86,8 @@ fn about(collection: &str) -> DecideDuplicatesRequest {
 
 /// The ids in the events after `cursor`, which then moves on.
 async fn events(omma: &Omma, collection: &str, subscription: &str, cursor: &mut String) -> Result<Vec<String>> {
-    let (collection, subscription) = (collection.to_owned(), subscription.to_owned());
+    let collection = collection.to_owned();
+    let subscription = subscription.to_owned();
     let request = ListEventsRequest {
         collection,
         subscription,

@@ -85,10 +85,8 @@ struct Model {
 
 impl Model {
     fn random_step(&self, rng: &mut StdRng) -> Step {
-        let (any, free) = (
-            IDS[rng.random_range(0..IDS.len())],
-            IDS.into_iter().filter(|id| !self.images.contains_key(id)),
-        );
+        let any = IDS[rng.random_range(0..IDS.len())];
+        let free = IDS.into_iter().filter(|id| !self.images.contains_key(id));
         match (
             rng.random_range(0..14),
             self.images.keys().copied().choose(rng),
@@ -210,7 +208,8 @@ impl Model {
         let found = self.found().await?;
         for picture in 0..PICTURES {
             let mut copies = Vec::from_iter(self.images.iter_mut().filter(|(_, known)| known.picture == picture));
-            let (is_grouped, are_all_marked) = (copies.len() > 1, copies.iter().all(|(_, known)| known.is_marked));
+            let is_grouped = copies.len() > 1;
+            let are_all_marked = copies.iter().all(|(_, known)| known.is_marked);
             copies.iter_mut().for_each(|(_, known)| known.is_grouped = is_grouped);
             // The job chooses which of them is shown again.
             if let Some((_, known)) = copies.iter_mut().find(|(id, _)| are_all_marked && found.contains(**id)) {
@@ -291,7 +290,8 @@ impl Model {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_picture_is_found_and_keeps_what_was_said_whatever_happens_to_its_copies() -> Result<()> {
-    let (mut rng, (_cluster, omma)) = (generator(seed("succession"), 0), start("succession", 2).await?);
+    let mut rng = generator(seed("succession"), 0);
+    let (_cluster, omma) = start("succession", 2).await?;
     let fields = vec![
         Field {
             model: "clip".into(),
@@ -317,14 +317,12 @@ async fn each_picture_is_found_and_keeps_what_was_said_whatever_happens_to_its_c
         ..Default::default()
     };
     omma.create_subscription(request).await?;
-    let (mut model, mut steps) = (
-        Model {
-            omma,
-            images: BTreeMap::new(),
-            cursor: String::new(),
-        },
-        Vec::new(),
-    );
+    let mut model = Model {
+        omma,
+        images: BTreeMap::new(),
+        cursor: String::new(),
+    };
+    let mut steps = Vec::new();
     for n in 0..KNOWN_FAULTS.len() + RANDOM_STEPS {
         let step = KNOWN_FAULTS
             .get(n)
@@ -346,7 +344,8 @@ async fn each_picture_is_found_and_keeps_what_was_said_whatever_happens_to_its_c
 #[tokio::test(flavor = "multi_thread")]
 async fn decisions_follow_the_files_that_index_finds_renamed() -> Result<()> {
     let home = Home::start("renamed_decisions").await?;
-    let (form, cat) = (png(&scene(1))?.to_vec(), png(&scene(2))?.to_vec());
+    let form = png(&scene(1))?.to_vec();
+    let cat = png(&scene(2))?.to_vec();
     let signed = [&form[..], b"\n"].concat();
     std::fs::create_dir_all(home.folder.join("files/old"))?;
     for (name, bytes) in [

@@ -61,7 +61,8 @@ fn embedding(n: usize) -> Vec<f32> {
 impl Tenant {
     /// Returns what must be kept for the call to go on.
     pub(super) async fn call(&self, call: Call, n: usize) -> Result<Option<Box<dyn Any>>> {
-        let (client, collection) = (self.client(n), self.collection(n % COLLECTIONS));
+        let client = self.client(n);
+        let collection = self.collection(n % COLLECTIONS);
         let picture = || jpeg(&draw(n as u64, 64, 64), 80);
         let sharpness = Field {
             source: "sharpness".into(),
@@ -127,7 +128,8 @@ impl Tenant {
                 BackupServiceClient::new(client.link()).begin_backup(request).await?;
             }
             Call::Learn => {
-                let (collection, label_attribute) = (self.collection(0), "label".into());
+                let collection = self.collection(0);
+                let label_attribute = "label".into();
                 let request = LearnProjectionRequest {
                     collection,
                     label_attribute,

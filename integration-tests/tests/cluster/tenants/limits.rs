@@ -109,7 +109,8 @@ async fn what_one_tenant_has_exhausted_another_can_still_use() -> Result<()> {
             .shard_flags(&flags(SHARD_FLAGS)),
     )
     .await?;
-    let (tenants, mut failures) = (Tenant::two(&cluster).await?, Vec::new());
+    let tenants = Tenant::two(&cluster).await?;
+    let mut failures = Vec::new();
     for shared in SHARED {
         begin_anew(&cluster, &tenants, shared.needs).await?;
         if let Err(error) = exhaust(&tenants, shared).await {
@@ -128,7 +129,8 @@ async fn what_one_tenant_has_exhausted_another_can_still_use() -> Result<()> {
     ensure!(format!("{refusal:#}").contains("(--max-put-events)"), "{refusal:#}");
     ensure!(cluster.client()?.count(&tenants[0].collection(0)).await? == 100);
     // Each retry of one request stores more, and no image has its events twice.
-    let (client, collection) = (tenants[1].client(0), tenants[1].collection(0));
+    let client = tenants[1].client(0);
+    let collection = tenants[1].collection(0);
     let results = client
         .store(&collection, (0..250).map(|n| labelled(n, 0)).collect(), PATIENCE)
         .await?
@@ -158,12 +160,10 @@ async fn what_one_tenant_has_exhausted_another_can_still_use() -> Result<()> {
 
 /// The first tenant goes on calling until the second one has its answer.
 async fn exhaust([one, two]: &[Tenant; 2], shared: &Shared) -> Result<()> {
-    let (next, is_over, exhausted, last_error) = (
-        Cell::new(0),
-        Cell::new(false),
-        Notify::new(),
-        RefCell::new(String::new()),
-    );
+    let next = Cell::new(0);
+    let is_over = Cell::new(false);
+    let exhausted = Notify::new();
+    let last_error = RefCell::new(String::new());
     let flood = async |_| {
         let mut held = Vec::new();
         while !is_over.get() {

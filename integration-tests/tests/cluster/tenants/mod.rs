@@ -28,13 +28,11 @@ struct Tenant {
 impl Tenant {
     /// Adds the keys of the tenants "one" and "two" to a secured cluster.
     async fn two(cluster: &Cluster) -> Result<[Self; 2]> {
-        let (secured, mut tenants) = (
-            cluster.secured()?,
-            ["one", "two"].map(|name| Self {
-                name,
-                clients: Vec::new(),
-            }),
-        );
+        let secured = cluster.secured()?;
+        let mut tenants = ["one", "two"].map(|name| Self {
+            name,
+            clients: Vec::new(),
+        });
         let mut lines = String::new();
         for tenant in &mut tenants {
             let names = Vec::from_iter((0..NAMES).map(|n| tenant.collection(n)));

@@ -15,8 +15,10 @@ const MODEL: &str = "efficientnet-lite0-512";
 #[tokio::test(flavor = "multi_thread")]
 async fn a_tenant_neither_charges_nor_frees_what_is_not_its_own() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::single("tenant_owners").secured()).await?;
-    let ([one, two], admin) = (Tenant::two(&cluster).await?, cluster.client()?);
-    let (client, name) = (one.client(0), one.collection(0));
+    let [one, two] = Tenant::two(&cluster).await?;
+    let admin = cluster.client()?;
+    let client = one.client(0);
+    let name = one.collection(0);
 
     let create = CreateCollectionRequest {
         collection: name.clone(),

@@ -14,10 +14,8 @@ const IMAGES: usize = 120;
 async fn an_update_or_a_delete_of_large_images_takes_several_log_entries_and_has_one_answer() -> Result<()> {
     // The small images keep the mean size low.
     let (cluster, omma) = start(ClusterOptions::single("large_updates"), 2000).await?;
-    let (client, ids) = (
-        cluster.client()?,
-        Vec::from_iter((0..IMAGES).map(|n| format!("large-{n}"))),
-    );
+    let client = cluster.client()?;
+    let ids = Vec::from_iter((0..IMAGES).map(|n| format!("large-{n}")));
     let image = |id: &String| NewImage {
         attributes: [("text".into(), string("x".repeat(60_000)))].into(),
         ..image_from_embedding(id.clone(), vec![1.0, 0.0])
@@ -38,7 +36,8 @@ async fn an_update_or_a_delete_of_large_images_takes_several_log_entries_and_has
         )
     };
     let updates = ids.iter().map(|id| attribute_update(id, [("m", integer(1))]));
-    let (collection, request_id) = (NAME.to_owned(), "update".to_owned());
+    let collection = NAME.to_owned();
+    let request_id = "update".to_owned();
     let update = UpdateAttributesRequest {
         collection,
         request_id,

@@ -16,7 +16,8 @@ const NAME: &str = "shop";
 /// A cluster with so many images. Their ids and their attribute `n` count from 0.
 async fn start(options: ClusterOptions, count: i64) -> Result<(Cluster, Omma)> {
     let cluster = Cluster::start(options).await?;
-    let (client, omma) = (cluster.client()?, Omma::connect(cluster.address()?).await?);
+    let client = cluster.client()?;
+    let omma = Omma::connect(cluster.address()?).await?;
     client.create(NAME, Some(2)).await?;
     let image = |n: i64| NewImage {
         attributes: [("n".into(), integer(n))].into(),
@@ -39,7 +40,8 @@ async fn update(omma: &Omma, update: AttributeUpdate) -> Result<Result<PutEffect
 
 /// Gives the images that satisfy a filter one attribute, and waits for that.
 async fn update_matching(omma: &Omma, text: &str, name: &str, value: AttributeValue) -> Result<Job> {
-    let (filter, set) = (Some(filter::parse(text)?), [(name.into(), value)].into());
+    let filter = Some(filter::parse(text)?);
+    let set = [(name.into(), value)].into();
     let job = omma
         .start_update(UpdateMatchingImagesRequest {
             collection: NAME.into(),
@@ -72,7 +74,8 @@ async fn count(cluster: &Cluster, text: &str) -> Result<u64> {
 }
 
 async fn subscribe(omma: &Omma, text: &str) -> Result<()> {
-    let (collection, filter) = (NAME.into(), Some(filter::parse(text)?));
+    let collection = NAME.into();
+    let filter = Some(filter::parse(text)?);
     let request = CreateSubscriptionRequest {
         collection,
         subscription: "s".into(),
@@ -84,7 +87,9 @@ async fn subscribe(omma: &Omma, text: &str) -> Result<()> {
 
 /// All events, with their attributes.
 async fn events(omma: &Omma) -> Result<Vec<Event>> {
-    let (collection, subscription, mut all) = (NAME.into(), "s".into(), Vec::new());
+    let collection = NAME.into();
+    let subscription = "s".into();
+    let mut all = Vec::new();
     let mut request = ListEventsRequest {
         collection,
         subscription,
@@ -115,13 +120,11 @@ async fn conditions_limits_and_expiry_are_about_the_stored_image() -> Result<()>
     .await?;
     let set = |name: &str, n| attribute_update("1", [(name, integer(n))]);
     let if_match = omma.get_image(NAME, "1", &Default::default()).await?.etag;
-    let (tagged, cheap) = (
-        AttributeUpdate {
-            if_match,
-            ..set("price", 5)
-        },
-        Some(filter::parse("price < 6")?),
-    );
+    let tagged = AttributeUpdate {
+        if_match,
+        ..set("price", 5)
+    };
+    let cheap = Some(filter::parse("price < 6")?);
     let steps = [
         (tagged.clone(), Ok(PutEffect::Replaced)),
         (tagged, Err(Reason::ImageChanged)),

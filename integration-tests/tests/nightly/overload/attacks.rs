@@ -27,12 +27,15 @@ const HOLD: Duration = Duration::from_secs(5);
 
 /// `callers` clients search with `files` and put them in turn. Each calls again at once, whatever the answer says.
 async fn flood(name: &str, callers: usize, files: Vec<Bytes>, width: u32) -> Result<()> {
-    let ((cluster, ..), files) = (started(name).await?, Arc::new(files));
+    let (cluster, ..) = started(name).await?;
+    let files = Arc::new(files);
     compare(name, &cluster, width, |attackers| {
         for caller in 0..callers {
-            let (client, files) = (attackers.client(&cluster, None)?, files.clone());
+            let client = attackers.client(&cluster, None)?;
+            let files = files.clone();
             attackers.repeat(move |n| {
-                let (client, picture) = (client.clone(), files[n as usize % files.len()].clone());
+                let client = client.clone();
+                let picture = files[n as usize % files.len()].clone();
                 async move {
                     if caller.is_multiple_of(2) {
                         return client
@@ -160,9 +163,11 @@ async fn slow_readers() -> Result<()> {
     compare("slow-readers", &cluster, SMALL, |attackers| {
         let client = attackers.client(&cluster, Some(0))?;
         for _ in 0..256 {
-            let (client, request) = (client.clone(), request.clone());
+            let client = client.clone();
+            let request = request.clone();
             attackers.repeat(move |_| {
-                let (mut searches, request) = (client.searches(), request.clone());
+                let mut searches = client.searches();
+                let request = request.clone();
                 async move { timeout(HOLD, searches.search(request)).await.ok().and(None) }
             });
         }

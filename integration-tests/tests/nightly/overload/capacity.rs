@@ -40,11 +40,13 @@ impl Outcome {
 /// Sends `rate` searches per second for `time`, even if earlier ones are still running.
 async fn load(clients: &[Client], picture: &Bytes, rate: f64, time: Duration) -> Outcome {
     let mut calls = JoinSet::new();
-    let (begin, mut n) = (Instant::now(), 0u32);
+    let begin = Instant::now();
+    let mut n = 0u32;
     while begin.elapsed() < time {
         let due = Duration::from_secs_f64(f64::from(n) / rate);
         tokio::time::sleep(due.saturating_sub(begin.elapsed())).await;
-        let (client, picture) = (clients[n as usize % clients.len()].clone(), picture.clone());
+        let client = clients[n as usize % clients.len()].clone();
+        let picture = picture.clone();
         n += 1;
         calls.spawn(async move {
             let begin = Instant::now();
@@ -80,9 +82,11 @@ async fn load(clients: &[Client], picture: &Bytes, rate: f64, time: Duration) ->
 
 /// Searches per second if each client waits for an answer before its next search.
 async fn capacity(clients: &[Client], picture: &Bytes) -> Result<f64> {
-    let (begin, mut workers) = (Instant::now(), JoinSet::new());
+    let begin = Instant::now();
+    let mut workers = JoinSet::new();
     for client in clients {
-        let (client, picture) = (client.clone(), picture.clone());
+        let client = client.clone();
+        let picture = picture.clone();
         workers.spawn(async move {
             let mut n = 0u32;
             while begin.elapsed() < TIME / 2 {
@@ -118,7 +122,8 @@ async fn above_capacity_the_served_share_keeps_its_latency() -> Result<()> {
         // The queue is still served after the last search was sent.
         let served = o.served.len() as f64 / begun.elapsed().as_secs_f64();
         let refused = o.shed.len() as f64 / TIME.as_secs_f64();
-        let (p50, p99) = (percentile(&o.served, 50), percentile(&o.served, 99));
+        let p50 = percentile(&o.served, 50);
+        let p99 = percentile(&o.served, 99);
         let shed = percentile(&o.shed, 99);
         note!("| {times} × | {sent:.0} | {served:.0} | {p50:.0?} | {p99:.0?} | {refused:.0} | {shed:.0?} |");
         ensure!(

@@ -58,11 +58,10 @@ async fn search(client: &Client, picture: &Bytes) -> Result<Duration> {
 
 /// Checks that the shard node has never exceeded its memory limit.
 fn memory_is_bounded(cluster: &Cluster) -> Result<()> {
-    let (node, coordinator) = (
-        cluster.shard_process(0)?.memory()?,
-        cluster.coordinator_process(0)?.memory()?,
-    );
-    let (node, coordinator) = (node.peak >> 20, coordinator.peak >> 20);
+    let node = cluster.shard_process(0)?.memory()?;
+    let coordinator = cluster.coordinator_process(0)?.memory()?;
+    let node = node.peak >> 20;
+    let coordinator = coordinator.peak >> 20;
     note!("memory at peak: shard node {node} of {NODE_MEMORY} MiB, coordinator {coordinator} MiB");
     ensure!(node < NODE_MEMORY, "{node} MiB");
     Ok(())

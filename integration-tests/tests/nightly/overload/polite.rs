@@ -41,7 +41,8 @@ async fn polite(client: &Client, picture: &Bytes, phase: &str) -> Result<Polite>
         Ok(took)
     };
     let writing = async {
-        let (mut took, mut stored) = (Vec::new(), Vec::new());
+        let mut took = Vec::new();
+        let mut stored = Vec::new();
         while !stop.load(Ordering::Relaxed) {
             let id = format!("{phase} {}", stored.len());
             let picture = jpeg(&draw(stored.len() as u64, 200, 200), 90)?;
@@ -82,7 +83,8 @@ pub(super) struct Attackers {
 impl Attackers {
     /// A client with a connection of its own, which accepts `window` bytes of each answer before they are read.
     pub(super) fn client(&self, cluster: &Cluster, window: Option<u32>) -> Result<Client> {
-        let (_runtime, secured) = (self.runtime.enter(), cluster.secured()?);
+        let _runtime = self.runtime.enter();
+        let secured = cluster.secured()?;
         Client::with_key(
             secured.channel_with_window(cluster.address()?, window)?,
             secured.other_key(),
@@ -94,7 +96,8 @@ impl Attackers {
     where
         F: Future<Output = Option<String>> + Send,
     {
-        let (attempts, stored) = (self.attempts.clone(), self.stored.clone());
+        let attempts = self.attempts.clone();
+        let stored = self.stored.clone();
         self.runtime.spawn(async move {
             loop {
                 let id = attempt(attempts.fetch_add(1, Ordering::Relaxed)).await;
@@ -134,7 +137,8 @@ pub(super) async fn compare(
     width: u32,
     begin: impl FnOnce(&Attackers) -> Result<()>,
 ) -> Result<()> {
-    let (client, picture) = (cluster.client()?, jpeg(&draw(1, width, width * 3 / 4), 90)?);
+    let client = cluster.client()?;
+    let picture = jpeg(&draw(1, width, width * 3 / 4), 90)?;
     client
         .store(COLLECTION, vec![picture_image("known", picture.clone())], PATIENCE)
         .await?;
@@ -145,14 +149,12 @@ pub(super) async fn compare(
         .worker_threads(1)
         .enable_all()
         .build()?;
-    let (attackers, begun) = (
-        Attackers {
-            runtime,
-            attempts: Arc::default(),
-            stored: Arc::default(),
-        },
-        Instant::now(),
-    );
+    let attackers = Attackers {
+        runtime,
+        attempts: Arc::default(),
+        stored: Arc::default(),
+    };
+    let begun = Instant::now();
     let attacked = async {
         begin(&attackers)?;
         tokio::time::sleep(Duration::from_secs(2)).await;

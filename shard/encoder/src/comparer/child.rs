@@ -108,7 +108,8 @@ impl From<Verification> for Reply {
 impl Reply {
     /// The first picture lies in this box of the second.
     fn of_part([left, top, width, height]: [f32; 4]) -> Self {
-        let (kind, transform) = (DuplicateKind::PartOf, [width, 0.0, 0.0, height, left, top]);
+        let kind = DuplicateKind::PartOf;
+        let transform = [width, 0.0, 0.0, height, left, top];
         Self {
             kind,
             is_whole: false,
@@ -121,7 +122,8 @@ impl Reply {
 
     /// `None` if the reply makes no sense.
     pub(super) fn checked(mut self) -> Option<Comparison> {
-        let (back, is_part) = (inverse(self.transform)?, self.kind == DuplicateKind::PartOf);
+        let back = inverse(self.transform)?;
+        let is_part = self.kind == DuplicateKind::PartOf;
         self.differences.sort_unstable();
         self.differences.dedup();
         let relation = Relation {
@@ -149,7 +151,8 @@ fn bounds([a, b, c, d, e, f]: [f32; 6]) -> BoundingBox {
     let span = |x: f32, y: f32, shift: f32| {
         [x.min(0.0) + y.min(0.0), x.max(0.0) + y.max(0.0)].map(|end| (end + shift).clamp(0.0, 1.0))
     };
-    let ([left, right], [top, bottom]) = (span(a, c, e), span(b, d, f));
+    let [left, right] = span(a, c, e);
+    let [top, bottom] = span(b, d, f);
     BoundingBox {
         left,
         top,
@@ -236,7 +239,8 @@ mod tests {
             differences: vec![],
             agreement: 1.0,
         };
-        let (turned, expected) = ([0.0, 0.5, -0.25, 0.0, 0.75, 0.125], [0.5, 0.125, 0.25, 0.5]);
+        let turned = [0.0, 0.5, -0.25, 0.0, 0.75, 0.125];
+        let expected = [0.5, 0.125, 0.25, 0.5];
         for (is_whole, transform) in [(false, turned), (true, inverse(turned).unwrap())] {
             let found = reply(DuplicateKind::PartOf, is_whole, transform)
                 .checked()

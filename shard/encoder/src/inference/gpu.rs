@@ -53,7 +53,8 @@ pub(crate) fn precisions(is_built: bool, asked: Option<Precision>) -> Result<Vec
 impl Candidate<'_> {
     /// A session on `gpu` that has passed the test, or why there is none. Blocks.
     pub(crate) fn open_on(&self, gpu: Device) -> Result<(Box<dyn Infer>, GpuTest), Problem> {
-        let (mut expected, mut failure) = (Vec::new(), Problem::from("there is no precision to try"));
+        let mut expected = Vec::new();
+        let mut failure = Problem::from("there is no precision to try");
         for precision in self.precisions.iter().copied() {
             let tested = (self.open)(gpu, precision).and_then(|mut session| {
                 if expected.is_empty() {
@@ -94,7 +95,8 @@ impl Candidate<'_> {
 
     /// Runs each size of batch, the smallest first, as far as the memory lasts. Returns the agreement and the largest size.
     fn test(&self, session: &mut dyn Infer, expected: &[Vec<f32>]) -> Result<(f32, usize), Problem> {
-        let (mut agreement, mut largest) = (1.0f32, 0);
+        let mut agreement = 1.0f32;
+        let mut largest = 0;
         for size in guard::sizes(self.max_batch) {
             let pictures = Vec::from_iter((0..size).flat_map(|at| sample(self.shape, at % SAMPLES)));
             let embeddings = match session.run(&pictures, size) {
@@ -139,11 +141,9 @@ pub(super) fn gist(problem: &Problem) -> String {
 /// A picture of waves, whose direction and length differ for each number and colour.
 pub(crate) fn sample([channels, height, width]: [usize; 3], number: usize) -> impl Iterator<Item = f32> {
     (0..channels * height * width).map(move |at| {
-        let (x, y, wave) = (
-            at % width,
-            at / width % height,
-            (number * channels + at / width / height) as f32,
-        );
+        let x = at % width;
+        let y = at / width % height;
+        let wave = (number * channels + at / width / height) as f32;
         ((x as f32 * wave.cos() + y as f32 * wave.sin()) * 0.03 * (1.0 + wave)).sin()
     })
 }

@@ -63,7 +63,8 @@ impl PictureSession {
         let outputs = float_outputs(&session);
         let readout = Readout::choose(&PICTURE_NAMES, &outputs)
             .ok_or_else(|| format!("no output is an embedding; its float outputs are {outputs:?}"))?;
-        let (shape, projection) = ([3, height as usize, width as usize], model.projection.clone());
+        let shape = [3, height as usize, width as usize];
+        let projection = model.projection.clone();
         Ok(Self {
             session,
             input,
@@ -239,7 +240,8 @@ fn inputs(inputs: &[Outlet], size: [u32; 2]) -> Result<(PictureInput, Vec<TextIn
 }
 
 fn picture_input(input: &Outlet, [height, width]: [u32; 2]) -> Result<PictureInput, String> {
-    let (name, shape) = (input.name(), shape(input));
+    let name = input.name();
+    let shape = shape(input);
     let half = match input.dtype().tensor_type() {
         Some(TensorElementType::Float32) => false,
         Some(TensorElementType::Float16) => true,

@@ -147,7 +147,8 @@ mod tests {
     #[test]
     fn neither_is_one_with_a_changed_blob_in_the_cache_of_the_hub() {
         for digest in OF_HELLO {
-            let (folder, blob) = (model(), Path::new("blobs").join(digest.split_once(':').unwrap().1));
+            let folder = model();
+            let blob = Path::new("blobs").join(digest.split_once(':').unwrap().1);
             fs::create_dir(folder.path().join("blobs")).unwrap();
             std::os::unix::fs::symlink(blob, folder.path().join("config.json")).unwrap();
             only_hello_is_accepted(folder.path());

@@ -17,7 +17,8 @@ use crate::error::{unreadable, unusable_model};
 /// If the file is no ONNX graph, or names a file that is missing or outside its folder.
 pub(crate) fn digest(graph: &Path) -> Result<blake3::Hash, ApiError> {
     let bytes = fs::read(graph).map_err(unreadable(graph))?;
-    let (named, conventional) = (named_files(graph, &bytes)?, conventional_files(graph)?);
+    let named = named_files(graph, &bytes)?;
+    let conventional = conventional_files(graph)?;
     let mut hasher = blake3::Hasher::new();
     hasher.update(&bytes);
     // The ids of existing vector spaces depend on these files coming first, whether or not the graph names them.

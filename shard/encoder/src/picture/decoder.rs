@@ -109,7 +109,8 @@ impl Decoder {
             .iter()
             .map(|(steps, _)| MAX_REGIONS * steps.bytes())
             .sum();
-        let (time_limit, deadline) = (self.time_limit, deadline.instant().into_std());
+        let time_limit = self.time_limit;
+        let deadline = deadline.instant().into_std();
         let most_rest = match request.options {
             Options { is_large: true, .. } => 3 * LARGE.0,
             Options { pixels: true, .. } => MAX_PIXEL_BYTES,
@@ -148,7 +149,8 @@ impl Decoder {
                 },
             ));
         }
-        let (colours, file_attributes) = (named_colours::known(&colours), file_attributes::from_json(&facts));
+        let colours = named_colours::known(&colours);
+        let file_attributes = file_attributes::from_json(&facts);
         Ok((
             inputs,
             Encoded {
@@ -163,7 +165,8 @@ impl Decoder {
 
 /// Takes the pixels of the shown views from `bytes`. `None` if they are missing, or a model would lack a view that it needs.
 fn inputs(request: &Request, size: (u32, u32), is_shown: Vec<bool>, bytes: &mut &[u8]) -> Option<VecDeque<Input>> {
-    let (mut inputs, mut is_shown) = (VecDeque::new(), is_shown.into_iter());
+    let mut inputs = VecDeque::new();
+    let mut is_shown = is_shown.into_iter();
     for (model, (steps, framing)) in request.models.iter().enumerate() {
         for view in framing.views(steps, size) {
             if is_shown.next()? || !matches!(view, View::Part(_)) {
@@ -283,9 +286,11 @@ impl Prepare {
             Some(window) => (cropped(picture, window), &[][..]),
             None => (picture, file),
         };
-        let (size, mut is_shown) = (full_size(&picture), Vec::new());
+        let size = full_size(&picture);
+        let mut is_shown = Vec::new();
         for (steps, framing) in &request.models {
-            let (views, before) = (framing.views(steps, size), bytes.len());
+            let views = framing.views(steps, size);
+            let before = bytes.len();
             for (position, view) in views.iter().enumerate() {
                 let pixels = steps.pixels(&picture, *view, &mut self.0).map_err(not_prepared)?;
                 // Without any embedding, the image would count as one that the model has not seen.
@@ -301,7 +306,8 @@ impl Prepare {
         } else {
             picture
         };
-        let (pixels, profile) = (&picture.pixels, picture.color_conversion.as_ref());
+        let pixels = &picture.pixels;
+        let profile = picture.color_conversion.as_ref();
         if wants_pixels && !is_large && pixels.len() > MAX_PIXEL_BYTES {
             return Err(DecodeError::Unsupported("it is too large for a thumbnail".to_owned()));
         } else if wants_pixels {
@@ -331,14 +337,12 @@ fn reduced(picture: DecodedImage, resizer: &mut Resizer) -> Result<DecodedImage,
         return Ok(picture);
     }
     let [across, down] = [width, height].map(|side| ((f64::from(side) * scale) as u32).max(1));
-    let (source, filter) = (
-        Pixels {
-            width,
-            height,
-            bytes: &picture.pixels,
-        },
-        Algorithm::Convolution(FilterType::CatmullRom),
-    );
+    let source = Pixels {
+        width,
+        height,
+        bytes: &picture.pixels,
+    };
+    let filter = Algorithm::Convolution(FilterType::CatmullRom);
     let whole = CropBox {
         left: 0.0,
         top: 0.0,
@@ -364,12 +368,11 @@ fn cropped(picture: DecodedImage, [left, top, across, down]: Window) -> DecodedI
             ((length * side as f32).round() as u32).min(side - first).max(1),
         )
     };
-    let (stride, (x, width), (y, height)) = (
-        3 * picture.pixels.width() as usize,
-        span(left, across, picture.pixels.width()),
-        span(top, down, picture.pixels.height()),
-    );
-    let (mut bytes, row_bytes) = (picture.pixels.into_raw(), 3 * width as usize);
+    let stride = 3 * picture.pixels.width() as usize;
+    let (x, width) = span(left, across, picture.pixels.width());
+    let (y, height) = span(top, down, picture.pixels.height());
+    let mut bytes = picture.pixels.into_raw();
+    let row_bytes = 3 * width as usize;
     for row in 0..height as usize {
         let from = (y + row) * stride + 3 * x;
         bytes.copy_within(from..from + row_bytes, row * row_bytes);

@@ -138,7 +138,9 @@ pub(crate) fn is_blank(pixels: &[u8], width: usize) -> bool {
     const EDGE: u8 = 12;
     const APART: usize = 6;
     const MOST_EDGES_PER_MILLE: usize = 1;
-    let (pixels, mut edges, mut looked_at) = (pixels.as_chunks::<3>().0, 0, 0);
+    let pixels = pixels.as_chunks::<3>().0;
+    let mut edges = 0;
+    let mut looked_at = 0;
     for at in (0..pixels.len()).step_by(5).filter(|at| at % width + APART < width) {
         let differs = |other: &[u8; 3]| other.iter().zip(pixels[at]).any(|(a, b)| a.abs_diff(b) > EDGE);
         edges += usize::from(

@@ -300,11 +300,15 @@ fn sharpen(pixels: &mut [u8], x: Axis, y: Axis) {
     // The fewer reduced pixels there are per output pixel, the more of the blur remains.
     let part =
         |axis: Axis| (SHARPENING * (f64::from(axis.visible) / axis.length).min(2.0).powi(2) * f64::from(ONE)) as i32;
-    let (across, down, width) = (part(x), part(y), 3 * x.visible as usize);
+    let across = part(x);
+    let down = part(y);
+    let width = 3 * x.visible as usize;
     let before = pixels.to_vec();
     let rows: Vec<&[u8]> = before.chunks_exact(width).collect();
     for (n, into) in pixels.chunks_exact_mut(width).enumerate() {
-        let (own, above, below) = (rows[n], rows[n.saturating_sub(1)], rows[(n + 1).min(rows.len() - 1)]);
+        let own = rows[n];
+        let above = rows[n.saturating_sub(1)];
+        let below = rows[(n + 1).min(rows.len() - 1)];
         // A pixel at the edge is its own neighbour.
         let padded = [&own[..3], own, &own[width - 3..]].concat();
         let beside = padded.iter().zip(&padded[6..]).zip(above.iter().zip(below));

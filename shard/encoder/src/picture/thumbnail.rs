@@ -25,7 +25,8 @@ pub(crate) fn thumbnail(
     colours: Option<&SrgbConversion>,
     resizer: &mut Resizer,
 ) -> Result<Vec<u8>, String> {
-    let (width, height) = (picture.width(), picture.height());
+    let width = picture.width();
+    let height = picture.height();
     // The metadata may be larger than the picture.
     let is_reusable = colours.is_none()
         && file.len() < 4 * MAX_REUSED.0
@@ -69,7 +70,8 @@ pub(crate) fn thumbnail(
 }
 
 fn thumbnail_size(width: u32, height: u32) -> (u32, u32) {
-    let (short, long) = (f64::from(width.min(height)), f64::from(width.max(height)));
+    let short = f64::from(width.min(height));
+    let long = f64::from(width.max(height));
     let scale = (f64::from(SHORT_SIDE) / short)
         .min(f64::from(MAX_LONG_SIDE) / long)
         .min(1.0);

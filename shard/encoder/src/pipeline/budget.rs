@@ -167,10 +167,8 @@ mod tests {
     #[test]
     fn reserved_memory_is_unavailable_until_released() {
         let budget = Budget::new(63);
-        let (soon, later) = (
-            || Deadline::after(Duration::from_millis(10)),
-            Deadline::after(Duration::from_secs(20)),
-        );
+        let soon = || Deadline::after(Duration::from_millis(10));
+        let later = Deadline::after(Duration::from_secs(20));
         let first = budget.take(1, 34, later).unwrap();
         assert!(budget.take(1, 34, soon()).is_none());
         let second = budget.take(2, 22, soon()).unwrap();
@@ -189,7 +187,8 @@ mod tests {
 
     #[test]
     fn small_pictures_do_not_wait_for_a_large_one() {
-        let (budget, soon) = (Budget::new(1600), || Deadline::after(Duration::from_millis(10)));
+        let budget = Budget::new(1600);
+        let soon = || Deadline::after(Duration::from_millis(10));
         let large = budget.take(1, 9999, soon()).unwrap();
         let small: Vec<_> = (0..4).map(|tenant| budget.take(tenant, 50, soon()).unwrap()).collect();
         assert!(budget.take(1, 50, soon()).is_none() && budget.take(1, 51, soon()).is_none());
@@ -203,7 +202,8 @@ mod tests {
 
     #[test]
     fn a_tenant_leaves_memory_of_both_parts_free() {
-        let (budget, now) = (Budget::new(1600), Deadline::after(Duration::ZERO));
+        let budget = Budget::new(1600);
+        let now = Deadline::after(Duration::ZERO);
         let flood: Vec<_> = std::iter::from_fn(|| budget.take(1, 50, now)).collect();
         assert_eq!(flood.len(), 3 + 21);
         assert!(
@@ -216,7 +216,8 @@ mod tests {
     #[test]
     fn the_tenant_that_has_held_less_passes_earlier_claims() {
         for budget in [Budget::new(800), Budget::without_reserve(2)] {
-            let (later, order) = (Deadline::after(Duration::from_secs(20)), Mutex::new(Vec::new()));
+            let later = Deadline::after(Duration::from_secs(20));
+            let order = Mutex::new(Vec::new());
             let (budget, served, all) = (&budget, &order, budget.take(1, 800, later));
             std::thread::scope(|scope| {
                 for (earlier, tenant) in [1, 1, 2].into_iter().enumerate() {
@@ -233,7 +234,8 @@ mod tests {
 
     #[test]
     fn a_large_picture_only_waits_for_earlier_ones() {
-        let (budget, later) = (Budget::new(800), Deadline::after(Duration::from_secs(20)));
+        let budget = Budget::new(800);
+        let later = Deadline::after(Duration::from_secs(20));
         let before: Vec<_> = (0..2).map(|n| budget.take(n + 2, 300, later).unwrap()).collect();
         let arrived = |n| {
             while budget.claims.lock().waiting.len() < n {

@@ -90,16 +90,14 @@ mod tests {
 
     #[test]
     fn a_backlog_goes_to_those_with_room_and_waits_for_a_busy_gpu() {
-        let (idle, busy) = (
-            Offer {
-                finish: 0.25,
-                has_room: true,
-            },
-            Offer {
-                finish: 0.3,
-                has_room: false,
-            },
-        );
+        let idle = Offer {
+            finish: 0.25,
+            has_room: true,
+        };
+        let busy = Offer {
+            finish: 0.3,
+            has_room: false,
+        };
         assert_eq!(choose(cpu(0.25, 0), 50, &[busy, idle]), Choice::Helper(1));
         assert_eq!(choose(cpu(0.25, 0), 50, &[busy]), Choice::Here);
         assert_eq!(choose(cpu(0.25, 1), 50, &[busy]), Choice::Busy(0));

@@ -123,7 +123,8 @@ impl<T> FairQueue<T> {
                 None => drop(self.changed.wait_for(&mut state, ACTIVE_TIME)),
             }
         };
-        let (mut batch, end) = (vec![first], Instant::now() + batch_wait);
+        let mut batch = vec![first];
+        let end = Instant::now() + batch_wait;
         while batch.len() < most && !state.closed {
             match state.take(self.max_per_tenant, Instant::now(), &is_ready) {
                 Some(next) => batch.push(next),

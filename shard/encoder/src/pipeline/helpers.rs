@@ -86,7 +86,8 @@ impl Account {
 
 impl Helper {
     pub(crate) fn new(queue: &Arc<ModelQueue>, load: Load, send: Box<dyn Fn(Loan) + Send + Sync>) -> Self {
-        let (now, lent) = (Instant::now(), Vec::new());
+        let now = Instant::now();
+        let lent = Vec::new();
         let account = Account {
             load,
             heard_at: now,
@@ -156,7 +157,8 @@ impl ModelQueue {
 
     /// Gives the next view of a picture to whoever will finish it first.
     pub(super) fn dispatch(self: &Arc<Self>, job: Decoded) {
-        let (lane, deadline) = (job.ticket.lane, job.ticket.deadline);
+        let lane = job.ticket.lane;
+        let deadline = job.ticket.deadline;
         match Some(lane.flow)
             .filter(|_| !job.stays_here)
             .and_then(|flow| self.best_helper(flow))

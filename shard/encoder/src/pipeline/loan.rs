@@ -45,8 +45,10 @@ pub struct Loan {
 impl Loan {
     pub(super) fn new(job: Decoded, queue: Arc<ModelQueue>, helper: Arc<HelperState>, expected_seconds: f64) -> Self {
         let pixels = job.inputs.front().map(|input| input.pixels.clone()).unwrap_or_default();
-        let (flow, deadline) = (job.ticket.lane.flow, job.ticket.deadline);
-        let (is_of_job, is_last_view) = (queue.is_for_jobs(), job.is_last_run_of_model());
+        let flow = job.ticket.lane.flow;
+        let deadline = job.ticket.deadline;
+        let is_of_job = queue.is_for_jobs();
+        let is_last_view = job.is_last_run_of_model();
         let inference = Inference {
             pixels,
             flow,

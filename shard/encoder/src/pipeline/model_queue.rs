@@ -241,7 +241,8 @@ impl ModelQueue {
 
     fn infer(&self, session: &mut dyn Infer, mut batch: Vec<Decoded>) {
         let start = Instant::now();
-        let (steps, pictures) = (&self.setup.preprocessing, batch.len());
+        let steps = &self.setup.preprocessing;
+        let pictures = batch.len();
         self.pace.lock().begin(pictures, start);
         let mut joined = Vec::with_capacity(pictures * steps.bytes());
         batch
@@ -257,7 +258,8 @@ impl ModelQueue {
             pictures,
             is_fallback: session.is_fallback(),
         });
-        let (share, mut finished) = ((end - start) / u32::try_from(batch.len()).unwrap_or(1), 0);
+        let share = (end - start) / u32::try_from(batch.len()).unwrap_or(1);
+        let mut finished = 0;
         for job in &mut batch {
             job.spent += share;
             if job.is_last_run_of_model() {

@@ -23,7 +23,8 @@ impl Speed {
     /// Times a lone picture of so many `numbers`, and a `batch`. Blocks.
     pub(crate) fn of(session: &mut dyn Infer, numbers: usize, batch: usize) -> Result<Self, Problem> {
         let mut time = |batch: usize| {
-            let (pictures, begun) = (vec![0.0; batch * numbers], Instant::now());
+            let pictures = vec![0.0; batch * numbers];
+            let begun = Instant::now();
             session.run(&pictures, batch).map(|_| begun.elapsed().as_secs_f64())
         };
         let latency = time(1)?;
@@ -110,10 +111,8 @@ impl Pace {
             is_fallback,
         }: Run,
     ) {
-        let (latency, alone) = (
-            (end - start).as_secs_f64(),
-            (end - start.max(self.changed).min(end)).as_secs_f64(),
-        );
+        let latency = (end - start).as_secs_f64();
+        let alone = (end - start.max(self.changed).min(end)).as_secs_f64();
         let interval = match self.engine {
             Engine::Cpu { sessions } => latency / (pictures * sessions) as f64,
             Engine::Gpu { batch } if pictures == batch || is_fallback => alone / pictures as f64,
@@ -188,7 +187,8 @@ mod tests {
 
     #[test]
     fn a_run_that_hangs_makes_its_node_slow() {
-        let (mut pace, now) = (Pace::new(Engine::Cpu { sessions: 2 }, Speed::default()), Instant::now());
+        let mut pace = Pace::new(Engine::Cpu { sessions: 2 }, Speed::default());
+        let now = Instant::now();
         pace.begin(1, now);
         assert_eq!(
             (pace.speed(now + 9000 * MS).latency, pace.ahead(0), pace.ahead(3)),

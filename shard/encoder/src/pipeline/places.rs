@@ -47,10 +47,8 @@ impl Places {
     /// Takes `size`, or fails with `OVERLOADED`.
     pub(crate) fn take(self: &Arc<Self>, flow: Flow, size: usize) -> Result<Place, ApiError> {
         let (Self { total, what, flag, .. }, mut held) = (&**self, self.held.lock());
-        let (free, own) = (
-            total - held.values().sum::<usize>(),
-            held.get(&flow.client).copied().unwrap_or(0),
-        );
+        let free = total - held.values().sum::<usize>();
+        let own = held.get(&flow.client).copied().unwrap_or(0);
         if size <= free && own <= if flow.urgent { free } else { free / 2 } {
             held.insert(flow.client, own + size);
             return Ok(Place {

@@ -111,7 +111,8 @@ impl WithModel {
 
 /// Adds a model whose input is the picture's values times `factor`.
 fn model(pipeline: &Pipeline, factor: f64, workers: Vec<Box<dyn Infer>>) -> Workers {
-    let (resize, config) = (Some(Resize::Exact { width: 8, height: 8 }), &pipeline.shared.config);
+    let resize = Some(Resize::Exact { width: 8, height: 8 });
+    let config = &pipeline.shared.config;
     let preprocessing = Preprocessing {
         resize,
         filter: Filter::Bicubic,
@@ -120,7 +121,8 @@ fn model(pipeline: &Pipeline, factor: f64, workers: Vec<Box<dyn Infer>>) -> Work
         mean: [0.0; 3],
         std: [1.0; 3],
     };
-    let (max_batch, shared_cores) = (config.max_batch, config.device == Device::Cpu);
+    let max_batch = config.max_batch;
+    let shared_cores = config.device == Device::Cpu;
     let speed = crate::Speed {
         latency: 0.05,
         interval: 0.05,
@@ -318,16 +320,14 @@ async fn a_flood_that_waits_for_inference_leaves_a_decoder_free() {
         },
         vec![Box::new(Blocked(held))],
     );
-    let (flood, polite) = (
-        Flow {
-            client: 1,
-            urgent: false,
-        },
-        Flow {
-            client: 2,
-            urgent: false,
-        },
-    );
+    let flood = Flow {
+        client: 1,
+        urgent: false,
+    };
+    let polite = Flow {
+        client: 2,
+        urgent: false,
+    };
     let mut calls = JoinSet::new();
     for _ in 0..20 {
         let pipeline = Arc::clone(&pipeline);
@@ -362,16 +362,14 @@ async fn on_shared_cores_a_flood_occupies_no_more_threads_than_cores() {
         },
         workers,
     );
-    let (flood, polite) = (
-        Flow {
-            client: 1,
-            urgent: false,
-        },
-        Flow {
-            client: 2,
-            urgent: false,
-        },
-    );
+    let flood = Flow {
+        client: 1,
+        urgent: false,
+    };
+    let polite = Flow {
+        client: 2,
+        urgent: false,
+    };
     let mut calls = JoinSet::new();
     for _ in 0..20 {
         let pipeline = Arc::clone(&pipeline);

@@ -65,8 +65,10 @@ impl Shared {
             return ticket.answer(Err(error));
         }
         ticket.trace.interval("decode queue", queued_at, start, &[]);
-        let (prepared, end) = (self.prepare(decoder, &picture, &ticket), Instant::now());
-        let (queue, decode) = (start - queued_at, end - start);
+        let prepared = self.prepare(decoder, &picture, &ticket);
+        let end = Instant::now();
+        let queue = start - queued_at;
+        let decode = end - start;
         ticket.trace.interval("decode", start, end, &[]);
         ticket
             .models
@@ -117,13 +119,15 @@ impl Shared {
             .iter()
             .map(|model| model.setup.preprocessing.clone())
             .zip(ticket.order.framings.clone());
-        let (max_pixels, options) = (self.config.max_picture_pixels, ticket.order.options);
+        let max_pixels = self.config.max_picture_pixels;
+        let options = ticket.order.options;
         let request = Request {
             max_pixels,
             models: models.collect(),
             options,
         };
-        let (tenant, mut share) = (ticket.lane.flow.client, None);
+        let tenant = ticket.lane.flow.client;
+        let mut share = None;
         let _core = (self.purpose == Purpose::Jobs)
             .then(|| job_share::take_cores(tenant, 1, ticket.deadline))
             .transpose()?;

@@ -15,7 +15,8 @@ const LIMIT: Duration = Duration::from_secs(3);
 
 /// One line of a CSV file; quotes may hold commas.
 pub(crate) fn fields(line: &str) -> Vec<String> {
-    let (mut all, mut quoted) = (vec![String::new()], false);
+    let mut all = vec![String::new()];
+    let mut quoted = false;
     for c in line.chars() {
         match c {
             '"' => quoted = !quoted,
@@ -61,10 +62,13 @@ fn every_file_gets_an_answer() {
     let Some(folder) = shared_data("malformed") else { return };
     let manifest = std::fs::read_to_string(folder.join("manifest.csv")).unwrap();
     let mut counts = BTreeMap::<(String, &str), usize>::new();
-    let (mut failures, mut slowest) = (Vec::new(), (Duration::ZERO, String::new()));
+    let mut failures = Vec::new();
+    let mut slowest = (Duration::ZERO, String::new());
     for line in manifest.lines().skip(1) {
         let row = fields(line);
-        let (path, note, pillow) = (&row[0], &row[4], &row[5]);
+        let path = &row[0];
+        let note = &row[4];
+        let pillow = &row[5];
         let bytes = std::fs::read(folder.join(path)).unwrap();
         let (result, took) = timed(&bytes);
         let verdict = result.as_ref().map_or_else(|error| error.reason.name(), |_| "decoded");

@@ -14,7 +14,8 @@ fn tiny(name: &str) -> ModelSource {
 
 #[tokio::test]
 async fn a_model_gives_the_same_embedding_alone_with_others_and_for_a_job() {
-    let (encoder, picture) = (encoder(), picture(1, ImageFormat::Png));
+    let encoder = encoder();
+    let picture = picture(1, ImageFormat::Png);
     let models = [tiny("siglip"), ModelSource::BuiltIn, tiny("dinov2")].map(|source| encoder.load(&source).unwrap());
     assert_eq!(
         models.each_ref().map(|model| model.info().takes_words),

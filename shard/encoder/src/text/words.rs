@@ -67,7 +67,9 @@ impl Words {
     /// Embeds `text` as the sum of its words' meanings, each weighted by its confidence.
     pub(crate) fn embed(&self, text: &str) -> Result<TextEmbedding, ApiError> {
         let words = split(text);
-        let (mut embedding, mut unknown, mut colours) = (vec![0.0; self.table.dimension], Vec::new(), Vec::new());
+        let mut embedding = vec![0.0; self.table.dimension];
+        let mut unknown = Vec::new();
+        let mut colours = Vec::new();
         let is_thing = |word: &str| {
             self.longest_phrase(&[word.to_owned()])
                 .is_some_and(|(_, meaning)| !meaning.parts.is_empty())

@@ -48,7 +48,8 @@ pub(super) struct Layers<'a> {
 
 impl<'a> Layers<'a> {
     pub(super) fn new(model: &'a Transformer, tower: Tower, precision: Precision) -> Self {
-        let (architecture, is_for_texts) = (model.architecture(), tower == Tower::Texts);
+        let architecture = model.architecture();
+        let is_for_texts = tower == Tower::Texts;
         Self {
             graph: GraphBuilder::new(precision == Precision::Float16),
             tensors: &model.tensors,
@@ -78,10 +79,8 @@ impl<'a> Layers<'a> {
     }
 
     pub(super) fn norm(&mut self, x: &Value, name: &str) -> Result<Value, Problem> {
-        let (scale, bias) = (
-            self.weights(&format!("{name}.weight"))?,
-            self.weights(&format!("{name}.bias"))?,
-        );
+        let scale = self.weights(&format!("{name}.weight"))?;
+        let bias = self.weights(&format!("{name}.bias"))?;
         let epsilon = Attribute::float("epsilon", self.config.epsilon);
         Ok(self.graph.op_with("LayerNormalization", &[x, &scale, &bias], [epsilon]))
     }
@@ -173,7 +172,8 @@ impl<'a> Layers<'a> {
         let [queries, keys, values, after] = names.attention.map(name);
         let normed = self.norm(x, &name(names.norms[0]))?;
         let all = self.operand(&normed, &keys)?;
-        let (keys, values) = (self.linear(&all, &keys)?, self.linear(&all, &values)?);
+        let keys = self.linear(&all, &keys)?;
+        let values = self.linear(&all, &values)?;
         let (x, asking) = match output {
             Output::All => (x.clone(), all),
             Output::First | Output::Last => {

@@ -80,7 +80,9 @@ impl Layers<'_> {
             .input("pixel_values", &[None, Some(3), Some(height), Some(width)]);
         let kernel = format!("{}.weight", names.patches);
         let [channels, _, patch, _] = self.tensors.shape(&kernel)?;
-        let (rows, columns, inputs) = (height / patch, width / patch, 3 * patch * patch);
+        let rows = height / patch;
+        let columns = width / patch;
+        let inputs = 3 * patch * patch;
         for (axis, side) in [(2, height), (3, width)]
             .into_iter()
             .filter(|(_, side)| side % patch != 0)
@@ -135,10 +137,8 @@ impl Layers<'_> {
         let grid = self.graph.precomputed(|graph| {
             let mut grid = graph.floats(&[1, side, side, channels], of_patches);
             if [rows, columns] != [side, side] {
-                let (none, size) = (
-                    Value::default(),
-                    graph.integers(&[1, channels, rows, columns].map(|n| n as i64)),
-                );
+                let none = Value::default();
+                let size = graph.integers(&[1, channels, rows, columns].map(|n| n as i64));
                 grid = graph.transpose(&grid, &[0, 3, 1, 2]);
                 grid = graph.op_with(
                     "Resize",
@@ -152,16 +152,15 @@ impl Layers<'_> {
         let Some(class) = names.class else {
             return Ok((grid, None));
         };
-        let (class, position) = (self.weights(class)?, self.graph.floats(&[1, 1, channels], of_class));
+        let class = self.weights(class)?;
+        let position = self.graph.floats(&[1, 1, channels], of_class);
         Ok((grid, Some(self.graph.op("Add", &[&class, &position]))))
     }
 
     /// Repeats a token of the shape `[1, 1, width]` for each picture of the batch `x`.
     fn for_each_picture(&mut self, token: &Value, x: &Value) -> Value {
-        let (batch, ones) = (
-            self.graph.op_with("Shape", &[x], [Attribute::int("end", 1)]),
-            self.graph.integers(&[1, 1]),
-        );
+        let batch = self.graph.op_with("Shape", &[x], [Attribute::int("end", 1)]);
+        let ones = self.graph.integers(&[1, 1]);
         let shape = self
             .graph
             .op_with("Concat", &[&batch, &ones], [Attribute::int("axis", 0)]);
@@ -176,17 +175,16 @@ impl Layers<'_> {
         self.precision = Precision::Float;
         let [weights, biases] = ["weight", "bias"].map(|part| format!("{head}.attention.in_proj_{part}"));
         let [_, inputs] = self.tensors.shape(&weights)?;
-        let (weights, biases) = (
-            self.tensors.read(&weights)?.numbers,
-            self.tensors.read(&biases)?.numbers,
-        );
+        let weights = self.tensors.read(&weights)?.numbers;
+        let biases = self.tensors.read(&biases)?.numbers;
         if [weights.len(), biases.len()] != [3 * inputs * inputs, 3 * inputs] {
             return Err(
                 format!("its tensors {head}.attention.in_proj_… are not those of queries, keys and values").into(),
             );
         }
         let probe = self.weights(&format!("{head}.probe"))?;
-        let (graph, heads) = (&mut self.graph, self.config.heads as i64);
+        let graph = &mut self.graph;
+        let heads = self.config.heads as i64;
         let [of_queries, of_keys, of_values] =
             [0, 1, 2].map(|part| &weights[part * inputs * inputs..][..inputs * inputs]);
         let [query_bias, value_bias] = [0, 2].map(|part| graph.floats(&[inputs], &biases[part * inputs..][..inputs]));
@@ -201,14 +199,14 @@ impl Layers<'_> {
                 inputs,
             },
         );
-        let (query, scale) = (
-            graph.op("Add", &[&query, &query_bias]),
-            (heads as f32 / inputs as f32).sqrt(),
-        );
-        let (query, scale) = (graph.reshape(&query, &[heads, 1, -1]), graph.floats(&[], &[scale]));
+        let query = graph.op("Add", &[&query, &query_bias]);
+        let scale = (heads as f32 / inputs as f32).sqrt();
+        let query = graph.reshape(&query, &[heads, 1, -1]);
+        let scale = graph.floats(&[], &[scale]);
         let query = graph.op("Mul", &[&query, &scale]);
         let query = graph.op("MatMul", &[&query, &of_keys]);
-        let (query, tokens) = (graph.reshape(&query, &[heads, -1]), graph.transpose(x, &[0, 2, 1]));
+        let query = graph.reshape(&query, &[heads, -1]);
+        let tokens = graph.transpose(x, &[0, 2, 1]);
         let scores = graph.op("MatMul", &[&query, &tokens]);
         let shares = graph.op("Softmax", &[&scores]);
         let means = graph.op("MatMul", &[&shares, x]);

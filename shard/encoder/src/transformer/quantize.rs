@@ -76,19 +76,19 @@ impl Operand {
             .map(|at| f32::from(at / BLOCK == at % BLOCK))
             .collect();
         let rotation = graph.floats(&[BLOCK, BLOCK], &rotated(&identity));
-        let (shape, blocks) = (graph.op("Shape", &[x]), graph.reshape(x, &[-1, BLOCK as i64]));
+        let shape = graph.op("Shape", &[x]);
+        let blocks = graph.reshape(x, &[-1, BLOCK as i64]);
         let blocks = graph.op("MatMul", &[&blocks, &rotation]);
         let x = &graph.op("Reshape", &[&blocks, &shape]);
-        let (absolute, last_axis) = (graph.op("Abs", &[x]), graph.integers(&[-1]));
+        let absolute = graph.op("Abs", &[x]);
+        let last_axis = graph.integers(&[-1]);
         let largest = graph.op("ReduceMax", &[&absolute, &last_axis]);
         // A token of zeros must not divide by zero.
         let [least, step, one] = [1e-12, 1.0 / MAX_INTEGER, 1.0].map(|number| graph.floats(&[], &[number]));
         let largest = graph.op("Max", &[&largest, &least]);
         let scales = graph.op("Mul", &[&largest, &step]);
-        let (scaled, zero) = (
-            graph.op("Div", &[x, &scales]),
-            graph.constant(onnx::UINT8, &[], vec![ZERO_POINT]),
-        );
+        let scaled = graph.op("Div", &[x, &scales]);
+        let zero = graph.constant(onnx::UINT8, &[], vec![ZERO_POINT]);
         Self::Bytes(graph.op("QuantizeLinear", &[&scaled, &one, &zero]), scales)
     }
 
@@ -103,7 +103,8 @@ impl Operand {
             Self::Bytes(x, token_scales) => {
                 let (bytes, scales) = quantized(weights);
                 let bytes = graph.constant(onnx::INT8, &shape, transposed(&bytes, weights.inputs));
-                let (scales, one) = (graph.floats(&shape[1..], &scales), graph.floats(&[], &[1.0]));
+                let scales = graph.floats(&shape[1..], &scales);
+                let one = graph.floats(&[], &[1.0]);
                 let zero = graph.constant(onnx::UINT8, &[], vec![ZERO_POINT]);
                 let product = graph.op("MatMulIntegerToFloat", &[x, &bytes, &one, &scales, &zero]);
                 graph.op("Mul", &[&product, token_scales])
@@ -135,7 +136,8 @@ fn rotated(numbers: &[f32]) -> Vec<f32> {
 fn quantized(weights: &Matrix<'_>) -> (Vec<u8>, Vec<f32>) {
     // Adding this rounds a small float to an integer, which is then in its lowest bits. Unlike `round`, it is vectorised.
     const ROUND: f32 = 12_582_912.0;
-    let (mut bytes, mut scales) = (Vec::with_capacity(weights.numbers.len()), Vec::new());
+    let mut bytes = Vec::with_capacity(weights.numbers.len());
+    let mut scales = Vec::new();
     for row in weights.numbers.chunks_exact(weights.inputs).map(rotated) {
         // Positive floats are ordered like their bits.
         let bits = |n: f32| n.abs().to_bits();
@@ -158,7 +160,8 @@ fn quantized(weights: &Matrix<'_>) -> (Vec<u8>, Vec<f32>) {
 fn transposed<T: Copy + Default>(matrix: &[T], columns: usize) -> Vec<T> {
     // So many rows at once stay in the cache.
     const BAND: usize = 32;
-    let (rows, mut result) = (matrix.len() / columns, vec![T::default(); matrix.len()]);
+    let rows = matrix.len() / columns;
+    let mut result = vec![T::default(); matrix.len()];
     for (band, first) in matrix.chunks(BAND * columns).zip((0..).step_by(BAND)) {
         let end = first + band.len() / columns;
         for (column, into) in result.chunks_exact_mut(rows).enumerate() {

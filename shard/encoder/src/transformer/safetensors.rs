@@ -98,7 +98,8 @@ impl Tensors {
     }
 
     fn add(&mut self, file: File) -> Result<(), Problem> {
-        let (mut length, size) = ([0; 8], file.metadata()?.len());
+        let mut length = [0; 8];
+        let size = file.metadata()?.len();
         file.read_exact_at(&mut length, 0)?;
         let length = u64::from_le_bytes(length);
         if length > MAX_HEADER_BYTES {
@@ -108,7 +109,8 @@ impl Tensors {
         file.read_exact_at(&mut header, 8)?;
         let mut headers: BTreeMap<String, serde_json::Value> = serde_json::from_slice(&header)?;
         headers.remove("__metadata__");
-        let (file, start) = (Arc::new(file), 8 + length);
+        let file = Arc::new(file);
+        let start = 8 + length;
         for (name, header) in headers {
             let Header {
                 dtype,
@@ -118,7 +120,8 @@ impl Tensors {
             if first > end || end > size.saturating_sub(start) {
                 return Err(format!("the tensor {name} ends after the file").into());
             }
-            let (offset, bytes) = (start + first, usize::try_from(end - first)?);
+            let offset = start + first;
+            let bytes = usize::try_from(end - first)?;
             self.0.insert(
                 name,
                 Stored {
@@ -187,7 +190,8 @@ impl Tensors {
 
     /// One row of a matrix.
     pub(super) fn row(&self, name: &str, row: usize) -> Result<Vec<f32>, Problem> {
-        let ((stored, width), [rows, columns]) = (self.floats(name)?, self.shape(name)?);
+        let (stored, width) = self.floats(name)?;
+        let [rows, columns] = self.shape(name)?;
         if row >= rows {
             return Err(format!("its tensor {name} has {rows} rows, and row {row} is needed").into());
         }

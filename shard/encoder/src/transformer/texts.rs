@@ -44,12 +44,11 @@ impl TokenTable {
         } else {
             mask.iter().take_while(|mask| **mask == 1).count()
         };
-        let (tensors, mut numbers) = (&self.0.tensors, Vec::new());
+        let tensors = &self.0.tensors;
+        let mut numbers = Vec::new();
         for (position, id) in ids.iter().take(tokens).enumerate() {
-            let (token, position) = (
-                tensors.row(TOKENS, usize::try_from(*id)?)?,
-                tensors.row(POSITIONS, position)?,
-            );
+            let token = tensors.row(TOKENS, usize::try_from(*id)?)?;
+            let position = tensors.row(POSITIONS, position)?;
             numbers.extend(token.iter().zip(position).map(|(token, position)| token + position));
         }
         Ok(([1, tokens, numbers.len() / tokens.max(1)], numbers))

@@ -88,7 +88,8 @@ impl Texts {
 
     /// The rows that have a word with each [`words::fit`], or with a better one.
     pub(super) fn fitting(&self, asked: &Word) -> [(TextFit, RoaringBitmap); 3] {
-        let (text, get) = (&asked.text, |word: &str| self.words.get(word.as_bytes()));
+        let text = &asked.text;
+        let get = |word: &str| self.words.get(word.as_bytes());
         let longer = words::is_prefix(asked).then(|| self.words.beginning_with(text.as_bytes()));
         let singular = words::singular(asked).and_then(get);
         let mistyped = words::may_be_mistyped(asked).then(|| self.one_error_from(text));

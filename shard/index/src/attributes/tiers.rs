@@ -19,7 +19,8 @@ impl AttributeIndex {
         let mut of_words = Vec::from_iter(query.words.iter().map(|word| self.by_points(word, &query.attributes)));
         let highest = |own: &ByPoints| own.last_key_value().map_or(0, |(points, _)| *points);
         of_words.sort_by_key(|own| std::cmp::Reverse(highest(own)));
-        let (mut left, mut sums) = (of_words.iter().map(highest).sum::<u32>(), ByPoints::new());
+        let mut left = of_words.iter().map(highest).sum::<u32>();
+        let mut sums = ByPoints::new();
         let mut seen = RoaringBitmap::new();
         for of_word in &of_words {
             left -= highest(of_word);

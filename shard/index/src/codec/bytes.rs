@@ -20,7 +20,8 @@ const SHORT: usize = 128;
 /// The high bytes, the low ones, and the scales.
 pub(super) fn encode(embedding: &[f32]) -> (Vec<i8>, Vec<i8>, [f32; 2]) {
     let largest = embedding.iter().fold(0.0f32, |most, x| x.abs().max(most));
-    let (mut high, mut low) = (vec![0; embedding.len()], vec![0; embedding.len()]);
+    let mut high = vec![0; embedding.len()];
+    let mut low = vec![0; embedding.len()];
     if largest < f32::MIN_POSITIVE {
         return (high, low, [0.0; 2]);
     }
@@ -117,8 +118,10 @@ impl Query {
     /// The bound is proven if the row has low bytes. Otherwise it is six standard deviations of the rounding error, which an unusual
     /// embedding may exceed: its errors may all have the same sign.
     pub(super) fn estimate(&self, row: &Row) -> Estimate {
-        let (numbers, step) = (self.numbers.len() as f32, row.scales[0] * self.length);
-        let (half, of_high) = (0.5 * numbers.sqrt(), ROUNDING_STD_DEV * step);
+        let numbers = self.numbers.len() as f32;
+        let step = row.scales[0] * self.length;
+        let half = 0.5 * numbers.sqrt();
+        let of_high = ROUNDING_STD_DEV * step;
         let of_row = if row.low.is_empty() { 6.0 * of_high } else { half * step };
         Estimate {
             score: self.score(row, true),

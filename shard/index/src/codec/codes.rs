@@ -93,7 +93,8 @@ impl Quantiser {
     }
 
     pub(super) fn query_of_rotated(&self, rotated: &[f32]) -> Query {
-        let (along, centre_squared) = (dot(rotated, &self.rotated_centre), dot(&self.centre, &self.centre));
+        let along = dot(rotated, &self.rotated_centre);
+        let centre_squared = dot(&self.centre, &self.centre);
         // Any number of centres gives right estimates. A large one would magnify rounding errors.
         let centres = (along / centre_squared.max(f32::MIN_POSITIVE)).clamp(-1.0, 2.0);
         let residual = self.residual(rotated, centres);
@@ -132,7 +133,8 @@ fn code_of(residual: &[f32]) -> (Vec<i8>, [f32; 2]) {
 /// The squared distance of two embeddings, as far as their codes tell.
 #[inline]
 pub(super) fn distance(a: &Row, b: &Row) -> f32 {
-    let (x, y) = (a.scales[0], b.scales[0]);
+    let x = a.scales[0];
+    let y = b.scales[0];
     (x - y) * (x - y) + x * y * squared_distance(a.high, b.high) as f32 / (MEAN_SQUARE * a.high.len() as f32)
 }
 
@@ -165,7 +167,8 @@ impl Query {
     /// The estimate by the query's own code, if the row is nearly equal. `score`: the other estimate.
     #[inline]
     fn of_nearly_equal(&self, row: &Row, score: f32) -> Option<Estimate> {
-        let (x, y) = (self.own_length, row.scales[0]);
+        let x = self.own_length;
+        let y = row.scales[0];
         let is_near = 1.0 - score < 4.0 * NEARLY_EQUAL * NEARLY_EQUAL * y * y;
         let changed = is_near.then(|| squared_distance(&self.own, row.high) as f32)?;
         let per_number = 1.0 / (CHANGED * self.numbers.len() as f32);
@@ -234,7 +237,8 @@ mod tests {
                     low: &[],
                     scales: codes[n].2,
                 };
-                let (mut sum, mut squares) = (0.0, 0.0);
+                let mut sum = 0.0;
+                let mut squares = 0.0;
                 for (i, vector) in vectors.iter().enumerate() {
                     let query = quantiser.query(vector);
                     assert!(query.score(&row(i)) == 1.0 && distance(&row(i), &row(i)) == 0.0);
@@ -246,7 +250,8 @@ mod tests {
                     }
                 }
                 let pairs = [9_900.0, 300.0][kind];
-                let (bias, spread) = (sum / pairs, f32::sqrt(squares / pairs));
+                let bias = sum / pairs;
+                let spread = f32::sqrt(squares / pairs);
                 assert!(
                     bias.abs() < 0.4 && (0.8..1.25).contains(&spread),
                     "{dimension}, {kind}: {bias}, {spread}"

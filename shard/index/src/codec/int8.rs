@@ -4,7 +4,8 @@
 #[inline]
 pub(super) fn dot_wide(query: &[i16], row: &[i8]) -> i32 {
     let n = query.len().min(row.len());
-    let (query, row) = (&query[..n], &row[..n]);
+    let query = &query[..n];
+    let row = &row[..n];
     #[cfg(target_arch = "x86_64")]
     {
         if is_x86_feature_detected!("avx512bw") {
@@ -23,7 +24,8 @@ pub(super) fn dot_wide(query: &[i16], row: &[i8]) -> i32 {
 #[inline]
 pub(super) fn dot(a: &[i8], b: &[i8]) -> i32 {
     let n = a.len().min(b.len());
-    let (a, b) = (&a[..n], &b[..n]);
+    let a = &a[..n];
+    let b = &b[..n];
     #[cfg(target_arch = "x86_64")]
     {
         if is_x86_feature_detected!("avx512vnni") {
@@ -58,7 +60,8 @@ pub(crate) fn prefetch<T>(row: &[T]) {
     {
         use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
         const CACHE_LINE: usize = 64;
-        let (first, last) = (row.as_ptr().cast::<i8>(), size_of_val(row).saturating_sub(1));
+        let first = row.as_ptr().cast::<i8>();
+        let last = size_of_val(row).saturating_sub(1);
         // SAFETY: a hint; it reads nothing, whatever the address. SSE is part of x86-64.
         let ask = |at| unsafe { _mm_prefetch::<_MM_HINT_T0>(first.wrapping_add(at)) };
         (0..last / CACHE_LINE + 1).for_each(|line| ask(line * CACHE_LINE));
@@ -111,11 +114,9 @@ pub(super) mod x86 {
     /// The instruction multiplies unsigned by signed bytes, so this computes (a + 128) · b − 128 · b.
     #[target_feature(enable = "avx512f,avx512vnni")]
     pub(super) fn narrow_vnni(a: &[i8], b: &[i8]) -> i32 {
-        let (mut sum, mut excess, offset) = (
-            _mm512_setzero_si512(),
-            _mm512_setzero_si512(),
-            _mm512_set1_epi8(i8::MIN),
-        );
+        let mut sum = _mm512_setzero_si512();
+        let mut excess = _mm512_setzero_si512();
+        let offset = _mm512_set1_epi8(i8::MIN);
         blocks!(a, b, 64, |x, y| {
             // SAFETY: both blocks have 64 numbers; loadu needs no alignment.
             let (x, y) = unsafe { (_mm512_loadu_si512(x.cast()), _mm512_loadu_si512(y.cast())) };

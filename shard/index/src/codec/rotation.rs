@@ -14,10 +14,8 @@ pub(super) struct Rotation {
 impl Rotation {
     /// For vectors of an even `length`, at least 8. Each `seed` gives another one.
     pub(super) fn new(length: usize, seed: &[f32]) -> Self {
-        let (mut random, seed) = (
-            vec![0; ROUNDS * length],
-            Vec::from_iter(seed.iter().map(|x| x.to_le_bytes())),
-        );
+        let mut random = vec![0; ROUNDS * length];
+        let seed = Vec::from_iter(seed.iter().map(|x| x.to_le_bytes()));
         blake3::Hasher::new()
             .update(seed.as_flattened())
             .finalize_xof()
@@ -47,7 +45,9 @@ impl Rotation {
 
     /// Each step is its own inverse.
     fn step(&self, step: usize, numbers: &mut [f32]) {
-        let (round, length, block) = (step / 3, numbers.len(), 1 << numbers.len().ilog2());
+        let round = step / 3;
+        let length = numbers.len();
+        let block = 1 << numbers.len().ilog2();
         match step % 3 {
             0 => numbers
                 .iter_mut()

@@ -88,7 +88,8 @@ mod x86 {
     #[inline]
     #[target_feature(enable = "avx2")]
     fn quarters(bytes: &[i8; BYTES]) -> [__m256i; 4] {
-        let (all, mask) = (load(bytes), _mm256_set1_epi8(3));
+        let all = load(bytes);
+        let mask = _mm256_set1_epi8(3);
         let shifted = [
             all,
             _mm256_srli_epi16::<2>(all),
@@ -109,7 +110,8 @@ mod x86 {
             .iter()
             .zip(code.as_chunks().0)
         {
-            let (numbers, mut block) = (quarters(code), _mm256_setzero_si256());
+            let numbers = quarters(code);
+            let mut block = _mm256_setzero_si256();
             (0..4).for_each(|i| block = _mm256_add_epi16(block, _mm256_maddubs_epi16(numbers[i], load(&query[i]))));
             sum = _mm256_add_epi32(sum, _mm256_madd_epi16(block, _mm256_set1_epi16(1)));
         }
@@ -120,7 +122,9 @@ mod x86 {
     #[target_feature(enable = "avx2")]
     pub(super) fn squared_distance(a: &[i8], b: &[i8]) -> i32 {
         let squares = _mm256_broadcastsi128_si256(_mm_setr_epi8(0, 1, 4, 9, 1, 0, 1, 4, 4, 1, 0, 1, 9, 4, 1, 0));
-        let (even, nibble, mut sum) = (_mm256_set1_epi8(0x33), _mm256_set1_epi8(0x0F), _mm256_setzero_si256());
+        let even = _mm256_set1_epi8(0x33);
+        let nibble = _mm256_set1_epi8(0x0F);
+        let mut sum = _mm256_setzero_si256();
         let look_up = |pairs| _mm256_shuffle_epi8(squares, _mm256_and_si256(pairs, nibble));
         let of = |pairs| _mm256_add_epi8(look_up(pairs), look_up(_mm256_srli_epi16::<4>(pairs)));
         for (a, b) in a

@@ -242,7 +242,8 @@ mod tests {
         (7..450).step_by(7).for_each(|key| rows.remove(key));
         let mut built = Builder::default();
         built.extend(&config, &rows, 500, 2).unwrap();
-        let (graph, saved) = (built.graph(), built.save(500).unwrap());
+        let graph = built.graph();
+        let saved = built.save(500).unwrap();
         assert!(graph.is_valid(500) && graph.levels.len() > 2 && graph.copies.len() == 43);
         let mut restored = Builder::restore(500, saved.clone()).unwrap();
         assert!(restored.save(500).unwrap() == saved && Builder::restore(499, saved).is_err());

@@ -78,10 +78,8 @@ impl Draft {
         new.targets.reserve_exact(ground.targets.len() + repairs.len());
         let mut repairs = repairs.into_iter().peekable();
         for row in 0..ground.starts.len() - 1 {
-            let (old, more) = (
-                ground.links(row),
-                std::iter::from_fn(|| repairs.next_if(|(from, _)| *from == row as u32)),
-            );
+            let old = ground.links(row);
+            let more = std::iter::from_fn(|| repairs.next_if(|(from, _)| *from == row as u32));
             new.push(
                 old.iter()
                     .copied()

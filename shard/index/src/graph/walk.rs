@@ -169,7 +169,8 @@ impl<'a> Walk<'a> {
         let mut beam = Beam(width, BinaryHeap::with_capacity(width.min(1024)));
         done.iter().chain(&*open).for_each(|scored| _ = beam.offer(*scored));
         let mut next = BinaryHeap::from_iter(open.extract_if(.., |scored| beam.covers(*scored)));
-        let (mut near, mut scores) = (Vec::with_capacity(128), Vec::with_capacity(128));
+        let mut near = Vec::with_capacity(128);
+        let mut scores = Vec::with_capacity(128);
         while next.peek().is_some_and(|best| beam.covers(*best)) {
             while near.len() < MIN_BATCH
                 && next.peek().is_some_and(|best| beam.covers(*best))

@@ -61,7 +61,8 @@ pub(super) struct Measurement<'a, E, F> {
 impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
     /// Chooses the efforts anew, for queries of its own. It `keeps_far` if the queries that have needed more are gone, as after a restart.
     pub(super) fn try_own(&mut self, seed: usize, keeps_far: bool) -> Result<Option<()>, E> {
-        let (segments, mut near) = (self.index.segments(), Vec::new());
+        let segments = self.index.segments();
+        let mut near = Vec::new();
         for (rows, row) in sample(&segments, 4 * QUERIES, seed)
             .filter(|(rows, row)| !rows.is_removed(*row))
             .take(QUERIES)
@@ -75,7 +76,8 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
             );
         }
         drop(segments);
-        let (far, before) = (stand_ins(&near), self.tuned);
+        let far = stand_ins(&near);
+        let before = self.tuned;
         let Some(mut near) = self.trials(near, MAX_READS)? else {
             return Ok(None);
         };
@@ -111,10 +113,8 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
 
     /// The one effort with which the far ones among these `stand_ins` reach the goal; no less than `least`.
     fn effort_for(&mut self, stand_ins: Vec<Vec<f32>>, least: f32) -> Result<Option<f32>, E> {
-        let (before, queries) = (
-            self.tuned.efforts,
-            stand_ins.into_iter().map(|query| (query, None)).collect(),
-        );
+        let before = self.tuned.efforts;
+        let queries = stand_ins.into_iter().map(|query| (query, None)).collect();
         let Some(mut trials) = self.trials(queries, MAX_READS)? else {
             return Ok(None);
         };
@@ -149,7 +149,8 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
 
     /// Sets the efforts for the familiar ones of these `trials`, for the fringe, and then for all. The recall is thus what searches get.
     fn choose_far(&mut self, trials: Vec<Trial>) -> Result<Option<Recall>, E> {
-        let (goal, before @ Efforts { near, fringe, far, .. }) = (self.goal, self.tuned.efforts);
+        let goal = self.goal;
+        let before @ Efforts { near, fringe, far, .. } = self.tuned.efforts;
         let kind = Familiar::among(
             trials
                 .iter()
@@ -186,7 +187,8 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
 
     /// Those that have hits, sorted by the best one, the lowest first.
     fn trials(&mut self, queries: Vec<(Vec<f32>, Option<u64>)>, max_reads: usize) -> Result<Option<Vec<Trial>>, E> {
-        let (mut trials, mut reads) = (Vec::new(), 0);
+        let mut trials = Vec::new();
+        let mut reads = 0;
         for (query, hidden) in queries {
             if !(self.may_continue)() {
                 return Ok(None);
@@ -219,7 +221,8 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
     }
 
     fn search(&self, trial: &mut Trial, accuracy: f32) -> Result<Found, E> {
-        let (share, left_out) = (self.goal.share, trial.hidden);
+        let share = self.goal.share;
+        let left_out = trial.hidden;
         let options = SearchOptions {
             accuracy,
             share,
@@ -228,7 +231,8 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
             ..SearchOptions::new(K)
         };
         let _work = ThrottleGuard::begin(1);
-        let (config, segments) = (&self.index.config, &self.index.segments());
+        let config = &self.index.config;
+        let segments = &self.index.segments();
         let Trial { query, scores, .. } = trial;
         let mut score = |key: &u64| {
             if !scores.contains_key(key) {
@@ -278,17 +282,15 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
             *which(&mut self.tuned.efforts) = tried;
             self.recall(trials)
         };
-        let (mut low, mut tried, mut chosen) = (
+        let mut low = least;
+        let mut tried = least;
+        let mut chosen = (
             least,
-            least,
-            (
-                least,
-                Recall {
-                    mean: 0.0,
-                    sure: -1.0,
-                    work: 0,
-                },
-            ),
+            Recall {
+                mean: 0.0,
+                sure: -1.0,
+                work: 0,
+            },
         );
         while chosen.1.sure < goal && tried <= MAX_EFFORT.min(8.0 * chosen.0).max(least) {
             let Some(recall) = measure(tried)? else { return Ok(None) };
@@ -311,7 +313,8 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
     }
 
     fn recall(&mut self, trials: &mut [Trial]) -> Result<Option<Recall>, E> {
-        let (mut all, mut work) = (Vec::with_capacity(trials.len()), 0);
+        let mut all = Vec::with_capacity(trials.len());
+        let mut work = 0;
         for (number, trial) in trials.iter_mut().enumerate() {
             if number % 16 == 0 && !(self.may_continue)() {
                 return Ok(None);
@@ -385,7 +388,8 @@ fn unrelated(poor: f32, usual: f32) -> f32 {
 /// The share of the `best` scores that were `found`, by how much each one matters. Both are sorted, the highest first.
 fn recall(best: &[Hit], found: &[Hit], share: f32) -> f32 {
     let mut found = found.iter().peekable();
-    let (mut sum, mut all) = (0.0, 0.0);
+    let mut sum = 0.0;
+    let mut all = 0.0;
     for (rank, best) in best.iter().enumerate() {
         all += weight(rank, K, share);
         sum += found

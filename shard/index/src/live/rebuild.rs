@@ -31,14 +31,10 @@ impl LiveIndex {
 
     /// Changes over to codes if that saves enough memory, or much sooner if it `is_urgent`. That takes seconds. Returns whether it did.
     pub fn shorten_if_due(&self, is_urgent: bool) -> bool {
-        let (segments, least) = (
-            self.segments(),
-            self.config.codes_above_bytes / if is_urgent { EARLY } else { 1 },
-        );
-        let (rows, is_done) = (
-            rows_of(&segments),
-            segments.iter().all(|segment| segment.rows.codec.is_codes()),
-        );
+        let segments = self.segments();
+        let least = self.config.codes_above_bytes / if is_urgent { EARLY } else { 1 };
+        let rows = rows_of(&segments);
+        let is_done = segments.iter().all(|segment| segment.rows.codec.is_codes());
         // During a rebuild it has to wait.
         if is_done || rows < MIN_ROWS || rows * self.saved_per_row() < least || self.successor.is_locked() {
             return false;
@@ -142,7 +138,8 @@ impl LiveIndex {
         if !of_codes {
             return Codec::bytes(&self.config);
         }
-        let (mut sum, mut count) = (vec![0.0; self.config.dimension], 0.0f32);
+        let mut sum = vec![0.0; self.config.dimension];
+        let mut count = 0.0f32;
         for (rows, row) in sample(segments, SAMPLE, 0).filter(|(rows, row)| !rows.is_removed(*row)) {
             sum.iter_mut()
                 .zip(rows.embedding(row))
@@ -166,7 +163,8 @@ impl LiveIndex {
         if was_last {
             Arc::make_mut(&mut segments).push(Arc::new(Segment::new(Rows::new(codec.clone()))));
         }
-        let (old, new) = (segments[run.clone()].to_vec(), Segment::new(Rows::new(codec)));
+        let old = segments[run.clone()].to_vec();
+        let new = Segment::new(Rows::new(codec));
         drop(segments);
         let mut removed = Vec::from_iter(old.iter().map(|old| if keeps_links { 0 } else { old.rows.removed() }));
         for old in &old {
@@ -207,10 +205,8 @@ impl LiveIndex {
             .iter()
             .filter(|_| is_last)
             .for_each(|later| append_all(&later.rows, &new.rows));
-        let (end, is_needed) = (
-            if is_last { segments.len() } else { run.end },
-            is_last || new.rows.len() > 0,
-        );
+        let end = if is_last { segments.len() } else { run.end };
+        let is_needed = is_last || new.rows.len() > 0;
         Arc::make_mut(&mut segments).splice(run.start..end, is_needed.then(|| Arc::new(new)));
         Ok(true)
     }
@@ -271,7 +267,8 @@ fn overdue(segments: &[(usize, usize)], limit: usize) -> Option<Range<usize>> {
             .position(|pair| joins(pair[0].0, pair[1].0))
     };
     let first = worn.map(|(at, _)| at).or_else(small)?;
-    let (mut run, mut rows) = (first..first + 1, segments[first].0);
+    let mut run = first..first + 1;
+    let mut rows = segments[first].0;
     let neighbours = |run: &Range<usize>| {
         [run.end, run.start.wrapping_sub(1)]
             .into_iter()

@@ -44,7 +44,8 @@ pub(crate) struct Tuned {
 
 impl Default for Tuned {
     fn default() -> Self {
-        let ([far, fringe, familiar, astray], [far_below, unrelated]) = ([0.0; 4], [-1.0; 2]);
+        let [far, fringe, familiar, astray] = [0.0; 4];
+        let [far_below, unrelated] = [-1.0; 2];
         let efforts = Efforts {
             target: 0.97,
             near: UNMEASURED,
@@ -236,7 +237,8 @@ impl LiveIndex {
         stored: Stored<E>,
         may_continue: impl FnMut() -> bool,
     ) -> Result<bool, E> {
-        let (tuned, changes) = (self.tuner.tuned(), self.tuner.changes.load(Ordering::Relaxed));
+        let tuned = self.tuner.tuned();
+        let changes = self.tuner.changes.load(Ordering::Relaxed);
         let has_goal = tuned.efforts.target == goal.recall && (0.8..1.25).contains(&(tuned.share / goal.share));
         let rows = rows_of(&self.segments());
         let is_stale = !has_goal || changes > if is_idle && self.is_quiet() { rows / 16 } else { rows };

@@ -28,7 +28,8 @@ impl Rows {
     pub(super) fn find_from(&self, from: &mut usize, key: u64) -> Range<usize> {
         let len = self.len();
         let is_behind = |row: usize| row < len && self.key(row) < key;
-        let (mut first, mut step) = (if is_behind(*from) { *from } else { 0 }, 1);
+        let mut first = if is_behind(*from) { *from } else { 0 };
+        let mut step = 1;
         while is_behind(first + step) {
             first += step;
             step *= 2;
@@ -40,7 +41,8 @@ impl Rows {
 
 /// [`slice::partition_point`] for the numbers `from..to`.
 fn partition(from: usize, to: usize, is_before: impl Fn(usize) -> bool) -> usize {
-    let (mut from, mut to) = (from, to);
+    let mut from = from;
+    let mut to = to;
     while from < to {
         let middle = from + (to - from) / 2;
         if is_before(middle) {

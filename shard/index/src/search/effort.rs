@@ -187,7 +187,9 @@ impl<'a> Effort<'a> {
 /// The mean of the [`K`] best `scores`, the highest first, each by its [`weight`]. The last one stands for those that are missing.
 /// The best one alone would not tell how hard a query is: it may be a copy of a picture that has no other neighbours.
 pub(crate) fn closeness(mut scores: impl Iterator<Item = f32>, share: f32) -> f32 {
-    let (mut score, mut sum, mut all) = (-1.0, 0.0, 0.0);
+    let mut score = -1.0;
+    let mut sum = 0.0;
+    let mut all = 0.0;
     for weight in (0..K).map(|rank| weight(rank, K, share)) {
         score = scores.next().unwrap_or(score);
         (sum, all) = (sum + weight * score, all + weight);

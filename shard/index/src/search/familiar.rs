@@ -46,7 +46,8 @@ impl Familiar {
     /// At most `count` queries of this kind that are about three things at once. Such ones would be admitted, but their hits are
     /// scattered, so that they need more effort.
     pub(crate) fn sums(&self, count: usize) -> Vec<Vec<f32>> {
-        let (all, dimension) = (&self.queries, self.queries.first().map_or(0, Vec::len));
+        let all = &self.queries;
+        let dimension = self.queries.first().map_or(0, Vec::len);
         let mean_of = |at: usize| all.iter().map(|query| query[at]).sum::<f32>() / all.len() as f32;
         let mean = Vec::from_iter((0..dimension).map(mean_of));
         // What all have in common keeps its weight.

@@ -16,10 +16,8 @@ pub(super) fn pursue(walk: &mut Walk, width: usize, rows: &Rows, (probe, query):
     let [mut best, ref others @ ..] = walk.best(K)[..] else {
         return;
     };
-    let (of_best, others) = (
-        rows.codec.query_of_row(&rows.row(best as usize)),
-        others.iter().map(|row| rows.row(*row as usize)),
-    );
+    let of_best = rows.codec.query_of_row(&rows.row(best as usize));
+    let others = others.iter().map(|row| rows.row(*row as usize));
     // A query for one thing lies among its hits, so that hardly any of these is nearer to the best one than to the query.
     if others.filter(|row| of_best.rough(row) > query.rough(row)).count() <= 1 {
         return;

@@ -47,7 +47,8 @@ impl<'a> Target<'a> {
                 .options
                 .allowed
                 .map_or(range.len(), |allowed| (count(allowed) * per_key) as usize);
-            let (way, brought) = (Way::Undecided, Vec::new());
+            let way = Way::Undecided;
+            let brought = Vec::new();
             Some(Source {
                 target: self,
                 range,
@@ -183,7 +184,8 @@ impl<'a> Source<'a> {
 
     fn is_for_walk(&self, search: &Search, width: usize) -> bool {
         // Without a least size, which is for tests, graphs are walked wherever possible.
-        let (exact_below, has_graph) = (search.config.exact_below, self.range.end == self.target.graph.rows());
+        let exact_below = search.config.exact_below;
+        let has_graph = self.range.end == self.target.graph.rows();
         let cost = width.saturating_mul(SCANNED_PER_WALKED.min(exact_below).max(1));
         has_graph && search.options.accuracy < SearchOptions::EXACT && self.allowed >= cost.max(exact_below)
     }
@@ -235,7 +237,8 @@ impl<'a> Source<'a> {
                 query.rough(row)
             }
         };
-        let (mut best, mut worst) = (Vec::new(), None);
+        let mut best = Vec::new();
+        let mut worst = None;
         let mut compare = |batch: &mut Vec<usize>| {
             for (at, row) in batch.iter().enumerate() {
                 batch
@@ -252,7 +255,8 @@ impl<'a> Source<'a> {
                 worst = best.iter().copied().min();
             }
         };
-        let (mut finder, mut batch) = (rows.finder(), Vec::with_capacity(BATCH));
+        let mut finder = rows.finder();
+        let mut batch = Vec::with_capacity(BATCH);
         let mut add = |more: Range<usize>| {
             batch.extend(more);
             if batch.len() >= BATCH {

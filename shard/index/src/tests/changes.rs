@@ -105,7 +105,8 @@ fn nothing_is_lost_or_linked_again_by_the_change_to_codes_and_back() {
         segment_rows: 1_500,
         ..IndexConfig::new(200)
     };
-    let (all, lives) = (Indexed::empty(&vectors, config), |i: usize| i % 500 != 249);
+    let all = Indexed::empty(&vectors, config);
+    let lives = |i: usize| i % 500 != 249;
     for i in 0..vectors.len() {
         all.insert(i);
         if i % 500 == 499 {
@@ -162,7 +163,8 @@ fn a_checkpoint_restores_graph_builder_and_measurement() {
     };
     assert!(all.tune(GOAL) && !all.tune(GOAL));
     (400..500).for_each(|i| all.insert(i));
-    let ((bytes, exported), back) = (all.exported(), all.restored());
+    let (bytes, exported) = all.exported();
+    let back = all.restored();
     assert_eq!(
         exported,
         Exported {
@@ -195,7 +197,8 @@ fn a_checkpoint_restores_graph_builder_and_measurement() {
 /// An index that loads in spite of damage can be searched and extended.
 #[test]
 fn damaged_checkpoints_are_refused_or_usable() {
-    let (vectors, seed) = (vectors(200), rand::random());
+    let vectors = vectors(200);
+    let seed = rand::random();
     println!("seed {seed}");
     let rng = &mut SmallRng::seed_from_u64(seed);
     for codes_above_bytes in [0, usize::MAX] {
@@ -204,9 +207,11 @@ fn damaged_checkpoints_are_refused_or_usable() {
             codes_above_bytes,
             ..IndexConfig::new(DIMENSION)
         };
-        let (bytes, mut refused) = (Indexed::of(&vectors, config.clone()).exported().0, 0);
+        let bytes = Indexed::of(&vectors, config.clone()).exported().0;
+        let mut refused = 0;
         for _ in 0..600 {
-            let (mut bad, at) = (bytes.clone(), rng.random_range(0..bytes.len()));
+            let mut bad = bytes.clone();
+            let at = rng.random_range(0..bytes.len());
             bad[at..]
                 .iter_mut()
                 .take(rng.random_range(1..5))
@@ -228,7 +233,8 @@ fn damaged_checkpoints_are_refused_or_usable() {
 
 #[test]
 fn invalid_vectors_and_configurations_are_refused() {
-    let (vectors, good) = (vectors(10), IndexConfig::new(DIMENSION));
+    let vectors = vectors(10);
+    let good = IndexConfig::new(DIMENSION);
     let Indexed { index, .. } = Indexed::of(&vectors, good.clone());
     index.insert(1 << 40, [f32::NAN; DIMENSION]);
     index.insert(1 << 40, [1.0; 3]);

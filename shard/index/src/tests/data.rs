@@ -32,10 +32,12 @@ pub(crate) fn overlapping(rng: &mut SmallRng, count: usize, dimension: usize, cl
             .map(|_| (0..dimension).map(|_| normal(rng)).collect())
             .collect()
     };
-    let (centres, shared): (Vec<Vec<f32>>, Vec<Vec<f32>>) = (rows(clusters), rows(RANK));
+    let centres: Vec<Vec<f32>> = rows(clusters);
+    let shared: Vec<Vec<f32>> = rows(RANK);
     let own: Vec<Vec<f32>> = rows(clusters * RANK);
     let point = |i: usize| {
-        let (cluster, spread) = (i % clusters, 2.0 / (2.0 * RANK as f32).sqrt());
+        let cluster = i % clusters;
+        let spread = 2.0 / (2.0 * RANK as f32).sqrt();
         let mut row: Vec<f32> = centres[cluster].iter().map(|x| x + 0.2 * normal(rng)).collect();
         for direction in own[cluster * RANK..][..RANK].iter().chain(&shared) {
             let by = spread * normal(rng) / 2f32.sqrt();
@@ -48,10 +50,8 @@ pub(crate) fn overlapping(rng: &mut SmallRng, count: usize, dimension: usize, cl
 
 /// `count` frames of some `scenes` that take turns, each about `apart` from its scene.
 pub(crate) fn frames(rng: &mut SmallRng, count: usize, dimension: usize, scenes: usize, apart: f32) -> Vec<Vec<f32>> {
-    let (scenes, noise) = (
-        clustered(rng, scenes, dimension, scenes),
-        apart / (2.0 * dimension as f32).sqrt(),
-    );
+    let scenes = clustered(rng, scenes, dimension, scenes);
+    let noise = apart / (2.0 * dimension as f32).sqrt();
     (0..count)
         .map(|i| {
             of_unit_length(
@@ -71,7 +71,8 @@ pub(crate) fn far(rng: &mut SmallRng, count: usize, dimension: usize) -> Vec<Vec
 
 /// `each` unit vectors of one subject after the other. Subjects share a direction, and some are much denser than others.
 pub(crate) fn subjects(rng: &mut SmallRng, subjects: usize, each: usize, dimension: usize) -> Vec<Vec<f32>> {
-    let (centres, mut all) = (far(rng, subjects + 1, dimension), Vec::new());
+    let centres = far(rng, subjects + 1, dimension);
+    let mut all = Vec::new();
     for centre in &centres[1..] {
         let spread = rng.random_range(0.25..1.1) / (2.0 * dimension as f32).sqrt();
         let mut point = || {

@@ -17,15 +17,15 @@ fn sum(a: &[f32], by: f32, b: &[f32]) -> Vec<f32> {
 #[test]
 fn an_index_learns_the_effort_for_far_queries_from_those_that_it_gets() {
     let rng = &mut SmallRng::seed_from_u64(13);
-    let (vectors, words) = (overlapping(rng, 6_000, 256, 100), far(rng, 800, 256));
+    let vectors = overlapping(rng, 6_000, 256, 100);
+    let words = far(rng, 800, 256);
     let all = Indexed::of(&vectors, sparse(of_codes(256)));
     assert!(all.tune(GOAL));
-    let (before, first) = (all.index.efforts(), all.recall(&words[..400], &SearchOptions::new(10)));
+    let before = all.index.efforts();
+    let first = all.recall(&words[..400], &SearchOptions::new(10));
     assert!(all.tune(GOAL) && !all.tune(GOAL) && all.index.efforts().near == before.near);
-    let (recall, reported) = (
-        all.recall(&words[400..], &SearchOptions::new(10)),
-        all.index.recall().unwrap(),
-    );
+    let recall = all.recall(&words[400..], &SearchOptions::new(10));
+    let reported = all.index.recall().unwrap();
     assert!(
         first >= 0.94 && recall >= 0.96 && (recall - reported).abs() < 0.015,
         "{first}, {recall}, {reported}"
@@ -35,9 +35,11 @@ fn an_index_learns_the_effort_for_far_queries_from_those_that_it_gets() {
 #[test]
 fn far_queries_that_are_like_each_other_get_less_effort_once_they_are_measured_and_others_keep_theirs() {
     let rng = &mut SmallRng::seed_from_u64(26);
-    let (vectors, noise) = (overlapping(rng, 8_000, 256, 60), frames(rng, 600, 256, 10, 0.8));
+    let vectors = overlapping(rng, 8_000, 256, 60);
+    let noise = frames(rng, 600, 256, 10, 0.8);
     let word = |i: usize| sum(&vectors[i], 1.7, &noise[i]);
-    let (words, others) = (Vec::from_iter((0..600).map(word)), far(rng, 60, 256));
+    let words = Vec::from_iter((0..600).map(word));
+    let others = far(rng, 60, 256);
     let all = Indexed::of(
         &vectors,
         IndexConfig {
@@ -51,10 +53,8 @@ fn far_queries_that_are_like_each_other_get_less_effort_once_they_are_measured_a
     let before = [work(&words[300..]), work(&others)];
     words[..300].iter().for_each(|query| drop(all.search(query, 10)));
     assert!(all.tune(GOAL));
-    let (after, recall) = (
-        [work(&words[300..]), work(&others)],
-        all.recall(&words[300..], &SearchOptions::new(10)),
-    );
+    let after = [work(&words[300..]), work(&others)];
+    let recall = all.recall(&words[300..], &SearchOptions::new(10));
     assert!(
         4 * after[0] < 3 * before[0] && after[1] == before[1] && recall >= 0.96,
         "{before:?}, {after:?}, {recall}"
@@ -134,7 +134,8 @@ fn a_walk_that_has_found_two_pictures_of_a_sum_still_looks_for_the_third() {
 #[test]
 fn copies_of_a_picture_without_other_neighbours_do_not_make_it_look_easy() {
     let rng = &mut SmallRng::seed_from_u64(25);
-    let (lone, noise) = (far(rng, 100, 64), far(rng, 100, 64));
+    let lone = far(rng, 100, 64);
+    let noise = far(rng, 100, 64);
     let vectors = [&frames(rng, 9_000, 64, 300, 0.6)[..], &lone, &lone[..50]].concat();
     let all = Indexed::of(
         &vectors,
@@ -167,9 +168,11 @@ fn copies_of_a_picture_without_other_neighbours_do_not_make_it_look_easy() {
 #[test]
 fn easy_words_lower_the_effort_neither_for_words_without_a_match_nor_under_a_filter_that_forbids_theirs() {
     let rng = &mut SmallRng::seed_from_u64(27);
-    let (mut vectors, gap) = (overlapping(rng, 8_700, 256, 80), far(rng, 1, 256).remove(0));
+    let mut vectors = overlapping(rng, 8_700, 256, 80);
+    let gap = far(rng, 1, 256).remove(0);
     let words = |contents: Vec<Vec<f32>>| Vec::from_iter(contents.iter().map(|content| sum(content, 1.5, &gap)));
-    let (easy, hard) = (words(vectors.split_off(8_000)), words(far(rng, 200, 256)));
+    let easy = words(vectors.split_off(8_000));
+    let hard = words(far(rng, 200, 256));
     let all = Indexed::of(
         &vectors,
         IndexConfig {
@@ -193,15 +196,12 @@ fn easy_words_lower_the_effort_neither_for_words_without_a_match_nor_under_a_fil
     ];
     assert!(recalls.iter().all(|recall| *recall >= 0.96), "{recalls:?}");
     // The margin of the easy ones must not pay for the hard ones as well.
-    let (all, mixed) = (all.restored(), |from: usize| {
-        [&easy[3 * from..][..200], &hard[from..][..100]].concat()
-    });
+    let all = all.restored();
+    let mixed = |from: usize| [&easy[3 * from..][..200], &hard[from..][..100]].concat();
     mixed(0).iter().for_each(|query| drop(all.search(query, 10)));
     assert!(all.tune(GOAL));
-    let (recall, reported) = (
-        all.recall(&mixed(100), &SearchOptions::new(10)),
-        all.index.recall().unwrap(),
-    );
+    let recall = all.recall(&mixed(100), &SearchOptions::new(10));
+    let reported = all.index.recall().unwrap();
     assert!(
         recall >= 0.96 && (recall - reported).abs() < 0.015,
         "{recall}, {reported}"
@@ -216,7 +216,8 @@ fn words_for_one_subject_do_not_lower_the_effort_for_words_for_two() {
             .into_iter()
             .map(|own| [own, vec![0.0]].concat()),
     );
-    let (contents, gap) = (vectors.split_off(8_000), [vec![0.0; 255], vec![1.0]].concat());
+    let contents = vectors.split_off(8_000);
+    let gap = [vec![0.0; 255], vec![1.0]].concat();
     // With less of the gap, those for two are as close to their hits.
     let one = Vec::from_iter((0..300).map(|i| sum(&contents[i], 1.5 + i as f32 / 200.0, &gap)));
     let two = Vec::from_iter((300..450).map(|i| sum(&sum(&contents[i], 1.0, &contents[i + 150 - i % 3]), 1.7, &gap)));
@@ -238,7 +239,8 @@ fn words_for_one_subject_do_not_lower_the_effort_for_words_for_two() {
 #[test]
 fn queries_that_are_only_just_far_reach_the_goal_without_making_the_other_far_ones_dearer() {
     let rng = &mut SmallRng::seed_from_u64(28);
-    let (vectors, noise) = (subjects(rng, 100, 50, 64), far(rng, 400, 64));
+    let vectors = subjects(rng, 100, 50, 64);
+    let noise = far(rng, 400, 64);
     let queries =
         Vec::from_iter((0..400).map(|i| sum(&sum(&vectors[i * 12], 1.0, &vectors[i * 7_919 % 5_000]), 0.9, &noise[i])));
     let all = Indexed::of(
@@ -258,15 +260,13 @@ fn queries_that_are_only_just_far_reach_the_goal_without_making_the_other_far_on
         unrelated: -1.0,
         ..all.index.efforts()
     };
-    let (tuned, config, mut bytes) = (
-        Tuned {
-            efforts,
-            share: 1.0,
-            recalls: [0.97, 0.0],
-        },
-        all.index.config(),
-        Vec::new(),
-    );
+    let tuned = Tuned {
+        efforts,
+        share: 1.0,
+        recalls: [0.97, 0.0],
+    };
+    let config = all.index.config();
+    let mut bytes = Vec::new();
     checkpoint::write(&all.index.segments(), config, (tuned, 0), &mut bytes).unwrap();
     let all = Indexed {
         index: LiveIndex::restore(config.clone(), &bytes[..]).unwrap(),
@@ -275,10 +275,8 @@ fn queries_that_are_only_just_far_reach_the_goal_without_making_the_other_far_on
     let first = all.recall(&queries[..200], &SearchOptions::new(10));
     assert!(all.tune(GOAL));
     let all = all.restored();
-    let (recall, after) = (
-        all.recall(&queries[200..], &SearchOptions::new(10)),
-        all.index.efforts(),
-    );
+    let recall = all.recall(&queries[200..], &SearchOptions::new(10));
+    let after = all.index.efforts();
     assert!(
         first < 0.95 && recall >= 0.96 && after.far == efforts.far,
         "{first}, {recall}, {after:?}"

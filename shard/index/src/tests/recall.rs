@@ -29,10 +29,8 @@ fn check_goal(config: &IndexConfig, goal: Goal) {
         let (base, queries) = vectors.split_at(6_000);
         let all = Indexed::of(base, sparse(config.clone()));
         assert!(all.index.recall().is_none() && all.tune(goal));
-        let (recall, reported) = (
-            all.recall(queries, &SearchOptions::new(10)),
-            all.index.recall().unwrap(),
-        );
+        let recall = all.recall(queries, &SearchOptions::new(10));
+        let reported = all.index.recall().unwrap();
         assert!(
             recall >= goal.recall - 0.012 && (recall - reported).abs() < 0.015,
             "{kind}: {recall}, {reported}"
@@ -77,10 +75,8 @@ fn easy_frames_and_copies_do_not_hide_the_misses_of_new_pictures() {
         assert!(all.tune(GOAL));
         let first = all.recall(&far(rng, 300, 64), &SearchOptions::new(10));
         all.tune(GOAL);
-        let (recall, reported) = (
-            all.recall(&far(rng, 300, 64), &SearchOptions::new(10)),
-            all.index.recall().unwrap(),
-        );
+        let recall = all.recall(&far(rng, 300, 64), &SearchOptions::new(10));
+        let reported = all.index.recall().unwrap();
         assert!(first >= 0.95 && recall >= 0.955, "{scenes}: {first}, {recall}");
         assert!(reported < recall + 0.015, "{scenes}: {recall}, {reported}");
     }
@@ -102,10 +98,8 @@ fn only_walks_in_the_wrong_cluster_get_more_effort_and_only_if_each_segment_has_
             },
         );
         assert!(all.tune(GOAL));
-        let (efforts, recall) = (
-            all.restored().index.efforts(),
-            all.recall(&queries, &SearchOptions::new(10)),
-        );
+        let efforts = all.restored().index.efforts();
+        let recall = all.recall(&queries, &SearchOptions::new(10));
         assert!(
             (efforts.astray > 0.0) == is_mixed && recall >= 0.96,
             "{efforts:?}, {recall}"
@@ -141,7 +135,8 @@ fn recall_does_not_fall_while_an_index_grows_between_two_measurements() {
 #[test]
 fn what_is_removed_during_a_measurement_is_not_missed() {
     let vectors = far(&mut SmallRng::seed_from_u64(17), 3_000, 32);
-    let (all, mut calls) = (Indexed::of(&vectors, sparse(IndexConfig::new(32))), 0..);
+    let all = Indexed::of(&vectors, sparse(IndexConfig::new(32)));
+    let mut calls = 0..;
     let remove = || calls.next().inspect(|call| all.index.remove(key(*call))).is_some();
     assert!(all.index.tune(GOAL, true, &all.stored(), remove).unwrap());
     assert!(all.index.recall() > Some(GOAL.recall), "{:?}", all.index.recall());
@@ -215,7 +210,8 @@ fn thousands_of_alike_images_just_behind_the_hits_hide_none_and_an_exact_search_
                 },
             )
         };
-        let (usual, exact) = (recall(1.0), recall(SearchOptions::EXACT));
+        let usual = recall(1.0);
+        let exact = recall(SearchOptions::EXACT);
         assert!(usual >= 0.98 && exact == 1.0, "{usual}, {exact}");
     }
 }
@@ -224,7 +220,8 @@ fn thousands_of_alike_images_just_behind_the_hits_hide_none_and_an_exact_search_
 #[test]
 fn later_and_rebuilt_segments_find_as_much_as_the_first() {
     let rng = &mut SmallRng::seed_from_u64(24);
-    let (scene, others) = (frames(rng, 820, 256, 1, 0.1), far(rng, 800, 256));
+    let scene = frames(rng, 820, 256, 1, 0.1);
+    let others = far(rng, 800, 256);
     let vectors = Vec::from_iter(
         scene[20..]
             .iter()
@@ -263,7 +260,8 @@ fn later_and_rebuilt_segments_find_as_much_as_the_first() {
 #[ignore = "slow: builds a graph of 29,000 vectors"]
 fn new_frames_of_a_dense_scene_count_in_the_reported_recall() {
     let rng = &mut SmallRng::seed_from_u64(23);
-    let (mut scene, mut others) = (frames(rng, 13_040, 32, 1, 0.01), clustered(rng, 16_080, 32, 30));
+    let mut scene = frames(rng, 13_040, 32, 1, 0.01);
+    let mut others = clustered(rng, 16_080, 32, 30);
     let queries = Vec::from_iter((0..120).filter_map(|i| if i % 3 == 0 { scene.pop() } else { others.pop() }));
     let vectors = [others, scene].concat();
     let all = Indexed::of(
@@ -276,10 +274,8 @@ fn new_frames_of_a_dense_scene_count_in_the_reported_recall() {
     assert!(all.tune(GOAL));
     queries.iter().for_each(|query| drop(all.search(query, 10)));
     assert!(all.tune(GOAL));
-    let (recall, reported) = (
-        all.recall(&queries, &SearchOptions::new(10)),
-        all.index.recall().unwrap(),
-    );
+    let recall = all.recall(&queries, &SearchOptions::new(10));
+    let reported = all.index.recall().unwrap();
     // Frames need so many reads that it tries only few queries.
     assert!(
         recall < 0.93 && (reported - recall).abs() < 0.05,

@@ -80,14 +80,15 @@ fn work(all: &Indexed, model: &Model, rng: &mut SmallRng, rebuilds: &mut usize) 
 
 fn run(seed: u64, config: IndexConfig) {
     let rng = &mut SmallRng::seed_from_u64(seed);
-    let (vectors, model, is_done) = (
-        clustered(rng, COUNT, DIMENSION, 40),
-        Model::default(),
-        AtomicBool::new(false),
-    );
-    let (all, mut rebuilds) = (Indexed::empty(&vectors, config), 0);
+    let vectors = clustered(rng, COUNT, DIMENSION, 40);
+    let model = Model::default();
+    let is_done = AtomicBool::new(false);
+    let all = Indexed::empty(&vectors, config);
+    let mut rebuilds = 0;
     std::thread::scope(|scope| {
-        let (all, model, is_done) = (&all, &model, &is_done);
+        let all = &all;
+        let model = &model;
+        let is_done = &is_done;
         for mut rng in (1..=4).map(|n| SmallRng::seed_from_u64(seed ^ n)) {
             scope.spawn(move || {
                 (0..)

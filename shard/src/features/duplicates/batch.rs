@@ -194,12 +194,15 @@ pub(super) async fn read_last(finder: &Finder<'_>, ids: &mut Vec<String>) -> Res
 pub(super) async fn entries(finder: &Finder<'_>, found: Vec<GroupImage>) -> Result<Vec<Entry>, ApiError> {
     // Only the identity of an image without a picture needs its embedding.
     let (mut found, bare): (Vec<_>, Vec<_>) = found.into_iter().partition(|image| !image.content_digest.is_empty());
-    let (field, ids) = (finder.field(), bare.into_iter().map(|image| image.id).collect());
+    let field = finder.field();
+    let ids = bare.into_iter().map(|image| image.id).collect();
     found.extend(finder.collection.get(ids, &[&FIELDS[..], &[field]].concat()).await?);
     let entry = move |image: GroupImage| {
-        let (Subject { identity, .. }, GroupImage { id, etag, values, .. }) = (Subject::of(&image, field), image);
+        let Subject { identity, .. } = Subject::of(&image, field);
+        let GroupImage { id, etag, values, .. } = image;
         let quality = FileQuality::new(&id, &values::attributes_value(&values, FILE).attributes);
-        let (mut matches, mut state) = (state::read_matches(&values), state::read(&values));
+        let mut matches = state::read_matches(&values);
+        let mut state = state::read(&values);
         // Only a forged backup has more, which would take far more memory than bytes.
         matches.matches.truncate(4 * MAX_COPIES);
         state.separations.truncate(MAX_SEPARATIONS);

@@ -24,9 +24,11 @@ pub(crate) async fn store(
     changes: Vec<DuplicateChange>,
     deadline: Deadline,
 ) -> Result<u64, ApiError> {
-    let (changes, uid) = (Arc::new(changes), header.collection_uid);
+    let changes = Arc::new(changes);
+    let uid = header.collection_uid;
     loop {
-        let (images, changes) = (shard.state.clone(), changes.clone());
+        let images = shard.state.clone();
+        let changes = changes.clone();
         let records = node.compute(node.accounts.client_of(uid), move || {
             let snapshot = images.snapshot_of(uid)?;
             changes

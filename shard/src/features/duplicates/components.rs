@@ -57,7 +57,8 @@ impl Components {
         let picture = self.position(&image.identity);
         for found in image.matches.matches.iter().filter(|found| found.relation.is_some()) {
             let other = self.position(&found.identity);
-            let (own, other) = (self.root(picture), self.root(other));
+            let own = self.root(picture);
+            let other = self.root(other);
             self.pictures[own.max(other)].parent = own.min(other);
             self.name(&found.id);
         }
@@ -102,7 +103,8 @@ impl Components {
             .filter_map(|(id, image)| Some((id, image?)));
         let mut images: Vec<_> = added.map(|(id, image)| (self.root(image.picture), id, image)).collect();
         images.sort_unstable_by_key(|(root, ..)| *root);
-        let (mut batches, mut open) = (Vec::new(), Members::default());
+        let mut batches = Vec::new();
+        let mut open = Members::default();
         for component in images.chunk_by_mut(|a, b| a.0 == b.0) {
             if matches!(component, [(.., only)] if !only.is_in_group) {
                 continue;

@@ -167,7 +167,9 @@ impl<'a> Finder<'a> {
     /// Adds the matches of each subject to `all`, in the form that a job stores. After an error, `all` has the matches of the subjects before the one that failed.
     pub(crate) async fn matches(&self, subjects: Vec<Subject>, all: &mut Vec<Matches>) -> Result<(), ApiError> {
         // Identical images have the same matches.
-        let (mut positions, mut different, mut wanted) = (HashMap::new(), Vec::new(), Vec::new());
+        let mut positions = HashMap::new();
+        let mut different = Vec::new();
+        let mut wanted = Vec::new();
         for subject in subjects {
             let key = (
                 subject.identity,
@@ -179,7 +181,8 @@ impl<'a> Finder<'a> {
                 different.len() - 1
             }));
         }
-        let (mut findings, mut known) = (self.find(&mut different).await?, Vec::new());
+        let mut findings = self.find(&mut different).await?;
+        let mut known = Vec::new();
         for position in wanted {
             if position == known.len() {
                 let next = findings.try_next().await?;
@@ -253,7 +256,9 @@ impl<'a> Finder<'a> {
             ..
         } = self.collection;
         let vector_space_id = space_id.to_owned();
-        let (picture, client, background) = (thumbnail.clone(), self.collection.tenant(), purpose == Purpose::Job);
+        let picture = thumbnail.clone();
+        let client = self.collection.tenant();
+        let background = purpose == Purpose::Job;
         match node
             .encode_anywhere(
                 EncodePictureRequest {
@@ -273,7 +278,8 @@ impl<'a> Finder<'a> {
     }
 
     async fn find_one(&self, subject: &Subject, hits: Vec<GroupHit>) -> Result<(Identity, Findings), ApiError> {
-        let (mut findings, is_full) = (Findings::default(), hits.len() == HITS);
+        let mut findings = Findings::default();
+        let is_full = hits.len() == HITS;
         findings.lacks_input = subject.thumbnail.is_empty() || subject.embedding.is_empty();
         let lowest = hits.last().map_or(0.0, |hit| hit.score);
         let has_ended = self.go_through(subject, hits, &mut findings).await?;
@@ -290,7 +296,8 @@ impl<'a> Finder<'a> {
             self.go_through(subject, more, &mut findings).await?;
         }
         findings.found.sort_by(|a, b| {
-            let (x, y) = (&a.comparison, &b.comparison);
+            let x = &a.comparison;
+            let y = &b.comparison;
             let closer = x
                 .relation
                 .kind

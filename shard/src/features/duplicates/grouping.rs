@@ -75,7 +75,8 @@ impl Graph {
             .keys()
             .map(|identity| (*identity, Picture::default()))
             .collect();
-        let (mut relations, mut marks) = (HashMap::new(), HashMap::<_, Marks>::new());
+        let mut relations = HashMap::new();
+        let mut marks = HashMap::<_, Marks>::new();
         for image in &mut images {
             for found in std::mem::take(&mut image.matches).matches {
                 let other = Identity::try_from(&found.identity[..])
@@ -117,7 +118,8 @@ impl Graph {
 
     /// How one image relates to another; `None` if they are unrelated, or that is not known.
     pub(super) fn relation(&self, of: usize, to: usize) -> Option<Relation> {
-        let (of, to) = (self.images[of].identity, self.images[to].identity);
+        let of = self.images[of].identity;
+        let to = self.images[to].identity;
         if of == to {
             Some(identical())
         } else {
@@ -163,8 +165,11 @@ impl Graph {
             groups.representatives[*at].is_none()
                 && (*at > representative || *at < representative && !is_wanted(DuplicateKind::Identical))
         };
-        let (mut seen, mut waiting) = (HashSet::from([own]), VecDeque::from([own]));
-        let (mut members, mut joining, mut in_doubt) = (vec![representative], Vec::new(), Vec::new());
+        let mut seen = HashSet::from([own]);
+        let mut waiting = VecDeque::from([own]);
+        let mut members = vec![representative];
+        let mut joining = Vec::new();
+        let mut in_doubt = Vec::new();
         while let Some(identity) = waiting.pop_front() {
             let picture = &self.pictures[&identity];
             let size = members.len();
@@ -174,10 +179,8 @@ impl Graph {
                     .iter()
                     .filter(|at| **at != representative && groups.representatives[**at] == Some(representative)),
             );
-            let (mut free, is_member) = (
-                picture.images.iter().copied().filter(is_free).peekable(),
-                members.len() > size,
-            );
+            let mut free = picture.images.iter().copied().filter(is_free).peekable();
+            let is_member = members.len() > size;
             let kind = match self.relations.get(&pair(identity, own)) {
                 _ if identity == own => Some(DuplicateKind::Identical),
                 Some(relation) => relation

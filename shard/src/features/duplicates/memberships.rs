@@ -12,7 +12,9 @@ use super::grouping::{Entry, Graph, pair};
 /// if its group has one that stands in for it.
 pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<DuplicateChange> {
     let memberships = memberships(graph, representatives);
-    let (mut shown, mut best_shown, mut unseen) = (HashSet::new(), HashMap::new(), HashSet::new());
+    let mut shown = HashSet::new();
+    let mut best_shown = HashMap::new();
+    let mut unseen = HashSet::new();
     let old_group = |image: &Entry| image.state.membership.as_ref().map(|old| old.group_id.clone());
     for ((image, representative), own) in graph.images.iter().zip(representatives).zip(&memberships) {
         let (Some(group), Some(own), decision) = (*representative, own, image.state.decision()) else {
@@ -78,10 +80,12 @@ fn picture(image: &Entry) -> i64 {
 }
 
 fn memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Option<Membership>> {
-    let (mut seen, mut kinds) = (HashSet::new(), HashMap::<_, BTreeSet<_>>::new());
+    let mut seen = HashSet::new();
+    let mut kinds = HashMap::<_, BTreeSet<_>>::new();
     let of = |(at, image): (usize, &Entry)| {
         let representative = representatives[at]?;
-        let (Entry { id, identity, .. }, picture) = (&graph.images[representative], picture(image));
+        let Entry { id, identity, .. } = &graph.images[representative];
+        let picture = picture(image);
         let mut plain = Vec::from_iter(
             graph
                 .plain_copies(at)
@@ -101,10 +105,8 @@ fn memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Option<M
                 ..Membership::default()
             });
         }
-        let (relation, is_twin) = (
-            graph.relation(at, representative)?,
-            !seen.insert((image.identity, representative)),
-        );
+        let relation = graph.relation(at, representative)?;
+        let is_twin = !seen.insert((image.identity, representative));
         kinds.entry(representative).or_default().insert(if is_twin {
             DuplicateKind::Identical.into()
         } else {

@@ -62,7 +62,8 @@ impl Regrouping {
 
     /// Does the next piece of the work. After an error, that piece is still to do.
     pub(crate) async fn advance(&mut self, finder: &Finder<'_>) -> Result<(), ApiError> {
-        let (Self { stage, components }, now) = (self, finder.collection.groups());
+        let Self { stage, components } = self;
+        let now = finder.collection.groups();
         match stage {
             Stage::New => *stage = Stage::Listing(now.into_iter().cloned().collect(), Bytes::new()),
             Stage::Listing(groups, after) if let Some(old) = groups.last() => {
@@ -74,7 +75,8 @@ impl Regrouping {
                     *stage = Stage::New;
                     return Ok(());
                 };
-                let (filter, count) = (Some(any_of([MATCHED, GROUP].map(exists))), 4 * PAGE as u32);
+                let filter = Some(any_of([MATCHED, GROUP].map(exists)));
+                let count = 4 * PAGE as u32;
                 let request = ListGroupRequest {
                     filter,
                     count,

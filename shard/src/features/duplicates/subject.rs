@@ -43,10 +43,8 @@ impl Subject {
         let embedding = values::whole_embedding(values, field)
             .map(|whole| to_bytes(&whole))
             .unwrap_or_default();
-        let (thumbnail, mut shot) = (
-            values.get(&THUMBNAIL).cloned().unwrap_or_default(),
-            values::attributes_value(values, FILE).attributes,
-        );
+        let thumbnail = values.get(&THUMBNAIL).cloned().unwrap_or_default();
+        let mut shot = values::attributes_value(values, FILE).attributes;
         // Images that have neither are not identical.
         let hash = || {
             blake3::hash(if embedding.is_empty() {

@@ -19,7 +19,8 @@ const LEVELS: u32 = 6;
 /// The share of the cells that are like the ones to their right and below them, from 0 to 1.
 fn emptiness(pixels: &RgbImage) -> f64 {
     let side = (pixels.width().min(pixels.height()) / CELLS).max(1);
-    let (columns, rows) = ((pixels.width() / side) as usize, (pixels.height() / side) as usize);
+    let columns = (pixels.width() / side) as usize;
+    let rows = (pixels.height() / side) as usize;
     let mut sums = vec![vec![[0; 3]; columns]; rows];
     for (x, y, pixel) in pixels.enumerate_pixels() {
         if let Some(sum) = sums

@@ -55,7 +55,8 @@ impl Deriver for Placer {
 /// The place and the cluster of an embedding. For the `weights`, see `Projection.weights`.
 fn place(weights: &[f32], embedding: &[f32]) -> Option<([f32; 2], usize)> {
     let (projection, landmarks) = weights.split_at_checked(embedding.len() * (1 + MAP_ROWS))?;
-    let (own, mut near) = (products(projection, embedding)?, Vec::<(f32, [f32; 2], usize)>::new());
+    let own = products(projection, embedding)?;
+    let mut near = Vec::<(f32, [f32; 2], usize)>::new();
     let own_squares = dot(&own, &own);
     for [row @ .., x, y, cluster] in landmarks.as_chunks::<{ MAP_ROWS + 3 }>().0 {
         let squares = own_squares - 2.0 * dot(&own, row) + dot(row, row);

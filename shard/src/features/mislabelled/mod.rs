@@ -34,10 +34,8 @@ impl Deriver for Vote {
                 .neighbours(field, NEIGHBOURS, Some(&exists(&field.label_attribute)))
                 .await?;
             let (collection, id) = image.stored()?;
-            let (ids, schema) = (
-                near.iter().map(|hit| hit.id.clone()).chain([id.to_owned()]),
-                stored::of(&collection.header),
-            );
+            let ids = near.iter().map(|hit| hit.id.clone()).chain([id.to_owned()]);
+            let schema = stored::of(&collection.header);
             let mut labels = HashMap::new();
             for one in collection
                 .get(ids.collect(), &Vec::from_iter(stored::filterable(&schema)))

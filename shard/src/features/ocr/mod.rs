@@ -42,14 +42,13 @@ impl Deriver for Ocr {
                 );
                 ApiError::new(Reason::ModelNotReady, format!("{problem}: `omma status` says why"))
             };
-            let (reader, deadline) = (
-                image.node.models.reader(&field.model).ok_or_else(not_loaded)?,
-                image.deadline,
-            );
+            let reader = image.node.models.reader(&field.model).ok_or_else(not_loaded)?;
+            let deadline = image.deadline;
             // Before any pixels are in memory. The blocking work keeps it, even if the caller goes away.
             let mut turn = reader.acquire_permit(image.flow.client, deadline).await?;
             if field.gated && !image.thumbnail().is_empty() {
-                let (reader, thumbnail) = (reader.clone(), image.pixels().await?);
+                let reader = reader.clone();
+                let thumbnail = image.pixels().await?;
                 let seen;
                 (seen, turn) = blocking(move || (reader.has_text(&thumbnail), turn)).await;
                 if !seen? {

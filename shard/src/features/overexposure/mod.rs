@@ -18,7 +18,8 @@ const WHITE_PER_PIXEL: u64 = 10;
 
 /// From 0 to 1.
 fn overexposure(pixels: &RgbImage) -> f64 {
-    let (mut clipped, mut all) = (0, 0);
+    let mut clipped = 0;
+    let mut all = 0;
     for pixel in pixels.pixels() {
         let weight = if pixel.0.iter().all(|level| *level >= WHITE) {
             1

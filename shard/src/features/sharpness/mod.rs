@@ -20,7 +20,8 @@ const WINDOW: u64 = 2 * RADIUS as u64 + 1;
 
 /// From 0 to 1; 0 for a blank picture.
 fn sharpness(pixels: &RgbImage) -> f64 {
-    let (width, height) = (pixels.width() as usize, pixels.height() as usize);
+    let width = pixels.width() as usize;
+    let height = pixels.height() as usize;
     let grey: Vec<_> = pixels.pixels().map(|pixel| luma(pixel.0)).collect();
     let across = lost_share(height, width, |y, x| grey[y * width + x]);
     let down = lost_share(width, height, |x, y| grey[y * width + x]);
@@ -35,12 +36,14 @@ fn luma([red, green, blue]: [u8; 3]) -> u64 {
 
 /// The share of the differences between neighbours that a blur along the lines removes; `None` if there are none.
 fn lost_share(lines: usize, length: usize, grey: impl Fn(usize, usize) -> u64) -> Option<f64> {
-    let (mut all, mut lost) = (0, 0);
+    let mut all = 0;
+    let mut lost = 0;
     for line in 0..lines {
         for at in 1..length {
             let sharp = WINDOW * grey(line, at).abs_diff(grey(line, at - 1));
             // The windows of two neighbours differ only in their ends. Beyond the border, its pixel repeats.
-            let (first, last) = (at.saturating_sub(RADIUS + 1), (at + RADIUS).min(length - 1));
+            let first = at.saturating_sub(RADIUS + 1);
+            let last = (at + RADIUS).min(length - 1);
             let blurred = grey(line, last).abs_diff(grey(line, first));
             all += sharp;
             lost += sharp.saturating_sub(blurred);

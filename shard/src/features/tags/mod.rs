@@ -19,10 +19,8 @@ impl Deriver for Tagger {
 
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
         Box::pin(async move {
-            let (projection, embedding) = (
-                field.projection.clone().unwrap_or_default(),
-                image.input_embedding(field)?,
-            );
+            let projection = field.projection.clone().unwrap_or_default();
+            let embedding = image.input_embedding(field)?;
             let weights = image.node.models.projections.get(&projection).await?;
             let scores = image
                 .node

@@ -26,7 +26,8 @@ fn only_a_file_with_the_same_size_and_time_is_known() {
         journal: Journal::open(Some(&file)),
         ..Default::default()
     };
-    let (digest, future) = (blake3::hash(b"1"), u64::MAX / 2);
+    let digest = blake3::hash(b"1");
+    let future = u64::MAX / 2;
     record.take(&mut Tally {
         indexed: vec![
             indexed("a b.jpg", 7),

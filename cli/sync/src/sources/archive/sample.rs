@@ -79,7 +79,8 @@ impl<'a> Sample<'a> {
 
     /// Returns why the member is left out, if it is.
     fn read(&mut self, name: &str, id: &str, mut content: impl Read) -> io::Result<Option<LeftOutReason>> {
-        let (path, mut bytes) = (Path::new(name), Vec::new());
+        let path = Path::new(name);
+        let mut bytes = Vec::new();
         let extension = extension(path);
         if self.sidecars.contains_key(path) {
             return Ok(None);
@@ -117,10 +118,8 @@ impl<'a> Sample<'a> {
 
     /// Hands on the pictures so far.
     pub(super) fn finish(&mut self) -> io::Result<()> {
-        let (pictures, descriptions) = (
-            std::mem::take(&mut self.pictures),
-            std::mem::take(&mut self.descriptions),
-        );
+        let pictures = std::mem::take(&mut self.pictures);
+        let descriptions = std::mem::take(&mut self.descriptions);
         let is_about = |stem: &Path, name: &str| Path::new(name) == stem || Path::new(name).with_extension("") == stem;
         // One with the whole name of a picture is only about that one.
         let is_common: Vec<_> = descriptions
@@ -155,7 +154,8 @@ impl<'a> Sample<'a> {
 
 /// The attributes in a file with this extension.
 fn describe(extension: &str, text: &str) -> Attributes {
-    let (text, mut listed) = (text.trim(), 0);
+    let text = text.trim();
+    let mut listed = 0;
     let named = match extension {
         "txt" => Map::from_iter([("caption".to_owned(), text.into())]),
         "cls" => Map::from_iter([("class".to_owned(), text.parse::<i64>().map_or(text.into(), Value::from))]),

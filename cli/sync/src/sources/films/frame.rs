@@ -79,7 +79,8 @@ impl RawFrame {
     }
 
     pub(super) fn signature(&self) -> FrameSignature {
-        let (width, height) = (self.width as usize, self.height as usize);
+        let width = self.width as usize;
+        let height = self.height as usize;
         let mut sums = [([0u32; 3], 0u32); CELLS * CELLS];
         // Every second row and column is enough.
         for (y, row) in self.pixels.chunks_exact(width * 3).enumerate().step_by(2) {

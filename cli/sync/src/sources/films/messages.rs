@@ -25,10 +25,13 @@ pub(super) struct Messages {
 
 impl Messages {
     pub(super) fn of(log: ChildStderr) -> Self {
-        let ((sender, times), facts) = (mpsc::unbounded_channel(), Arc::<Mutex<FileMetadata>>::default());
+        let (sender, times) = mpsc::unbounded_channel();
+        let facts = Arc::<Mutex<FileMetadata>>::default();
         let known = Arc::clone(&facts);
         let reading = tokio::spawn(async move {
-            let (mut log, mut line, mut first_error) = (BufReader::new(log), Vec::new(), None);
+            let mut log = BufReader::new(log);
+            let mut line = Vec::new();
+            let mut first_error = None;
             let mut range = None;
             while (&mut log)
                 .take(LINE)

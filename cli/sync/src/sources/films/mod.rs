@@ -157,7 +157,8 @@ impl Film {
     }
 
     async fn read_in_time(&mut self) -> Result<Option<(RawFrame, f64)>, String> {
-        let (begun, limit) = (Instant::now(), self.time_left.min(STALL));
+        let begun = Instant::now();
+        let limit = self.time_left.min(STALL);
         let read = timeout(limit, self.read()).await;
         self.time_left = self.time_left.saturating_sub(begun.elapsed());
         match read {

@@ -13,7 +13,8 @@ fn film(path: &Path) {
 }
 
 async fn read(ffmpeg: Ffmpeg, path: &Path) -> (Vec<f64>, Result<(), String>) {
-    let (mut film, mut seconds) = (ffmpeg.open(path).unwrap(), Vec::new());
+    let mut film = ffmpeg.open(path).unwrap();
+    let mut seconds = Vec::new();
     loop {
         match film.next().await {
             Ok(Some(frame)) => seconds.push(frame.second),

@@ -74,7 +74,8 @@ fn a_folder_that_is_not_there_is_a_failure_and_nothing_is_known_of_it() {
 fn linked_folders_are_followed_once_and_loops_end() {
     use std::os::unix::fs::symlink;
     let disk = tempfile::tempdir().unwrap();
-    let (pictures, other) = (disk.path().join("pictures"), disk.path().join("other"));
+    let pictures = disk.path().join("pictures");
+    let other = disk.path().join("other");
     write(&pictures, "z/a.jpg", b"x");
     write(&other, "sub/b.jpg", b"x");
     write(&other, "single.jpg", b"x");

@@ -39,7 +39,8 @@ async fn serve() -> String {
 
 #[tokio::test]
 async fn pictures_are_fetched_and_errors_have_kinds() {
-    let (server, client) = (serve().await, WebClient::new().unwrap());
+    let server = serve().await;
+    let client = WebClient::new().unwrap();
     let get = async |path: &str, known| client.get(&format!("{server}{path}"), known).await;
     let modified = httpdate::parse_http_date(TIME)
         .unwrap()

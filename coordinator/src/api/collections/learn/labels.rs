@@ -86,7 +86,8 @@ pub(super) async fn read(
 
 /// Why there is too little to learn from, if that is so.
 fn too_few(found: &pb::LearnProjectionResponse) -> Option<String> {
-    let (images, classes) = (found.image_count as usize, found.class_count as usize);
+    let images = found.image_count as usize;
+    let classes = found.class_count as usize;
     let mut problem =
         format!("names {images} usable images in {classes} classes; learning needs {MIN_IMAGES} in {MIN_CLASSES}");
     if let Some(first) = found.unknown_ids.first() {
@@ -103,7 +104,8 @@ fn too_few(found: &pb::LearnProjectionResponse) -> Option<String> {
 
 /// The first [`MAX_LABELS`] values of an attribute.
 async fn of_attribute(reader: GroupReader<'_>, attribute: &str) -> Result<Labels, ApiError> {
-    let (mut labels, mut listed) = (Labels::new(), 0);
+    let mut labels = Labels::new();
+    let mut listed = 0;
     let label = |image: GroupImage| {
         let (mut own, mut file) = values::own_and_file(&image.values);
         let label = match own.remove(attribute).or_else(|| file.remove(attribute))?.kind? {
@@ -147,7 +149,8 @@ fn sample(labels: &Labels, most: usize) -> Vec<Vec<String>> {
         .iter()
         .filter(|(_, label)| !label.is_empty())
         .for_each(|(id, label)| classes.entry(label).or_default().push(id.clone()));
-    let (hash, mut room) = (|id: &String| *blake3::hash(id.as_bytes()).as_bytes(), most);
+    let hash = |id: &String| *blake3::hash(id.as_bytes()).as_bytes();
+    let mut room = most;
     let mut classes: Vec<Vec<String>> = classes.into_values().collect();
     classes.iter_mut().for_each(|ids| ids.sort_by_cached_key(hash));
     // Shuffles the classes by the hash of their greatest id: their least hash would put large classes first. Classes of one

@@ -109,7 +109,8 @@ async fn sample(reader: GroupReader<'_>, input: FieldView<'_>) -> Result<Vec<Vec
         field_ids: vec![input.id],
         ..Default::default()
     };
-    let (mut sample, mut listed) = (Vec::new(), 0);
+    let mut sample = Vec::new();
+    let mut listed = 0;
     while sample.len() < SAMPLE && listed < MAX_LISTED {
         let (images, next) = list::read(
             GroupReader {
@@ -165,7 +166,8 @@ fn best_words<'a>(clusters: &[Cluster], words: &'a [(String, Vec<f32>)], thresho
 
 /// The different names, and the position of each cluster's among them. Where a word is missing or taken, the name has a number.
 fn names(clusters: &[Cluster], words: &[Option<&str>]) -> (Vec<String>, Vec<usize>) {
-    let (mut names, mut positions) = (Vec::new(), Vec::new());
+    let mut names = Vec::new();
+    let mut positions = Vec::new();
     for (Cluster { position: [x, y], .. }, word) in clusters.iter().zip(words) {
         let is_near =
             |other: &usize| (x - clusters[*other].position[0]).hypot(y - clusters[*other].position[1]) <= NEAR;

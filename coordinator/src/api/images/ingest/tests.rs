@@ -2,7 +2,8 @@ use super::*;
 
 /// Images at once, and the longest wait, with an encoder that takes `each` picture by itself.
 fn settled(each: Duration) -> (usize, Duration) {
-    let (mut at_once, mut longest) = (FIRST_AT_ONCE, Duration::ZERO);
+    let mut at_once = FIRST_AT_ONCE;
+    let mut longest = Duration::ZERO;
     for _ in 0..300 {
         // Each new image waits for all earlier ones.
         let wait = each * at_once as u32;

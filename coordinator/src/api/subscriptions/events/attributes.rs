@@ -31,7 +31,8 @@ pub(super) async fn add(
         collection,
         freshness: &Freshness::linearizable(),
     };
-    let (bare, mut bytes) = (std::mem::take(&mut page.events), 0);
+    let bare = std::mem::take(&mut page.events);
+    let mut bytes = 0;
     for events in bare.chunks(AT_ONCE) {
         let ids = Vec::from_iter(events.iter().map(|event| event.image_id.clone()));
         let images = get::images(reader, &ids, &[ATTRIBUTES]).await?;

@@ -54,7 +54,8 @@ pub(super) fn merge(
     answers: Vec<(GroupId, ListGroupEventsResponse)>,
     count: usize,
 ) -> (pb::ListEventsResponse, EventCursor) {
-    let (mut logs, mut missed) = (BTreeMap::<GroupId, BTreeMap<u64, StoredEvent>>::new(), false);
+    let mut logs = BTreeMap::<GroupId, BTreeMap<u64, StoredEvent>>::new();
+    let mut missed = false;
     let last_keys: BTreeMap<GroupId, u64> = answers
         .iter()
         .map(|(group, answer)| (*group, answer.last_key))
@@ -79,7 +80,8 @@ pub(super) fn merge(
             .map(|(_, event)| event)
             .collect()
     };
-    let (mut logs, mut events): (Vec<VecDeque<StoredEvent>>, _) = (logs.into_iter().map(unread).collect(), Vec::new());
+    let mut logs: Vec<VecDeque<StoredEvent>> = logs.into_iter().map(unread).collect();
+    let mut events = Vec::new();
     let oldest = |logs: &mut Vec<VecDeque<StoredEvent>>| {
         logs.iter_mut()
             .filter(|log| !log.is_empty())

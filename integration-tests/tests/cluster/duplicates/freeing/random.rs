@@ -47,11 +47,10 @@ impl World {
 
     /// Adds, changes, renames, links or deletes a file.
     fn meddle(&mut self, folder: &Path, kinds: usize) -> Result<()> {
-        let (path, old) = (self.some_path(folder), self.some_path(folder));
-        let (scene, version) = (
-            self.rng.random_range(0..self.scenes.len()),
-            [0, 0, 0, 1, 2, 3][self.rng.random_range(0..6)],
-        );
+        let path = self.some_path(folder);
+        let old = self.some_path(folder);
+        let scene = self.rng.random_range(0..self.scenes.len());
+        let version = [0, 0, 0, 1, 2, 3][self.rng.random_range(0..6)];
         std::fs::create_dir_all(path.parent().unwrap_or(folder))?;
         // Most of these fail for some paths, which is as good.
         drop(match self.rng.random_range(0..kinds) {
@@ -67,7 +66,8 @@ impl World {
 
     /// What must not be lost: for each scene, each version that is not a downscaled copy of another one, and its keyword.
     fn treasures(&self, folder: &Path) -> Result<HashSet<String>> {
-        let (all, mut found) = (content(folder)?, HashSet::new());
+        let all = content(folder)?;
+        let mut found = HashSet::new();
         let read = Vec::from_iter(all.keys().filter_map(|path| Some((path, std::fs::read(path).ok()?))));
         found.extend(
             read.iter()
@@ -108,7 +108,9 @@ impl World {
             .stdout(Stdio::null())
             .stderr(Stdio::null());
         let count = || watched.and_then(|folder| content(folder).ok()).map(|all| all.len());
-        let (before, begun, mut child) = (count(), Instant::now(), command.spawn()?);
+        let before = count();
+        let begun = Instant::now();
+        let mut child = command.spawn()?;
         while child.try_wait()?.is_none() && count() == before {
             ensure!(begun.elapsed() < PATIENCE, "it does not end");
             std::thread::sleep(Duration::from_micros(200));
@@ -120,13 +122,10 @@ impl World {
 
     /// Returns the number of files that were moved.
     fn round(&mut self, number: usize, other_disk: &Path) -> Result<usize> {
-        let (name, folder) = (
-            format!("round{number}"),
-            self.home.folder.join(format!("round{number}")),
-        );
-        let (to, home) = (other_disk.join(&name), |world: &Self, words: &str| {
-            world.home.run(&format!("{words} -c {name}"))
-        });
+        let name = format!("round{number}");
+        let folder = self.home.folder.join(format!("round{number}"));
+        let to = other_disk.join(&name);
+        let home = |world: &Self, words: &str| world.home.run(&format!("{words} -c {name}"));
         (0..FILES).try_for_each(|n| self.meddle(&folder, if n < FILES * 2 / 3 { 5 } else { 7 }))?;
         home(self, &format!("index {name}"))?;
         (0..3).try_for_each(|_| self.meddle(&folder, 9))?;
@@ -136,16 +135,21 @@ impl World {
         ensure!(home(self, "duplicates")?.0);
         (0..3).try_for_each(|_| self.meddle(&folder, 9))?;
 
-        let (before, treasures) = (content(&folder)?, self.treasures(&folder)?);
-        let (is_far, is_full, is_killed) = (!number.is_multiple_of(4), number % 4 == 3, self.rng.random_bool(0.6));
-        let (place, trash) = (to.display().to_string(), self.home.folder.join("shared"));
+        let before = content(&folder)?;
+        let treasures = self.treasures(&folder)?;
+        let is_far = !number.is_multiple_of(4);
+        let is_full = number % 4 == 3;
+        let is_killed = self.rng.random_bool(0.6);
+        let place = to.display().to_string();
+        let trash = self.home.folder.join("shared");
         let words = Vec::from_iter(
             ["--yes", "-c", &name]
                 .into_iter()
                 .chain(is_far.then_some(["--to", &place]).into_iter().flatten()),
         );
         self.free(&words, is_full, is_killed.then_some(if is_far { &to } else { &trash }))?;
-        let (after, lost) = (content(&folder)?, &treasures - &self.treasures(&folder)?);
+        let after = content(&folder)?;
+        let lost = &treasures - &self.treasures(&folder)?;
         ensure!(
             lost.is_empty() && after.iter().all(|(path, file)| before.get(path) == Some(file)),
             "{name} has lost {lost:?}"
@@ -177,7 +181,8 @@ impl World {
 /// `OMMA_ROUNDS` asks for more than a few.
 #[tokio::test(flavor = "multi_thread")]
 async fn freeing_loses_no_picture_and_undoing_restores_every_byte() -> Result<()> {
-    let (seed, home) = (seed("freeing"), Home::start("freeing-random").await?);
+    let seed = seed("freeing");
+    let home = Home::start("freeing-random").await?;
     let memory = Some(Path::new("/dev/shm"))
         .filter(|folder| folder.is_dir())
         .unwrap_or(&home.folder);

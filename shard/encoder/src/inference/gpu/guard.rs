@@ -53,7 +53,8 @@ pub(crate) struct Guard {
 
 impl Infer for Guard {
     fn run(&mut self, pictures: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem> {
-        let (each, mut embeddings) = (pictures.len() / batch, Vec::with_capacity(batch));
+        let each = pictures.len() / batch;
+        let mut embeddings = Vec::with_capacity(batch);
         while embeddings.len() < batch {
             let rest = &pictures[embeddings.len() * each..];
             let mut done = self.gpu.run_some(rest, each).into_iter();
@@ -131,7 +132,8 @@ impl SharedGpu {
         let Some(mut turn) = self.take_turn() else {
             return Vec::new();
         };
-        let (state, count) = (&mut *turn, pictures.len() / each);
+        let state = &mut *turn;
+        let count = pictures.len() / each;
         let allowed = if Instant::now() < state.retry_at {
             state.limit
         } else {
@@ -139,7 +141,9 @@ impl SharedGpu {
         };
         let mut untried = Vec::from_iter(self.sizes.iter().copied().filter(|size| *size <= allowed));
         untried.truncate(untried.partition_point(|size| *size < count) + 1);
-        let (mut embeddings, mut size, mut failure) = (Vec::new(), 0, None);
+        let mut embeddings = Vec::new();
+        let mut size = 0;
+        let mut failure = None;
         while let Some(next) = untried.pop().filter(|_| size == 0) {
             match run_padded(state.session.as_mut(), &pictures[..count.min(next) * each], each, next) {
                 Ok(done) => (embeddings, size) = (done, next),
@@ -192,7 +196,8 @@ fn is_finite(embedding: &[f32]) -> bool {
 
 /// Runs a batch of `size` that begins with `pictures`, and returns their embeddings.
 fn run_padded(session: &mut dyn Infer, pictures: &[f32], each: usize, size: usize) -> Result<Vec<Vec<f32>>, Problem> {
-    let (count, mut padded) = (pictures.len() / each, Cow::Borrowed(pictures));
+    let count = pictures.len() / each;
+    let mut padded = Cow::Borrowed(pictures);
     if count < size {
         padded.to_mut().resize(size * each, 0.0);
     }

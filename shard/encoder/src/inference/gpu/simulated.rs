@@ -55,7 +55,8 @@ impl Simulation {
 
 impl Infer for Simulated {
     fn run(&mut self, pictures: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem> {
-        let (end, mut embeddings) = (Instant::now() + self.simulation.batch_time, Vec::new());
+        let end = Instant::now() + self.simulation.batch_time;
+        let mut embeddings = Vec::new();
         for picture in pictures.chunks(pictures.len() / batch) {
             let mut hasher = DefaultHasher::new();
             picture

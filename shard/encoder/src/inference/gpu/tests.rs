@@ -121,7 +121,8 @@ fn run(guard: &mut Guard, devices: [&Fake; 2], count: usize) -> [Vec<usize>; 2] 
 }
 
 fn guarded() -> (Guard, Fake, Fake) {
-    let (gpu, cpu) = (Fake::default(), Fake::default());
+    let gpu = Fake::default();
+    let cpu = Fake::default();
     let shared = SharedGpu::new(Default::default(), Box::new(gpu.clone()), BATCH, BATCH);
     (
         Guard {
@@ -207,7 +208,8 @@ fn the_cpu_takes_over_while_a_batch_hangs() {
         }
     }
 
-    let ((runs, has_begun), (release, released)) = (std::sync::mpsc::channel(), std::sync::mpsc::channel());
+    let (runs, has_begun) = std::sync::mpsc::channel();
+    let (release, released) = std::sync::mpsc::channel();
     let gpu = SharedGpu::new(Default::default(), Box::new(Stuck(runs, released)), 1, 1);
     let [mut first, mut second] = [(); 2].map(|()| Guard {
         gpu: gpu.clone(),

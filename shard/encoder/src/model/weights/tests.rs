@@ -22,10 +22,8 @@ fn folder(graph: &[u8]) -> (tempfile::TempDir, PathBuf) {
 
 /// [`EXTERNAL`] with another name of the same length.
 fn naming(name: &str) -> Vec<u8> {
-    let (mut graph, at) = (
-        EXTERNAL.to_vec(),
-        memchr::memmem::find(EXTERNAL, WEIGHTS.as_bytes()).unwrap(),
-    );
+    let mut graph = EXTERNAL.to_vec();
+    let at = memchr::memmem::find(EXTERNAL, WEIGHTS.as_bytes()).unwrap();
     graph[at..at + WEIGHTS.len()].copy_from_slice(name.as_bytes());
     graph
 }

@@ -118,7 +118,8 @@ fn a_flood_leaves_a_thread_free_while_others_are_active() {
 
 #[test]
 fn serving_one_client_does_not_hide_the_others() {
-    let (mut served, start) = (LastServed::default(), Instant::now());
+    let mut served = LastServed::default();
+    let start = Instant::now();
     let after = |millis| start + Duration::from_millis(millis);
     assert!(!served.others_active(1, start));
     served.mark(1, start);
@@ -158,7 +159,8 @@ fn a_clients_queries_do_not_wait_for_its_writes() {
 
 #[test]
 fn tenants_get_equal_time_whatever_their_entries_cost_and_save_none_up() {
-    let (queue, costs) = (FairQueue::new(ANY), [100, 10]);
+    let queue = FairQueue::new(ANY);
+    let costs = [100, 10];
     let fill = |tenant: usize, lanes: u64| {
         for n in 0..200 {
             queue.push(
@@ -187,7 +189,8 @@ fn tenants_get_equal_time_whatever_their_entries_cost_and_save_none_up() {
 
 #[test]
 fn many_models_give_a_tenant_no_more_threads_or_cores() {
-    let (mut state, now) = (State::new(), Instant::now());
+    let mut state = State::new();
+    let now = Instant::now();
     let lane = |models| Lane {
         flow: Flow {
             client: 1,

@@ -33,7 +33,8 @@ fn start() -> Arc<WithModel> {
 }
 
 fn encode(pipeline: &Arc<WithModel>, time: Duration) -> tokio::task::JoinHandle<Vec<f32>> {
-    let (pipeline, mut png) = (Arc::clone(pipeline), Cursor::new(Vec::new()));
+    let pipeline = Arc::clone(pipeline);
+    let mut png = Cursor::new(Vec::new());
     RgbImage::new(8, 8).write_to(&mut png, ImageFormat::Png).unwrap();
     tokio::spawn(async move {
         let encoded = pipeline
@@ -46,7 +47,8 @@ fn encode(pipeline: &Arc<WithModel>, time: Duration) -> tokio::task::JoinHandle<
 #[tokio::test]
 async fn the_quickest_helper_gets_the_pixels_and_the_next_one_takes_over() {
     let pipeline = start();
-    let ((_slow, mut of_slow), (_quick, mut of_quick)) = (add_helper(&pipeline, 0.002), add_helper(&pipeline, 0.001));
+    let (_slow, mut of_slow) = add_helper(&pipeline, 0.002);
+    let (_quick, mut of_quick) = add_helper(&pipeline, 0.001);
     let answer = encode(&pipeline, PATIENCE);
     drop(of_quick.recv().await);
     let loan = of_slow.recv().await.unwrap();
@@ -74,7 +76,8 @@ async fn this_node_runs_what_a_helper_refuses_spoils_or_sits_on() {
     let right = encode(&start(), PATIENCE).await.unwrap();
     for fault in faults {
         let pipeline = start();
-        let ((_helper, mut loans), answer) = (add_helper(&pipeline, 0.001), encode(&pipeline, PATIENCE));
+        let (_helper, mut loans) = add_helper(&pipeline, 0.001);
+        let answer = encode(&pipeline, PATIENCE);
         fault(loans.recv().await.unwrap());
         assert_eq!(answer.await.unwrap(), right);
         assert!(loans.is_empty());

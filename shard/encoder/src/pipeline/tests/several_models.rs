@@ -4,7 +4,8 @@ use super::*;
 async fn each_model_gets_its_own_input_and_answers_in_its_place() {
     let pipeline = pipeline(config(), vec![Box::new(Mean::default())]);
     let other = model(&pipeline, 0.01, vec![Box::new(Mean::default())]);
-    let (first, second) = (&pipeline.model.queue, &other.queue);
+    let first = &pipeline.model.queue;
+    let second = &other.queue;
     for (models, means) in [
         (vec![first, second], vec![100.0, 1.0]),
         (vec![second, first], vec![1.0, 100.0]),
@@ -45,7 +46,8 @@ async fn pictures_for_a_quick_model_pass_those_that_wait_for_a_slow_one() {
             max_batch: 1,
             ..config()
         };
-        let (pipeline, (release, held)) = (pipeline(config, vec![Box::new(Mean::default())]), mpsc::channel());
+        let pipeline = pipeline(config, vec![Box::new(Mean::default())]);
+        let (release, held) = mpsc::channel();
         let slow = model(&pipeline, 1.0, vec![Box::new(Blocked(held))]);
         slow.queue
             .wait_estimate

@@ -47,7 +47,8 @@ impl TextQueue {
             CACHE_BYTES / (size_of::<f32>() * dimension + MAX_TEXT_BYTES),
         ));
         let waiting = Arc::new(FairQueue::new(1));
-        let (queue, cache) = (Arc::clone(&waiting), Arc::clone(&embeddings));
+        let queue = Arc::clone(&waiting);
+        let cache = Arc::clone(&embeddings);
         let answer = move |_, call: Call| {
             let compute = || {
                 call.latest_start.check()?;
@@ -82,17 +83,13 @@ impl TextQueue {
             return Ok(known);
         }
         self.waiting.forget(|call| call.answer.is_closed());
-        let (flow, (answer, answered)) = (
-            Flow {
-                client: tenant,
-                urgent: true,
-            },
-            oneshot::channel(),
-        );
-        let (latest_start, _place) = (
-            LatestStart::admit(deadline, Duration::ZERO, Duration::ZERO)?,
-            self.places.take(flow, 1)?,
-        );
+        let flow = Flow {
+            client: tenant,
+            urgent: true,
+        };
+        let (answer, answered) = oneshot::channel();
+        let latest_start = LatestStart::admit(deadline, Duration::ZERO, Duration::ZERO)?;
+        let _place = self.places.take(flow, 1)?;
         self.waiting.push(
             flow.into(),
             deadline,
@@ -125,16 +122,15 @@ mod tests {
 
     #[tokio::test]
     async fn a_text_passes_the_flood_of_another_tenant_even_if_that_has_the_same_text() {
-        let ((release, held), mut runs) = (std::sync::mpsc::channel::<()>(), 0.0);
+        let (release, held) = std::sync::mpsc::channel::<()>();
+        let mut runs = 0.0;
         let count_runs = move |_: &str| {
             let _ = held.recv_timeout(Duration::from_secs(60));
             runs += 1.0;
             Ok(vec![runs])
         };
-        let (queue, deadline) = (
-            TextQueue::start(1, count_runs).unwrap(),
-            Deadline::after(Duration::from_secs(60)),
-        );
+        let queue = TextQueue::start(1, count_runs).unwrap();
+        let deadline = Deadline::after(Duration::from_secs(60));
         let call = |text: usize, tenant| Box::pin(queue.embed(text.to_string(), tenant, deadline));
         let mut calls: Vec<_> = (0..513).map(|text| call(text, 1)).chain([call(512, 2)]).collect();
         assert!(calls.iter_mut().all(|waiting| waiting.now_or_never().is_none()));

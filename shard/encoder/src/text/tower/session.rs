@@ -51,9 +51,11 @@ impl TextSession {
         picture: [usize; 3],
         table: Option<TokenTable>,
     ) -> Result<Self, Problem> {
-        let (mut inputs, mut length) = (Vec::new(), None);
+        let mut inputs = Vec::new();
+        let mut length = None;
         for outlet in session.inputs() {
-            let (name, shape) = (outlet.name(), shape(outlet));
+            let name = outlet.name();
+            let shape = shape(outlet);
             let role = match name {
                 _ if table.is_some() => Role::Vectors,
                 _ if !is_integer(outlet) && shape.len() == 4 => Role::Pictures(picture),

@@ -201,7 +201,9 @@ async fn equal_texts_are_encoded_once_and_late_ones_never() {
     let encoder = start(&folder(&row("CLIP"))).unwrap();
     let embed = |text| encoder.default_model().embed_text(text, 0, deadline());
     let (one, same, other) = tokio::join!(embed("two dogs"), embed("  two \t dogs "), embed("two cats"));
-    let (one, same, other) = (one.unwrap(), same.unwrap(), other.unwrap());
+    let one = one.unwrap();
+    let same = same.unwrap();
+    let other = other.unwrap();
     assert!(one == same && one != other);
     let TextEncoder::Tower(tower) = &encoder.default_model().0.texts else {
         panic!("no text tower")

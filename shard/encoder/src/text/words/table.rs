@@ -43,7 +43,8 @@ impl Table {
         for _ in 0..words {
             let length = *rest.split_off_first()?;
             let word = str::from_utf8(rest.split_off(..usize::from(length))?).ok()?;
-            let (confidence, parts) = (*rest.split_off_first()?, *rest.split_off_first()?);
+            let confidence = *rest.split_off_first()?;
+            let parts = *rest.split_off_first()?;
             let (parts, _) = rest.split_off(..3 * usize::from(parts))?.as_chunks::<3>();
             if parts.iter().any(|part| direction(part) >= directions) {
                 return None;

@@ -48,7 +48,8 @@ fn a_text_is_the_sum_of_its_words() {
     assert_eq!(words.embed("The cat").unwrap().embedding.unwrap(), [1.0, 0.0]);
     let both = words.embed("big cats, cat").unwrap().embedding.unwrap();
     // 128 of (0.71, -0.71), and 255 of (1, 0).
-    let (x, y) = (128.0 * 0.5_f32.sqrt() + 255.0, -128.0 * 0.5_f32.sqrt());
+    let x = 128.0 * 0.5_f32.sqrt() + 255.0;
+    let y = -128.0 * 0.5_f32.sqrt();
     assert!((both[1] / both[0] - y / x).abs() < 1e-5, "{both:?}");
 }
 
@@ -74,7 +75,8 @@ fn similar_words_are_near_each_other() {
         ("portrait", "a woman's face", "a bridge"),
         ("a woman's hat", "hat", "woman"),
     ] {
-        let (near, far) = (cosine(one, alike), cosine(one, other));
+        let near = cosine(one, alike);
+        let far = cosine(one, other);
         assert!(near > far + 0.1, "{one}: {alike} {near}, {other} {far}");
     }
 }
