@@ -220,7 +220,7 @@ encoders:
     # Jobs get a pod for each so many images that they have left, and none for less than a hundredth of that.
     jobImagesPerPod: 100000  # @schema {minimum: 100}
     # Puts and queries get a pod for each so many pictures that are in the shard nodes' encoders, and none for less than a tenth.
-    picturesPerPod: 300  # @schema {minimum: 10}
+    imagesPerPod: 300  # @schema {minimum: 10}
     # Seconds without work after which the last pod ends.
     idleSeconds: 600  # @schema {minimum: 0}
   # Resources of a pod, besides its GPU. It loads all models of the cluster, and keeps their files in an emptyDir.

@@ -124,7 +124,7 @@ pub(crate) enum Command {
     Alias(alias::AliasCommand),
     /// Measure how well a collection, with each of its models, finds images of the same class
     ///
-    /// Each labelled image is a query, and is left out of its answer. Precision is the share of the first K hits that
+    /// Each labeled image is a query, and is left out of its answer. Precision is the share of the first K hits that
     /// are of its class. Recall is the share of its class that is among them. Average precision also depends on the
     /// order of the first 1,000 hits. Hits without a label are ignored.
     Eval(eval::EvalArgs),
@@ -310,7 +310,7 @@ mod tests {
         std::fs::write(&script, completions(Shell::Bash)).unwrap();
         for (command, begun, whole) in [
             ("collection", "add-m", "add-model"),
-            ("search", "--only", "--only-alike"),
+            ("search", "--only", "--only-matches"),
             ("shard", "--adv", "--advertise"),
         ] {
             let press_tab = r#". "$0"; COMP_WORDS=(omma $1 $2) COMP_CWORD=2; _omma omma $2 $1; echo "${COMPREPLY[@]}""#;
@@ -359,7 +359,7 @@ mod tests {
                 "a vase",
                 "--text",
                 "flowers",
-                "--only-alike",
+                "--only-matches",
             ],
             &["omma", "search", "--model", "a,b:0.5", "--model", "c", "a.jpg"],
         ] {

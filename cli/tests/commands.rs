@@ -175,7 +175,7 @@ async fn a_bad_picture_is_listed_and_the_others_go_in() {
     let said = text(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{said}");
     assert!(
-        said.contains("failed: bad.gif:") && said.contains("INVALID_PICTURE"),
+        said.contains("failed: bad.gif:") && said.contains("INVALID_IMAGE"),
         "{said}"
     );
     assert!(
@@ -230,7 +230,7 @@ async fn searches_answer_for_people_and_programs() {
 
     let programs = json(&run(&endpoint, &["search", "--id", "a.jpg", "-k", "1", "--json"]).await);
     assert_eq!(programs["hits"][0]["id"], "b.png");
-    assert_eq!(programs["coverage"]["groups_answered"], 3);
+    assert_eq!(programs["coverage"]["successful_groups"], 3);
 
     let numbers = folder.path().join("vector.json");
     let vector: Vec<f32> = (0..support::DIMENSION)
@@ -263,7 +263,7 @@ async fn attributes_come_from_a_file_and_searches_filter_by_them() {
     let table_path = table.display().to_string();
     std::fs::write(
         &table,
-        "id,colour,price\na.jpg,red,1\nb.png,red,2.5\nnowhere.jpg,red,3\n",
+        "id,color,price\na.jpg,red,1\nb.png,red,2.5\nnowhere.jpg,red,3\n",
     )
     .unwrap();
     let index = async |more: &[&str]| run(&endpoint, &[&["index", &path, "--json"], more].concat()).await;
@@ -288,7 +288,7 @@ async fn attributes_come_from_a_file_and_searches_filter_by_them() {
         text(&first.stderr)
     );
     assert_eq!(
-        found("colour = 'red'").await,
+        found("color = 'red'").await,
         ["a.jpg".to_owned(), "b.png".to_owned()].into()
     );
     assert_eq!(found("price = 2.5").await, ["b.png".to_owned()].into());
@@ -297,7 +297,7 @@ async fn attributes_come_from_a_file_and_searches_filter_by_them() {
     std::fs::write(folder.path().join("b.png"), "other bytes").unwrap();
     assert_eq!(json(&index(&[]).await)["replaced"], 1);
     assert_eq!(found("price = 2.5").await, ["b.png".to_owned()].into());
-    std::fs::write(&table, "id,colour,price\na.jpg,blue,1.0\nb.png,red,2.5\n").unwrap();
+    std::fs::write(&table, "id,color,price\na.jpg,blue,1.0\nb.png,red,2.5\n").unwrap();
     let third = json(&index(&["--attributes", &table_path]).await);
     assert_eq!(
         (
@@ -307,11 +307,11 @@ async fn attributes_come_from_a_file_and_searches_filter_by_them() {
         ),
         (Some(1), Some(0), Some(2))
     );
-    assert_eq!(found("colour = 'blue'").await, ["a.jpg".to_owned()].into());
+    assert_eq!(found("color = 'blue'").await, ["a.jpg".to_owned()].into());
 
-    std::fs::write(&table, "id,colour:integer,price\na.jpg,5,9\n").unwrap();
+    std::fs::write(&table, "id,color:integer,price\na.jpg,5,9\n").unwrap();
     let other_type = text(&index(&["--attributes", &table_path]).await.stderr);
-    let warning = format!("colour is a number in {table_path}, but a text in photos");
+    let warning = format!("color is a number in {table_path}, but a text in photos");
     assert!(
         other_type.contains(&warning) && !other_type.contains("price is a number in"),
         "{other_type}"
@@ -332,7 +332,7 @@ async fn attributes_come_from_a_file_and_searches_filter_by_them() {
         "{said}"
     );
     assert_eq!(found("price = 7").await, ["b.png".to_owned()].into());
-    let bad = run(&endpoint, &["search", "--id", "a.jpg", "--where", "colour = red and"]).await;
+    let bad = run(&endpoint, &["search", "--id", "a.jpg", "--where", "color = red and"]).await;
     assert_eq!(bad.status.code(), Some(2));
     assert!(
         text(&bad.stderr).contains("write a text in quotes: 'red'"),

@@ -1,4 +1,4 @@
-//! `omma index` of films, buckets, URLs and folders that change, against a server of the public API in this process.
+//! `omma index` of videos, buckets, URLs and folders that change, against a server of the public API in this process.
 
 // Helpers of tests fail by panicking, as tests do.
 #![allow(clippy::unwrap_used)]
@@ -123,9 +123,9 @@ fn some(report: &Value, names: &[&str]) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_film_becomes_its_scenes() {
+async fn a_video_becomes_its_scenes() {
     let place = Place::new().await;
-    let path = place.disk.path().join("album/film.mp4");
+    let path = place.disk.path().join("album/video.mp4");
     let source = "color=red:s=320x180:r=25:d=5[a];color=blue:s=320x180:r=25:d=2[b];[a][b]concat";
     let mut ffmpeg = Command::new("ffmpeg");
     ffmpeg
@@ -137,18 +137,18 @@ async fn a_film_becomes_its_scenes() {
     }
     age(&path);
     place.write("a.jpg", "aaaa");
-    std::fs::write(place.disk.path().join("table.csv"), "id,place\nfilm.mp4,Rome\n").unwrap();
+    std::fs::write(place.disk.path().join("table.csv"), "id,place\nvideo.mp4,Rome\n").unwrap();
     let (report, code) = place.run(&["index", "album", "--attributes", "table.csv"]).await;
     assert_eq!(
-        (some(&report, &["created", "films", "frames", "pictures"]), code),
+        (some(&report, &["created", "videos", "frames", "pictures"]), code),
         (json!([3, 1, 2, 3]), Some(0)),
         "{report}"
     );
-    let (got, _) = place.run(&["get", "film.mp4#t=5.0"]).await;
+    let (got, _) = place.run(&["get", "video.mp4#t=5.0"]).await;
     let attributes = &got["images"][0]["attributes"];
     assert_eq!(
-        some(attributes, &["film", "second", "place"]),
-        json!(["film.mp4", 5.0, "Rome"]),
+        some(attributes, &["video", "second", "place"]),
+        json!(["video.mp4", 5.0, "Rome"]),
         "{got}"
     );
 
@@ -174,8 +174,8 @@ async fn a_film_becomes_its_scenes() {
         place.remove("b.jpg");
         place.run(&["delete", "b.jpg"]).await;
     }
-    // One line for a broken film; what was read of it before stays.
-    place.write("film.mp4", "no film");
+    // One line for a broken video; what was read of it before stays.
+    place.write("video.mp4", "no video");
     let (report, code) = place.run(&["index", "album", "--prune"]).await;
     let failed = report["failed"].as_array().unwrap();
     assert_eq!(
@@ -183,16 +183,16 @@ async fn a_film_becomes_its_scenes() {
         (1, &json!(0), Some(1)),
         "{report}"
     );
-    place.remove("film.mp4");
+    place.remove("video.mp4");
     let (report, _) = place.run(&["index", "album", "--prune"]).await;
     assert_eq!((&report["deleted"], place.ids().len()), (&json!(2), 1), "{report}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn films_are_left_out_with_a_message_without_ffmpeg() {
+async fn videos_are_left_out_with_a_message_without_ffmpeg() {
     let place = Place::new().await;
-    place.write("film.mkv", "film");
-    place.write("live.MOV", "film");
+    place.write("video.mkv", "video");
+    place.write("live.MOV", "video");
     place.write("live.jpg", "aaaa");
     let mut command = place.omma(&["index", "album"]);
     command.env("PATH", place.disk.path());
@@ -200,10 +200,10 @@ async fn films_are_left_out_with_a_message_without_ffmpeg() {
     let said = text(&output.stdout);
     assert_eq!(output.status.code(), Some(0), "{said}");
     assert!(
-        said.contains("left out: 1 film, which needs ffmpeg (install it and index again): film.mkv"),
+        said.contains("left out: 1 video, which needs ffmpeg (install it and index again): video.mkv"),
         "{said}"
     );
-    assert!(said.contains("left out: 1 film of a live photo: live.MOV"), "{said}");
+    assert!(said.contains("left out: 1 video of a live photo: live.MOV"), "{said}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -211,14 +211,14 @@ async fn a_renamed_picture_keeps_its_attributes() {
     let place = Place::new().await;
     place.write("a.jpg", "aaaa");
     place.write("b.jpg", "bbbb");
-    std::fs::write(place.disk.path().join("table.csv"), "id,colour\na.jpg,red\n").unwrap();
+    std::fs::write(place.disk.path().join("table.csv"), "id,color\na.jpg,red\n").unwrap();
     place.run(&["index", "album", "--attributes", "table.csv"]).await;
     let album = place.disk.path().join("album");
     std::fs::rename(album.join("a.jpg"), album.join("c.jpg")).unwrap();
     let (report, _) = place.run(&["index", "album", "--prune"]).await;
     assert_eq!(some(&report, &["created", "deleted"]), json!([1, 1]), "{report}");
     let (got, _) = place.run(&["get", "c.jpg"]).await;
-    assert_eq!(got["images"][0]["attributes"]["colour"], "red", "{got}");
+    assert_eq!(got["images"][0]["attributes"]["color"], "red", "{got}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -361,21 +361,21 @@ async fn index_bucket_with(place: &Place, web: &Web, more: &[&str]) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_film_in_a_bucket_becomes_its_scenes() {
+async fn a_video_in_a_bucket_becomes_its_scenes() {
     let place = Place::new().await;
     let web = Web::start().await;
-    let path = place.disk.path().join("film.mp4");
+    let path = place.disk.path().join("video.mp4");
     let source = "color=red:s=320x180:r=25:d=3[a];color=blue:s=320x180:r=25:d=2[b];[a][b]concat";
-    if !folders::film(&path, &[source, "-c:v", "mpeg4"]) {
+    if !folders::video(&path, &[source, "-c:v", "mpeg4"]) {
         return omma_test_support::skip("ffmpeg");
     }
-    web.put("photos/2024/film.mp4", std::fs::read(&path).unwrap());
+    web.put("photos/2024/video.mp4", std::fs::read(&path).unwrap());
     std::fs::remove_file(path).unwrap();
     let report = index_bucket(&place, &web).await;
-    assert_eq!(some(&report, &["created", "films"]), json!([2, 1]), "{report}");
+    assert_eq!(some(&report, &["created", "videos"]), json!([2, 1]), "{report}");
     assert_eq!(
         place.ids(),
-        ["film.mp4#t=0.0", "film.mp4#t=3.0"].map(str::to_owned).into()
+        ["video.mp4#t=0.0", "video.mp4#t=3.0"].map(str::to_owned).into()
     );
     web.fetched();
     let report = index_bucket(&place, &web).await;
@@ -384,7 +384,7 @@ async fn a_film_in_a_bucket_becomes_its_scenes() {
         .unwrap()
         .map(|entry| entry.unwrap().file_name());
     assert!(
-        left.into_iter().all(|name| !name.to_string_lossy().contains("film")),
+        left.into_iter().all(|name| !name.to_string_lossy().contains("video")),
         "the copy stays"
     );
 }

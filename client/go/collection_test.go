@@ -30,10 +30,10 @@ func numbers(t *testing.T, count int, padding string) *omma.Collection {
 }
 
 func TestAttributesKeepTheirValues(t *testing.T) {
-	type colour string
+	type color string
 	c, day := numbers(t, 1, ""), time.Date(2024, 2, 29, 1, 2, 3, 4000, time.UTC)
 	must(c.Update(ctx, omma.Update{ID: "0", Remove: []string{"n", "padding"}, Set: omma.Attributes{
-		"a": colour("red"), "b": uint8(7), "c": json.Number("9007199254740993"), "d": 2.0, "e": false, "f": day, "g": []any{"x"},
+		"a": color("red"), "b": uint8(7), "c": json.Number("9007199254740993"), "d": 2.0, "e": false, "f": day, "g": []any{"x"},
 	}}))
 	equal(t, must(c.Get(ctx, "0")).Attributes, omma.Attributes{
 		"a": "red", "b": int64(7), "c": int64(9007199254740993), "d": 2.0, "e": false, "f": day, "g": []string{"x"},
@@ -106,9 +106,9 @@ func TestAnEmbeddingFindsItsPictureButDoesNotReplaceIt(t *testing.T) {
 	equal(t, len(hit.Thumbnail) > 0 && slices.Equal(hit.Thumbnail, cup.Thumbnail), true)
 
 	_, err := shop.Put(ctx, omma.NewImage{ID: "cup", Embedding: embedding.Values})
-	is(t, err, omma.ErrImageHasPicture)
+	is(t, err, omma.ErrImageHasContent)
 	_, err = shop.Embed(ctx, omma.EmbedInput{Picture: []byte("no picture")})
-	is(t, err, omma.ErrInvalidPicture)
+	is(t, err, omma.ErrInvalidImage)
 	_, err = shop.Search(ctx, omma.Query{Text: "a cup", ImageID: "cup"})
 	is(t, err, omma.ErrInvalidArgument)
 }

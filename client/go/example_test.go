@@ -75,7 +75,7 @@ func ExampleCollection_Upload() {
 	}
 	for result, err := range shop.Upload(ctx, images) {
 		switch {
-		case errors.Is(err, omma.ErrInvalidPicture):
+		case errors.Is(err, omma.ErrInvalidImage):
 			fmt.Println(result.ID, "skipped")
 		case err != nil:
 			log.Fatal(err)

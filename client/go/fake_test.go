@@ -22,8 +22,8 @@ var (
 		&errdetails.ErrorInfo{Domain: "omma", Reason: "OVERLOADED"},
 		&errdetails.RetryInfo{RetryDelay: durationpb.New(time.Millisecond)},
 	)).Proto()
-	refused = &ommav1.PutResult{Error: &ommav1.Status{Code: overloaded.Code, Details: overloaded.Details}}
-	created = &ommav1.PutResult{Effect: ommav1.PutEffect_PUT_EFFECT_CREATED}
+	refused = &ommav1.WriteResult{Error: &ommav1.Status{Code: overloaded.Code, Details: overloaded.Details}}
+	created = &ommav1.WriteResult{Effect: ommav1.WriteEffect_WRITE_EFFECT_CREATED}
 )
 
 // fake returns a client of a server that answers each call with serve. Calls are counted from 1.

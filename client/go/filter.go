@@ -21,7 +21,7 @@ func (f Filter) Proto() (*ommav1.Filter, error) { return f.encoded, f.err }
 // are slices of those for "in $name".
 type Params = map[string]any
 
-// Where is a filter as text, such as "colour in $colours and price < $most". It has =, !=, <, <=, >, >=, between, in,
+// Where is a filter as text, such as "color in $colors and price < $most". It has =, !=, <, <=, >, >=, between, in,
 // exists(…), has words, begins with, within … km of (…), and, or, not and parentheses. The word id means the image's id.
 //
 // Never paste a value into the text: a parameter needs no quotes, and cannot change what the filter means. If the text has

@@ -15,7 +15,7 @@ type Image struct {
 	Attributes Attributes
 	// FileAttributes are what the file knows, such as taken, camera and width.
 	FileAttributes Attributes
-	// Fields has computed values, such as omma.colours.
+	// Fields has computed values, such as omma.colors.
 	Fields Attributes
 	// ETag changes with the picture and the attributes.
 	ETag string

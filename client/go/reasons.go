@@ -9,11 +9,11 @@ const (
 	// An embedding has the wrong dimension, or no direction.
 	ErrInvalidEmbedding Reason = "INVALID_EMBEDDING"
 	// The bytes are not a picture in a known format, or the picture is damaged.
-	ErrInvalidPicture Reason = "INVALID_PICTURE"
+	ErrInvalidImage Reason = "INVALID_IMAGE"
 	// The bytes are a picture in a format that is not supported.
-	ErrUnsupportedPicture Reason = "UNSUPPORTED_PICTURE"
+	ErrUnsupportedImage Reason = "UNSUPPORTED_IMAGE"
 	// The picture has more bytes or pixels than allowed.
-	ErrPictureTooLarge Reason = "PICTURE_TOO_LARGE"
+	ErrImageTooLarge Reason = "IMAGE_TOO_LARGE"
 	// The collection does not exist.
 	ErrCollectionNotFound Reason = "COLLECTION_NOT_FOUND"
 	// A collection with this name exists.
@@ -32,8 +32,8 @@ const (
 	ErrImageChanged Reason = "IMAGE_CHANGED"
 	// The stored image does not satisfy the update's `condition`.
 	ErrConditionNotMet Reason = "CONDITION_NOT_MET"
-	// Embeddings would replace an image that was stored as a picture, and the put lacks `drop_picture`.
-	ErrImageHasPicture Reason = "IMAGE_HAS_PICTURE"
+	// Embeddings would replace an image that was stored as a picture, and the put lacks `drop_content`.
+	ErrImageHasContent Reason = "IMAGE_HAS_CONTENT"
 	// The collection has no field of this name.
 	ErrFieldNotFound Reason = "FIELD_NOT_FOUND"
 	// The collection has another field of this name, or of this model.
@@ -75,7 +75,7 @@ const (
 	// A group has no leader, or its leader has no majority.
 	ErrGroupUnavailable Reason = "GROUP_UNAVAILABLE"
 	// Some groups did not answer, and the caller does not accept a partial answer.
-	ErrPartialAnswer Reason = "PARTIAL_ANSWER"
+	ErrPartialResult Reason = "PARTIAL_RESULT"
 	// A node could not be reached.
 	ErrNodeUnreachable Reason = "NODE_UNREACHABLE"
 	// The cluster is not formed yet.

@@ -41,7 +41,7 @@ func TestRefusedImagesAreRetriedAndTheOthersKeepTheirResults(t *testing.T) {
 		if call == 3 {
 			cancel()
 		}
-		results := []*ommav1.PutResult{refused, refused, refused}
+		results := []*ommav1.WriteResult{refused, refused, refused}
 		results[min(call-1, 1)] = created
 		return s.SendMsg(&ommav1.UpdateAttributesResponse{Results: results})
 	}).Collection("c")

@@ -74,7 +74,7 @@ type pending struct {
 	sequence      uint64
 	since         time.Time
 	due           time.Time // When to send it; zero while it is on the stream.
-	refusals      int
+	rejections      int
 }
 
 // prepare copies the image, whose buffers the caller may reuse, and finds the faults that would end the whole stream.
@@ -195,8 +195,8 @@ func (u *upload) settle(answer *ommav1.IngestImagesResponse) *Result {
 	result := decodeResult(p.id, answer.Result)
 	if result.Err != nil {
 		u.last = typed(result.Err)
-		p.refusals++
-		if wait, again := pause(u.last, p.refusals, time.Since(p.since), true); again {
+		p.rejections++
+		if wait, again := pause(u.last, p.rejections, time.Since(p.since), true); again {
 			p.due = time.Now().Add(wait)
 			return nil
 		}

@@ -13,7 +13,7 @@ import (
 )
 
 // ingest answers each image of a stream with a result. Nil breaks the stream.
-func ingest(result func(call int32, request *ommav1.IngestImagesRequest) *ommav1.PutResult) func(int32, grpc.ServerStream) error {
+func ingest(result func(call int32, request *ommav1.IngestImagesRequest) *ommav1.WriteResult) func(int32, grpc.ServerStream) error {
 	return func(call int32, s grpc.ServerStream) error {
 		for {
 			request := receive[ommav1.IngestImagesRequest](s)
@@ -31,7 +31,7 @@ func ingest(result func(call int32, request *ommav1.IngestImagesRequest) *ommav1
 func TestAnUploadResumesWithoutLossOrRepeats(t *testing.T) {
 	const count = 500
 	received, writes := 0, map[string]bool{}
-	c := fake(t, ingest(func(call int32, request *ommav1.IngestImagesRequest) *ommav1.PutResult {
+	c := fake(t, ingest(func(call int32, request *ommav1.IngestImagesRequest) *ommav1.WriteResult {
 		equal(t, call == 1 || request.CollectionUid == 7, true)
 		equal(t, string(request.Image.GetPicture()), request.Image.Id)
 		if received++; received%17 == 0 {
@@ -57,7 +57,7 @@ func TestAnUploadResumesWithoutLossOrRepeats(t *testing.T) {
 
 func TestARetryDoesNotOverwriteALaterImage(t *testing.T) {
 	var received []string
-	c := fake(t, ingest(func(_ int32, request *ommav1.IngestImagesRequest) *ommav1.PutResult {
+	c := fake(t, ingest(func(_ int32, request *ommav1.IngestImagesRequest) *ommav1.WriteResult {
 		if received = append(received, string(request.Image.GetPicture())); len(received) == 1 {
 			return refused
 		}

@@ -28,14 +28,14 @@ type NewImage struct {
 	IfMatch string
 	// IfAbsent demands that there is no image with this id. Otherwise the error is [ErrImageChanged].
 	IfAbsent bool
-	// DropPicture lets embeddings replace a stored picture and its thumbnail. Otherwise that is [ErrImageHasPicture].
-	DropPicture bool
+	// DropContent lets embeddings replace a stored picture and its thumbnail. Otherwise that is [ErrImageHasContent].
+	DropContent bool
 }
 
 func (n NewImage) encode() (*ommav1.NewImage, error) {
 	attributes, err := encodeAttributes(n.Attributes)
 	image := &ommav1.NewImage{
-		Id: n.ID, Attributes: attributes, IfMatch: n.IfMatch, IfAbsent: n.IfAbsent, DropPicture: n.DropPicture,
+		Id: n.ID, Attributes: attributes, IfMatch: n.IfMatch, IfAbsent: n.IfAbsent, DropContent: n.DropContent,
 		Embeddings: map[string]*ommav1.Embedding{},
 	}
 	for field, values := range n.Embeddings {
@@ -84,14 +84,14 @@ type Result struct {
 	Err           error
 }
 
-func decodeResult(id string, result *ommav1.PutResult) Result {
+func decodeResult(id string, result *ommav1.WriteResult) Result {
 	if result == nil {
 		return Result{ID: id, Err: noResult()}
 	}
 	if err := StatusError(result.Error); err != nil {
 		return Result{ID: id, Err: err}
 	}
-	effect := strings.ToLower(strings.TrimPrefix(result.Effect.String(), "PUT_EFFECT_"))
+	effect := strings.ToLower(strings.TrimPrefix(result.Effect.String(), "WRITE_EFFECT_"))
 	return Result{ID: id, Effect: Effect(effect), DroppedFields: result.DroppedFields}
 }
 
@@ -103,8 +103,8 @@ func (c *Collection) Put(ctx context.Context, image NewImage) (Result, error) {
 		if err != nil {
 			return err
 		}
-		request := &ommav1.PutImagesRequest{Collection: c.name, Images: []*ommav1.NewImage{encoded}}
-		_, err = c.images.PutImages(ctx, request, check)
+		request := &ommav1.UpsertImagesRequest{Collection: c.name, Images: []*ommav1.NewImage{encoded}}
+		_, err = c.images.UpsertImages(ctx, request, check)
 		return err
 	})[0]
 	return result, result.Err
@@ -138,19 +138,19 @@ func (c *Collection) Update(ctx context.Context, updates ...Update) ([]Result, e
 // write has a call repeated until each image has a final result. Those that never get one have the call's error.
 func write(ids []string, call func(check grpc.CallOption) error) []Result {
 	results, final := make([]Result, len(ids)), make([]bool, len(ids))
-	err := call(checkAnswer{check: func(answer any) (refusal error) {
-		answered := make([]*ommav1.PutResult, len(ids))
-		copy(answered, answer.(interface{ GetResults() []*ommav1.PutResult }).GetResults())
+	err := call(checkAnswer{check: func(answer any) (rejection error) {
+		answered := make([]*ommav1.WriteResult, len(ids))
+		copy(answered, answer.(interface{ GetResults() []*ommav1.WriteResult }).GetResults())
 		for i, id := range ids {
 			if final[i] {
 				continue
 			}
 			results[i] = decodeResult(id, answered[i])
 			if final[i] = results[i].Err == nil || !typed(results[i].Err).isTransient(); !final[i] {
-				refusal = results[i].Err
+				rejection = results[i].Err
 			}
 		}
-		return refusal
+		return rejection
 	}})
 	for i, id := range ids {
 		if !final[i] {

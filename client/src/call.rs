@@ -16,7 +16,7 @@ use omma_proto::v1::job_service_client::JobServiceClient;
 use omma_proto::v1::model_service_client::ModelServiceClient;
 use omma_proto::v1::search_service_client::SearchServiceClient;
 use omma_proto::v1::subscription_service_client::SubscriptionServiceClient;
-use omma_proto::v1::{PutResult, SessionToken};
+use omma_proto::v1::{SessionToken, WriteResult};
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
@@ -206,7 +206,7 @@ impl Omma {
         rpc: &'static str,
         message: M,
         send: F,
-        results: fn(&T) -> &[PutResult],
+        results: fn(&T) -> &[WriteResult],
     ) -> Result<T, ClientError>
     where
         M: Clone,

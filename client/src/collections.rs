@@ -26,7 +26,7 @@ pub struct CollectionOptions {
     /// Keep where pictures were taken.
     pub keep_gps: bool,
     /// URL of the original pictures, with `{id}` for an image's id; may be empty.
-    pub picture_url: String,
+    pub image_url: String,
     /// Attribute with the time at which an image expires; may be empty. See `Collection.expiry_attribute`.
     pub expiry_attribute: String,
     /// The tenant that is charged with it; empty for the usual one. See `CreateCollectionRequest.tenant`.
@@ -42,8 +42,8 @@ pub struct CollectionOptions {
 pub struct CollectionChanges {
     /// Empty: images no longer expire.
     pub expiry_attribute: Option<String>,
-    /// See [`CollectionOptions::picture_url`].
-    pub picture_url: Option<String>,
+    /// See [`CollectionOptions::image_url`].
+    pub image_url: Option<String>,
     /// Turns [`CollectionOptions::keep_gps`] on, for good.
     pub keep_gps: bool,
     /// Name of the field that searches use unless they name others.
@@ -87,7 +87,7 @@ impl Omma {
             quantization: options.quantization.into(),
             without_thumbnails: options.without_thumbnails,
             keep_gps: options.keep_gps,
-            picture_url: options.picture_url,
+            image_url: options.image_url,
             expiry_attribute: options.expiry_attribute,
             tenant: options.tenant,
             text_attributes: options.text_attributes,
@@ -131,7 +131,7 @@ impl Omma {
     pub async fn update_collection(&self, name: &str, changes: CollectionChanges) -> Result<Collection, ClientError> {
         let CollectionChanges {
             expiry_attribute,
-            picture_url,
+            image_url,
             keep_gps,
             default_field,
             tenant,
@@ -141,7 +141,7 @@ impl Omma {
         let request = UpdateCollectionRequest {
             collection: name.to_owned(),
             expiry_attribute,
-            picture_url,
+            image_url,
             keep_gps,
             default_field,
             tenant,

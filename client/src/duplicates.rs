@@ -73,7 +73,7 @@ impl Omma {
     ) -> Result<SearchDuplicatesResponse, ClientError> {
         self.search_duplicates(SearchDuplicatesRequest {
             collection: collection.to_owned(),
-            picture: picture.into(),
+            image: picture.into(),
             image_id: String::new(),
         })
         .await
@@ -87,7 +87,7 @@ impl Omma {
     ) -> Result<SearchDuplicatesResponse, ClientError> {
         self.search_duplicates(SearchDuplicatesRequest {
             collection: collection.to_owned(),
-            picture: Bytes::new(),
+            image: Bytes::new(),
             image_id: id.into(),
         })
         .await

@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missed_deadline_includes_the_last_refusal() {
+    fn a_missed_deadline_includes_the_last_rejection() {
         let last = |error: ClientError| ClientError::deadline_exceeded("no answer within 1s", Some(error));
         let refused = last(ClientError::transport(TransportFailure::Refused, "nobody listens"));
         assert_eq!(refused.code(), Code::DeadlineExceeded);

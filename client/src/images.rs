@@ -3,30 +3,30 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use omma_proto::v1::new_image::Content;
+use omma_proto::v1::new_image::Data;
 use omma_proto::v1::{
     BatchGetImagesRequest, Consistency, DeleteImagesRequest, Duplicate, Embedding, GetImageRequest, Image, NewImage,
-    PutEffect, PutImagesRequest, PutResult,
+    UpsertImagesRequest, WriteEffect, WriteResult,
 };
 
 use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
 
 /// A new image with an encoded picture.
-pub fn image_from_picture(id: impl Into<String>, picture: impl Into<Bytes>) -> NewImage {
+pub fn image_from_content(id: impl Into<String>, picture: impl Into<Bytes>) -> NewImage {
     NewImage {
         id: id.into(),
-        content: Some(Content::Picture(picture.into())),
+        data: Some(Data::Content(picture.into())),
         ..NewImage::default()
     }
 }
 
 /// A new image with an embedding that was computed elsewhere, for the collection's `embedding_field`.
 pub fn image_from_embedding(id: impl Into<String>, values: Vec<f32>) -> NewImage {
-    let content = Some(Content::Embedding(Embedding { values }));
+    let content = Some(Data::Embedding(Embedding { values }));
     NewImage {
         id: id.into(),
-        content,
+        data: content,
         ..NewImage::default()
     }
 }
@@ -61,16 +61,16 @@ pub struct ReadOptions {
     /// Return each image's thumbnail.
     pub include_thumbnail: bool,
     /// In a batch, return what each image would pass on if it were renamed.
-    pub include_carry_over: bool,
+    pub include_rename_token: bool,
 }
 
 /// The result for one image of a put or an update.
 #[derive(Debug, Clone)]
-pub struct PutOutcome {
+pub struct UpsertOutcome {
     /// The image's id.
     pub id: String,
     /// What happened to the image, or why it was not stored.
-    pub result: Result<PutEffect, ClientError>,
+    pub result: Result<WriteEffect, ClientError>,
     /// Its copies that were stored already, if the image has asked with `find_duplicates`.
     pub duplicates: Vec<Duplicate>,
     /// Whether `duplicates` may be incomplete, for example because the collection has no thumbnails.
@@ -79,8 +79,8 @@ pub struct PutOutcome {
     pub dropped_fields: Vec<String>,
 }
 
-impl PutOutcome {
-    pub(crate) fn from_result(result: PutResult) -> Self {
+impl UpsertOutcome {
+    pub(crate) fn from_result(result: WriteResult) -> Self {
         let outcome = match ClientError::from_rpc(result.error.as_ref()) {
             Some(error) => Err(error),
             None => Ok(result.effect()),
@@ -98,18 +98,22 @@ impl PutOutcome {
 impl Omma {
     /// Stores 1 to 256 images. The outcomes have the same order. Images with a temporary error are retried. Those that are
     /// still not known to be stored when the retries end have an error with [`ClientError::retry_after`].
-    pub async fn put_images(&self, collection: &str, images: Vec<NewImage>) -> Result<Vec<PutOutcome>, ClientError> {
-        let request = PutImagesRequest {
+    pub async fn upsert_images(
+        &self,
+        collection: &str,
+        images: Vec<NewImage>,
+    ) -> Result<Vec<UpsertOutcome>, ClientError> {
+        let request = UpsertImagesRequest {
             collection: collection.to_owned(),
             images,
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.images().put_images(request).await };
+        let send = |request| async move { self.images().upsert_images(request).await };
         let response = self
-            .call_batch("PutImages", request, send, |answer| &answer.results)
+            .call_batch("UpsertImages", request, send, |answer| &answer.results)
             .await?;
         self.remember(response.session_token.as_ref());
-        Ok(response.results.into_iter().map(PutOutcome::from_result).collect())
+        Ok(response.results.into_iter().map(UpsertOutcome::from_result).collect())
     }
 
     /// Reads one image. Fails with the reason `ImageNotFound` if it does not exist.
@@ -137,7 +141,7 @@ impl Omma {
         let mut request = BatchGetImagesRequest {
             collection: collection.to_owned(),
             ids,
-            include_carry_over: options.include_carry_over,
+            include_rename_token: options.include_rename_token,
             include_embeddings: options.include_embeddings,
             include_thumbnail: options.include_thumbnail,
             consistency: options.consistency.into(),

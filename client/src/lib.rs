@@ -48,7 +48,9 @@ pub use call::Omma;
 pub use collections::{CollectionChanges, CollectionOptions};
 pub use connect::Builder;
 pub use error::{ClientError, FieldProblem, Origin};
-pub use images::{PutOutcome, ReadOptions, embedding_update, image_from_embedding, image_from_picture, with_embedding};
+pub use images::{
+    ReadOptions, UpsertOutcome, embedding_update, image_from_content, image_from_embedding, with_embedding,
+};
 pub use ingest::{IngestOptions, Ingested};
 pub use list::ListOptions;
 pub use models::ModelFolder;

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use omma_proto::v1::query::Target;
-use omma_proto::v1::term::Target as Part;
-use omma_proto::v1::{BoundingBox, Embedding, Filter, GroupBy, Query, Term, WeightedField};
+use omma_proto::v1::weighted_target::Target as Part;
+use omma_proto::v1::{BoundingBox, Embedding, Filter, GroupBy, Query, WeightedField, WeightedTarget};
 
 /// The lowest relevance of images that really match a query, with every model: a value for `Query::min_relevance`.
 pub const ALIKE: f32 = 0.5;
@@ -18,7 +18,7 @@ fn of(target: Target, k: u32) -> Query {
 
 /// The images that look most like an encoded picture.
 pub fn picture(bytes: impl Into<Bytes>, k: u32) -> Query {
-    of(Target::Picture(bytes.into()), k)
+    of(Target::Image(bytes.into()), k)
 }
 
 /// The images nearest to an embedding.
@@ -38,14 +38,14 @@ pub fn text(words: impl Into<String>, k: u32) -> Query {
 
 /// Combines up to 16 targets, each with its weight. A negative weight avoids what is similar to its target.
 pub fn terms(targets: impl IntoIterator<Item = (Part, f32)>, k: u32) -> Query {
-    let term = |(target, weight)| Term {
+    let term = |(target, weight)| WeightedTarget {
         target: Some(target),
         weight: Some(weight),
         r#box: None,
     };
     let mut terms: Vec<_> = targets.into_iter().map(term).collect();
     if let [
-        Term {
+        WeightedTarget {
             weight: Some(1.0),
             target,
             ..
@@ -56,7 +56,7 @@ pub fn terms(targets: impl IntoIterator<Item = (Part, f32)>, k: u32) -> Query {
         return of(target.into(), k);
     }
     Query {
-        terms,
+        targets: terms,
         k,
         ..Query::default()
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use omma_common::error::Reason;
-use omma_proto::v1::PutResult;
+use omma_proto::v1::WriteResult;
 use tonic::Code;
 
 use crate::error::{ClientError, Origin};
@@ -22,7 +22,7 @@ pub(crate) fn wait_before_retry(error: &ClientError) -> Option<Duration> {
 }
 
 /// The error of the first image that a retry may help.
-pub(crate) fn first_retryable(results: &[PutResult]) -> Option<ClientError> {
+pub(crate) fn first_retryable(results: &[WriteResult]) -> Option<ClientError> {
     let mut errors = results
         .iter()
         .filter_map(|result| ClientError::from_rpc(result.error.as_ref()));

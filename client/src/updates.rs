@@ -7,7 +7,7 @@ use omma_proto::v1::{
 
 use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
-use crate::images::PutOutcome;
+use crate::images::UpsertOutcome;
 
 /// An update that sets these attributes of an image, and keeps its others.
 pub fn attribute_update<N: Into<String>>(
@@ -29,7 +29,7 @@ impl Omma {
         &self,
         collection: &str,
         updates: Vec<AttributeUpdate>,
-    ) -> Result<Vec<PutOutcome>, ClientError> {
+    ) -> Result<Vec<UpsertOutcome>, ClientError> {
         let collection = collection.to_owned();
         let request_id = new_request_id();
         let request = UpdateAttributesRequest {
@@ -43,7 +43,7 @@ impl Omma {
             .call_batch("UpdateAttributes", request, send, |answer| &answer.results)
             .await?;
         self.remember(response.session_token.as_ref());
-        Ok(response.results.into_iter().map(PutOutcome::from_result).collect())
+        Ok(response.results.into_iter().map(UpsertOutcome::from_result).collect())
     }
 
     /// Starts a job that updates all images that satisfy a filter, and gives it two seconds. [`Omma::wait_for_job`] follows it.

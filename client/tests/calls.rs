@@ -7,9 +7,9 @@ mod support;
 
 use std::time::Duration;
 
-use omma_client::proto::{Consistency, PutEffect, VectorSpace};
+use omma_client::proto::{Consistency, VectorSpace, WriteEffect};
 use omma_client::{
-    ModelFolder, Omma, ReadOptions, SearchOptions, Session, image_from_embedding, image_from_picture, query,
+    ModelFolder, Omma, ReadOptions, SearchOptions, Session, image_from_content, image_from_embedding, query,
 };
 use omma_common::error::Reason;
 use support::{DIMENSION, FakeServer, Faults};
@@ -26,12 +26,12 @@ async fn images_go_in_and_come_out() {
     omma.create_collection("photos", None).await.unwrap();
     let pictures = [("a", "aaaaaaaa"), ("b", "aaaabbbb"), ("z", "~~~~~~~~")];
     let new = pictures
-        .map(|(id, bytes)| image_from_picture(id, bytes.as_bytes().to_vec()))
+        .map(|(id, bytes)| image_from_content(id, bytes.as_bytes().to_vec()))
         .to_vec();
-    let outcomes = omma.put_images("photos", new.clone()).await.unwrap();
-    assert!(outcomes.iter().all(|o| matches!(o.result, Ok(PutEffect::Created))));
-    let again = omma.put_images("photos", new).await.unwrap();
-    assert!(again.iter().all(|o| matches!(o.result, Ok(PutEffect::Unchanged))));
+    let outcomes = omma.upsert_images("photos", new.clone()).await.unwrap();
+    assert!(outcomes.iter().all(|o| matches!(o.result, Ok(WriteEffect::Created))));
+    let again = omma.upsert_images("photos", new).await.unwrap();
+    assert!(again.iter().all(|o| matches!(o.result, Ok(WriteEffect::Unchanged))));
 
     let answer = omma
         .search(
@@ -126,16 +126,16 @@ async fn an_image_with_a_temporary_error_is_retried_with_its_request_id() {
     .await;
     omma.create_collection("c", None).await.unwrap();
     let images = |ids: [&str; 2]| ids.map(|id| image_from_embedding(id, vec![1.0; DIMENSION])).to_vec();
-    let outcomes = omma.put_images("c", images(["a", "b"])).await.unwrap();
+    let outcomes = omma.upsert_images("c", images(["a", "b"])).await.unwrap();
     assert!(
-        outcomes.iter().all(|o| matches!(o.result, Ok(PutEffect::Created))),
+        outcomes.iter().all(|o| matches!(o.result, Ok(WriteEffect::Created))),
         "{outcomes:?}"
     );
 
     server.state.lock().faults.unknown_outcomes = 10;
     let impatient = Omma::builder(server.endpoint()).retries(2).connect().await.unwrap();
-    let outcomes = impatient.put_images("c", images(["c", "d"])).await.unwrap();
-    assert!(matches!(outcomes[0].result, Ok(PutEffect::Created)), "{outcomes:?}");
+    let outcomes = impatient.upsert_images("c", images(["c", "d"])).await.unwrap();
+    assert!(matches!(outcomes[0].result, Ok(WriteEffect::Created)), "{outcomes:?}");
     assert_eq!(
         outcomes[1].result.as_ref().unwrap_err().reason(),
         Some(Reason::OutcomeUnknown)
@@ -161,7 +161,7 @@ async fn the_deadline_travels_to_the_server() {
 async fn queries_of_a_batch_fail_alone() {
     let (_server, omma) = start(Faults::default()).await;
     omma.create_collection("c", None).await.unwrap();
-    omma.put_images("c", vec![image_from_embedding("e", vec![1.0; DIMENSION])])
+    omma.upsert_images("c", vec![image_from_embedding("e", vec![1.0; DIMENSION])])
         .await
         .unwrap();
     let queries = vec![
@@ -186,7 +186,7 @@ async fn a_session_remembers_writes() {
     omma.create_collection("c", None).await.unwrap();
     let session = Session::new();
     let mine = omma.with_session(session.clone());
-    mine.put_images("c", vec![image_from_embedding("e", vec![1.0; DIMENSION])])
+    mine.upsert_images("c", vec![image_from_embedding("e", vec![1.0; DIMENSION])])
         .await
         .unwrap();
     assert_eq!(session.tokens().len(), 1);

@@ -9,14 +9,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::StreamExt;
-use omma_client::proto::{NewImage, PutEffect};
-use omma_client::{IngestOptions, Ingested, Omma, image_from_picture};
+use omma_client::proto::{NewImage, WriteEffect};
+use omma_client::{IngestOptions, Ingested, Omma, image_from_content};
 use omma_common::error::Reason;
 use support::{FakeServer, Faults};
 
 fn images(count: u32) -> Vec<NewImage> {
     (0..count)
-        .map(|n| image_from_picture(format!("image {n}"), format!("picture number {n}").into_bytes()))
+        .map(|n| image_from_content(format!("image {n}"), format!("picture number {n}").into_bytes()))
         .collect()
 }
 
@@ -45,7 +45,7 @@ async fn start(faults: Faults) -> (FakeServer, Omma) {
 async fn every_image_has_one_outcome() {
     let (server, omma) = start(Faults::default()).await;
     let mut all = images(300);
-    all[7] = image_from_picture("image 7", b"broken".to_vec());
+    all[7] = image_from_content("image 7", b"broken".to_vec());
     let (outcomes, error) = ingest(&omma, all, IngestOptions::default()).await;
     assert_eq!((outcomes.len(), error), (300, None));
     let positions: BTreeSet<u64> = outcomes.iter().map(|o| o.position).collect();
@@ -53,8 +53,8 @@ async fn every_image_has_one_outcome() {
     for outcome in outcomes {
         assert_eq!(outcome.id, format!("image {}", outcome.position));
         match outcome.position {
-            7 => assert_eq!(outcome.result.unwrap_err().reason(), Some(Reason::InvalidPicture)),
-            _ => assert_eq!(outcome.result.unwrap(), PutEffect::Created),
+            7 => assert_eq!(outcome.result.unwrap_err().reason(), Some(Reason::InvalidImage)),
+            _ => assert_eq!(outcome.result.unwrap(), WriteEffect::Created),
         }
     }
     assert_eq!(server.state.lock().store.count(), 299);
@@ -79,7 +79,7 @@ async fn a_broken_stream_loses_nothing_and_keeps_request_ids() {
     let (outcomes, error) = ingest(&omma, images(100), options).await;
     assert_eq!((outcomes.len(), error), (100, None));
     // Stored once, by the first attempt, whose answer was lost. The retry had the same request id.
-    assert!(outcomes.iter().all(|o| matches!(o.result, Ok(PutEffect::Created))));
+    assert!(outcomes.iter().all(|o| matches!(o.result, Ok(WriteEffect::Created))));
 
     let state = server.state.lock();
     assert_eq!((state.store.count(), state.streams_opened), (100, 4));

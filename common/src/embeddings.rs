@@ -59,12 +59,12 @@ impl Embeddings {
         };
         let part = |(place, numbers): &(_, Vec<_>)| PartEmbedding {
             r#box: Some(*place),
-            numbers: pack(numbers),
+            values: pack(numbers),
         };
         EmbeddingsValue {
             whole: pack(&self.whole),
             parts: self.parts.iter().map(part).collect(),
-            is_rounded,
+            is_quantized: is_rounded,
         }
     }
 
@@ -82,14 +82,14 @@ impl Embeddings {
     /// If an embedding ends within a number.
     pub fn from_message(value: &EmbeddingsValue) -> Result<Self, InvalidVector> {
         let unpack = |bytes: &[u8]| match bytes.as_chunks() {
-            _ if !value.is_rounded => vector::from_bytes(bytes),
+            _ if !value.is_quantized => vector::from_bytes(bytes),
             (steps, []) => Ok(steps
                 .iter()
                 .map(|step| f32::from(i16::from_le_bytes(*step)) / STEPS)
                 .collect()),
             _ => Err(InvalidVector("ends within a number".to_owned())),
         };
-        let part = |part: &PartEmbedding| Ok((part.r#box.unwrap_or_default(), unpack(&part.numbers)?));
+        let part = |part: &PartEmbedding| Ok((part.r#box.unwrap_or_default(), unpack(&part.values)?));
         Ok(Self {
             whole: unpack(&value.whole)?,
             parts: value.parts.iter().map(part).collect::<Result<_, _>>()?,
@@ -102,13 +102,13 @@ impl Embeddings {
             |EmbeddingsValue {
                  whole,
                  parts,
-                 is_rounded,
+                 is_quantized: is_rounded,
              }| {
                 let bytes = dimension * if is_rounded { size_of::<i16>() } else { size_of::<f32>() };
                 let has_whole = whole.len() == bytes;
                 (has_whole || (whole.is_empty() && !parts.is_empty()))
                     && parts.len() <= MAX_REGIONS
-                    && parts.iter().all(|part| part.numbers.len() == bytes)
+                    && parts.iter().all(|part| part.values.len() == bytes)
             },
         )
     }

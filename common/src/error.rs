@@ -56,11 +56,11 @@ reasons! {
     /// An embedding has the wrong dimension, or no direction.
     InvalidEmbedding = "INVALID_EMBEDDING", InvalidArgument, None;
     /// The bytes are not a picture in a known format, or the picture is damaged.
-    InvalidPicture = "INVALID_PICTURE", InvalidArgument, None;
+    InvalidImage = "INVALID_IMAGE", InvalidArgument, None;
     /// The bytes are a picture in a format that is not supported.
-    UnsupportedPicture = "UNSUPPORTED_PICTURE", InvalidArgument, None;
+    UnsupportedImage = "UNSUPPORTED_IMAGE", InvalidArgument, None;
     /// The picture has more bytes or pixels than allowed.
-    PictureTooLarge = "PICTURE_TOO_LARGE", InvalidArgument, None;
+    ImageTooLarge = "IMAGE_TOO_LARGE", InvalidArgument, None;
     /// The collection does not exist.
     CollectionNotFound = "COLLECTION_NOT_FOUND", NotFound, None;
     /// A collection with this name exists.
@@ -79,8 +79,8 @@ reasons! {
     ImageChanged = "IMAGE_CHANGED", FailedPrecondition, None;
     /// The stored image does not satisfy the update's `condition`.
     ConditionNotMet = "CONDITION_NOT_MET", FailedPrecondition, None;
-    /// Embeddings would replace an image that was stored as a picture, and the put lacks `drop_picture`.
-    ImageHasPicture = "IMAGE_HAS_PICTURE", FailedPrecondition, None;
+    /// Embeddings would replace an image that was stored as a picture, and the put lacks `drop_content`.
+    ImageHasContent = "IMAGE_HAS_CONTENT", FailedPrecondition, None;
     /// The collection has no field of this name.
     FieldNotFound = "FIELD_NOT_FOUND", NotFound, None;
     /// The collection has another field of this name, or of this model.
@@ -122,7 +122,7 @@ reasons! {
     /// A group has no leader, or its leader has no majority.
     GroupUnavailable = "GROUP_UNAVAILABLE", Unavailable, Some(100);
     /// Some groups did not answer, and the caller does not accept a partial answer.
-    PartialAnswer = "PARTIAL_ANSWER", Unavailable, Some(100);
+    PartialResult = "PARTIAL_RESULT", Unavailable, Some(100);
     /// A node could not be reached.
     NodeUnreachable = "NODE_UNREACHABLE", Unavailable, Some(100);
     /// The cluster is not formed yet.

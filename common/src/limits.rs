@@ -63,8 +63,8 @@ pub const MAX_LIST_STRINGS: usize = 256;
 pub const MAX_K: u32 = 1000;
 /// Hits of a query that does not set a number.
 pub const DEFAULT_K: u32 = 10;
-/// Most images of one PutImages request.
-pub const MAX_PUT_IMAGES: usize = 256;
+/// Most images of one UpsertImages request.
+pub const MAX_UPSERT_IMAGES: usize = 256;
 /// Most ids of one request that gets, updates or deletes images.
 pub const MAX_IDS: usize = 1000;
 /// Most copies that are returned or stored for one picture.
@@ -108,14 +108,14 @@ pub const MAX_COLLECTIONS: usize = 1000;
 /// Most aliases of a cluster.
 pub const MAX_ALIASES: usize = 1000;
 /// Longest URL of a collection's pictures, in bytes.
-pub const MAX_PICTURE_URL_BYTES: usize = 1024;
+pub const MAX_IMAGE_URL_BYTES: usize = 1024;
 /// Most changes of collections, aliases and nodes that are remembered for retries.
 pub const MAX_REMEMBERED_REQUESTS: usize = 1000;
 /// Largest accepted picture, unless a flag changes it: 16 MiB.
-pub const DEFAULT_MAX_PICTURE_BYTES: usize = 16 << 20;
+pub const DEFAULT_MAX_IMAGE_BYTES: usize = 16 << 20;
 /// Most pixels of an accepted picture, unless a flag changes it.
-pub const DEFAULT_MAX_PICTURE_PIXELS: u64 = 64_000_000;
-/// Largest gRPC message between any two processes. A PutImages request with pictures fits.
+pub const DEFAULT_MAX_IMAGE_PIXELS: u64 = 64_000_000;
+/// Largest gRPC message between any two processes. A UpsertImages request with pictures fits.
 pub const MAX_MESSAGE_BYTES: usize = 32 << 20;
 /// Most bytes of the entries of one answer. With its token and the like, that stays below the 4 MiB that gRPC clients usually accept.
 pub const MAX_PAGE_BYTES: usize = 7 << 19;

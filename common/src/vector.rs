@@ -30,7 +30,7 @@ pub fn normalise(vector: &mut [f32], dimension: usize) -> Result<(), InvalidVect
     let length = vector.iter().map(|&x| f64::from(x) * f64::from(x)).sum::<f64>().sqrt();
     if length < f64::from(f32::MIN_POSITIVE) {
         return Err(InvalidVector(format!(
-            "has length {length}; a vector without a direction has no neighbours"
+            "has length {length}; a vector without a direction has no neighbors"
         )));
     }
 

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use omma_common::admin::Probes;
 use omma_common::limits::{
-    DEFAULT_MAX_PICTURE_BYTES, MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_ID_BYTES, MAX_K, MAX_LIST_STRINGS,
-    MAX_MESSAGE_BYTES, MAX_PUT_IMAGES, MAX_QUERIES,
+    DEFAULT_MAX_IMAGE_BYTES, MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_ID_BYTES, MAX_K, MAX_LIST_STRINGS,
+    MAX_MESSAGE_BYTES, MAX_QUERIES, MAX_UPSERT_IMAGES,
 };
 use omma_common::rpc::InProcess;
 use omma_common::serve::ConnectionLimits;
@@ -22,7 +22,7 @@ use crate::http::originals::Originals;
 
 /// Smallest limit of a message's bytes. Clients send pictures of the default size, and a message that is too large would end
 /// their whole stream.
-const MIN_MESSAGE_BYTES: usize = DEFAULT_MAX_PICTURE_BYTES + (1 << 20);
+const MIN_MESSAGE_BYTES: usize = DEFAULT_MAX_IMAGE_BYTES + (1 << 20);
 /// Smallest memory for requests, in MiB. One client may use half of it, which must hold the largest message and its
 /// answer.
 const MIN_REQUEST_MEMORY_MIB: usize = (4 * MAX_MESSAGE_BYTES) >> 20;
@@ -151,8 +151,8 @@ fn at_least<T: FromStr + Ord + Copy>(least: T) -> impl Fn(&str) -> Result<T, T::
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::Args)]
 pub struct Limits {
     /// Largest accepted picture, in bytes.
-    #[arg(long, value_name = "BYTES", default_value_t = DEFAULT_MAX_PICTURE_BYTES)]
-    pub max_picture_bytes: usize,
+    #[arg(long, value_name = "BYTES", default_value_t = DEFAULT_MAX_IMAGE_BYTES)]
+    pub max_image_bytes: usize,
     /// Largest message, in bytes. At least 17 MiB, which a picture may need.
     #[arg(long, value_name = "BYTES", default_value_t = MAX_MESSAGE_BYTES,
           value_parser = within(MIN_MESSAGE_BYTES, MAX_MESSAGE_BYTES))]
@@ -163,9 +163,9 @@ pub struct Limits {
     /// Most queries per batch.
     #[arg(long, value_name = "QUERIES", default_value_t = MAX_QUERIES, value_parser = within(1, MAX_QUERIES))]
     pub max_queries: usize,
-    /// Most images per PutImages request.
-    #[arg(long, value_name = "IMAGES", default_value_t = MAX_PUT_IMAGES, value_parser = within(1, MAX_PUT_IMAGES))]
-    pub max_put_images: usize,
+    /// Most images per UpsertImages request.
+    #[arg(long, value_name = "IMAGES", default_value_t = MAX_UPSERT_IMAGES, value_parser = within(1, MAX_UPSERT_IMAGES))]
+    pub max_upsert_images: usize,
     /// Longest id of a new image, in bytes.
     #[arg(long, value_name = "BYTES", default_value_t = MAX_ID_BYTES, value_parser = within(1, MAX_ID_BYTES))]
     pub max_id_bytes: usize,
@@ -242,7 +242,7 @@ mod tests {
             }
         );
         assert_eq!(
-            (args.limits.max_picture_bytes, args.poll_interval),
+            (args.limits.max_image_bytes, args.poll_interval),
             (16 << 20, Duration::from_secs(1))
         );
     }

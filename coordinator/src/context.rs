@@ -11,7 +11,7 @@ use omma_proto::RpcStatus;
 use prost::Message;
 use tonic::Request;
 
-use crate::access::{Access, Admitted, CallTime, Caller, ClientId, ClientLimits, RefusalCost, RequestMemory, Scope};
+use crate::access::{Access, Admitted, CallTime, Caller, ClientId, ClientLimits, RejectionCost, RequestMemory, Scope};
 use crate::cluster_map::{ClusterCache, ClusterMap, Collection};
 use crate::config::Limits;
 use crate::scatter::event_poll::EventPoll;
@@ -182,12 +182,12 @@ impl Context {
         }
     }
 
-    /// How long to delay a refusal with this cost.
-    pub(crate) fn refusal_delay(&self, cost: Option<RefusalCost>) -> Duration {
+    /// How long to delay a rejection with this cost.
+    pub(crate) fn rejection_delay(&self, cost: Option<RejectionCost>) -> Duration {
         let delay = |cost| {
             self.coordinator
                 .clients
-                .refusals
+                .rejections
                 .delay(self.client, cost, tokio::time::Instant::now())
         };
         cost.map_or(Duration::ZERO, delay)
@@ -195,17 +195,19 @@ impl Context {
 
     /// Delays an answer that refuses parts of the request. Each part is given with its bytes and its error, if any.
     pub(crate) async fn delay_refused_parts<'a>(&self, parts: impl Iterator<Item = (usize, Option<&'a RpcStatus>)>) {
-        let bytes = parts.filter_map(|(bytes, error)| match RefusalCost::of_code(error?.code.into(), bytes) {
-            Some(RefusalCost::Bytes(bytes)) => Some(bytes),
-            _ => None,
-        });
-        self.delay_refusal(Some(bytes.sum()).filter(|bytes| *bytes > 0).map(RefusalCost::Bytes))
+        let bytes = parts.filter_map(
+            |(bytes, error)| match RejectionCost::of_code(error?.code.into(), bytes) {
+                Some(RejectionCost::Bytes(bytes)) => Some(bytes),
+                _ => None,
+            },
+        );
+        self.delay_rejection(Some(bytes.sum()).filter(|bytes| *bytes > 0).map(RejectionCost::Bytes))
             .await;
     }
 
-    /// Delays a refusal according to its cost, by half of the time that is left at most.
-    pub(crate) async fn delay_refusal(&self, cost: Option<RefusalCost>) {
-        let delay = self.refusal_delay(cost);
+    /// Delays a rejection according to its cost, by half of the time that is left at most.
+    pub(crate) async fn delay_rejection(&self, cost: Option<RejectionCost>) {
+        let delay = self.rejection_delay(cost);
         if !delay.is_zero() {
             tokio::time::sleep(delay.min(self.deadline.left() / 2)).await;
         }

@@ -255,7 +255,7 @@ mod tests {
 
     #[test]
     fn errors_name_fields_of_the_clients_request() {
-        let sent = ApiError::bad_field(Reason::InvalidPicture, "picture", "is damaged").with("format", "PNG");
+        let sent = ApiError::bad_field(Reason::InvalidImage, "picture", "is damaged").with("format", "PNG");
         let got = with_field_path(sent.to_rpc_status(), "images[3]");
         assert_eq!(
             (got.code, got.message.as_str()),
@@ -268,7 +268,7 @@ mod tests {
         let info = got.get_details_error_info().unwrap();
         assert_eq!(
             (info.reason.as_str(), info.metadata["format"].as_str()),
-            ("INVALID_PICTURE", "PNG")
+            ("INVALID_IMAGE", "PNG")
         );
         let plain = ApiError::new(Reason::Overloaded, "busy").to_rpc_status();
         assert_eq!(with_field_path(plain.clone(), "image"), plain);

@@ -20,7 +20,7 @@ pub(crate) fn count_request(tenant: Option<&str>, outcome: &str) {
 omma_common::metrics! {
     /// By resource: requests, memory.
     REFUSED: Counters = Counters::of(
-        "omma_coordinator_refused_total",
+        "omma_coordinator_rejected_total",
         "Requests refused because their client had its share of the requests that are served at once, or of the memory for them.",
         "queue",
         &["requests", "memory"],
@@ -33,7 +33,7 @@ omma_common::metrics! {
     );
     /// Calls to a second replica because the first one was slow.
     HEDGES: Counter =
-        Counter::new("omma_hedged_calls_total", "Calls to a second replica because the first one was slow.");
+        Counter::new("omma_hedged_requests_total", "Calls to a second replica because the first one was slow.");
     /// Answers without some shard groups.
     PARTIAL: Counter =
         Counter::new("omma_partial_searches_total", "Searches that some shard groups did not answer in time.");

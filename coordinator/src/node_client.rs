@@ -137,11 +137,11 @@ macro_rules! requests {
 
 requests! {
     ShardServiceClient {
-        Write put_images(PutImagesRequest.header) -> PutImagesResponse;
+        Write upsert_images(UpsertImagesRequest.header) -> UpsertImagesResponse;
         Write delete_images(DeleteImagesRequest.header) -> DeleteImagesResponse;
         Write import_records(ImportRecordsRequest.header) -> ImportRecordsResponse;
         Write drop_collection(DropCollectionRequest.header) -> DropCollectionResponse;
-        Lookup recall_put(RecallPutRequest.header) -> RecallPutResponse;
+        Lookup replay_upsert(ReplayUpsertRequest.header) -> ReplayUpsertResponse;
         Lookup get_images(GetImagesRequest.header) -> GetImagesResponse;
         Read search_group(SearchGroupRequest.header) -> SearchGroupResponse;
         Read search_groups(SearchGroupsRequest.header) -> SearchGroupsResponse;
@@ -149,11 +149,11 @@ requests! {
         Read count_group(CountGroupRequest.header) -> CountGroupResponse;
         Write change_duplicates(ChangeDuplicatesRequest.header) -> ChangeDuplicatesResponse;
         Read get_kept_copies(GetKeptCopiesRequest.header) -> GetKeptCopiesResponse;
-        Read match_pictures(MatchPicturesRequest.header) -> MatchPicturesResponse;
+        Read match_images(MatchImagesRequest.header) -> MatchImagesResponse;
         Read begin_group_backup(BeginGroupBackupRequest.header) -> BeginGroupBackupResponse;
         Read read_group_backup(ReadGroupBackupRequest.header) -> ReadGroupBackupResponse;
-        Read locate_picture(LocatePictureRequest) -> LocatePictureResponse;
-        Read encode_picture(EncodePictureRequest) -> EncodePictureResponse;
+        Read locate_image(LocateImageRequest) -> LocateImageResponse;
+        Read encode_image(EncodeImageRequest) -> EncodeImageResponse;
         Read encode_text(EncodeTextRequest) -> EncodeTextResponse;
         Write store_model_file(StoreModelFileRequest) -> StoreModelFileResponse;
         Write prepare_model(PrepareModelRequest) -> PrepareModelResponse;

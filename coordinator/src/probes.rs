@@ -71,15 +71,15 @@ impl HealthSource for Coordinator {
             let (calls, failures) = client.totals();
             let labels = [("peer", &*peer)];
             let help = "Running calls to a shard node.";
-            out.gauge("omma_node_calls_in_flight", help, &labels, client.in_flight() as f64);
+            out.gauge("omma_node_requests_in_flight", help, &labels, client.in_flight() as f64);
             out.counter(
-                "omma_node_calls_total",
+                "omma_node_requests_total",
                 "Calls to a shard node that ended.",
                 &labels,
                 calls as f64,
             );
             let help = "Calls to a shard node that did not reach it or were abandoned.";
-            out.counter("omma_node_call_failures_total", help, &labels, failures as f64);
+            out.counter("omma_node_request_failures_total", help, &labels, failures as f64);
         }
     }
 }

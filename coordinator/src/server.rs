@@ -72,7 +72,7 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
     let max_bytes = args.limits.max_message_bytes;
     let routes = routes(Api(Arc::clone(&coordinator)), health_service)?;
     let layers = ServiceBuilder::new()
-        // Outermost, so that it counts refusals too.
+        // Outermost, so that it counts rejections too.
         .layer(RpcLayer::new(Traces::Begin))
         .layer(AdmissionLayer {
             access: coordinator.access.clone(),

@@ -100,21 +100,21 @@ fn as_caller<T>(message: T, header: Option<&str>) -> Request<T> {
     request
 }
 
-fn image(content: pb::new_image::Content) -> pb::NewImage {
+fn image(content: pb::new_image::Data) -> pb::NewImage {
     let value = pb::AttributeValue {
         kind: Some(pb::attribute_value::Kind::StringValue(SECRET.into())),
     };
     pb::NewImage {
         id: SECRET.into(),
-        content: Some(content),
+        data: Some(content),
         attributes: [(SECRET.to_owned(), value)].into(),
         ..Default::default()
     }
 }
 
-fn put(collection: &str) -> pb::PutImagesRequest {
-    let picture = pb::new_image::Content::Picture(SECRET.as_bytes().to_vec().into());
-    pb::PutImagesRequest {
+fn put(collection: &str) -> pb::UpsertImagesRequest {
+    let picture = pb::new_image::Data::Content(SECRET.as_bytes().to_vec().into());
+    pb::UpsertImagesRequest {
         collection: collection.into(),
         images: vec![image(picture)],
         ..Default::default()
@@ -124,7 +124,7 @@ fn put(collection: &str) -> pb::PutImagesRequest {
 /// Runs a stream whose messages are for these collections.
 async fn ingest(channel: &Channel, header: &str, collections: &[&str]) -> Option<Reason> {
     let message = |(sequence, collection): (usize, &&str)| {
-        let embedding = pb::new_image::Content::Embedding(pb::Embedding {
+        let embedding = pb::new_image::Data::Embedding(pb::Embedding {
             values: vec![1.0, 0.0, 0.0, 0.0],
         });
         pb::IngestImagesRequest {
@@ -178,7 +178,10 @@ async fn each_call_is_logged_once_without_its_content() {
             .await
             .unwrap();
     }
-    images.put_images(as_caller(put("here"), Some(&header))).await.unwrap();
+    images
+        .upsert_images(as_caller(put("here"), Some(&header)))
+        .await
+        .unwrap();
     let query = pb::Query {
         target: Some(Target::ImageId(SECRET.into())),
         k: 1,
@@ -195,21 +198,21 @@ async fn each_call_is_logged_once_without_its_content() {
         [
             "INFO key:ann CreateCollection here OK",
             "INFO key:ann CreateCollection there OK",
-            "INFO key:ann PutImages here OK",
+            "INFO key:ann UpsertImages here OK",
             "DEBUG key:ann Search here OK",
         ]
     );
 
     // Denied calls are logged at `info`, with the collection's name cut to its maximum length.
     images
-        .put_images(as_caller(put("elsewhere"), Some(&header)))
+        .upsert_images(as_caller(put("elsewhere"), Some(&header)))
         .await
         .unwrap_err();
     images
-        .put_images(as_caller(put(&"x".repeat(1 << 20)), Some(&header)))
+        .upsert_images(as_caller(put(&"x".repeat(1 << 20)), Some(&header)))
         .await
         .unwrap_err();
-    images.put_images(as_caller(put("here"), None)).await.unwrap_err();
+    images.upsert_images(as_caller(put("here"), None)).await.unwrap_err();
     let search = pb::SearchRequest {
         collection: "elsewhere".into(),
         ..Default::default()
@@ -218,9 +221,9 @@ async fn each_call_is_logged_once_without_its_content() {
     assert_eq!(
         lines(4).await,
         [
-            "INFO key:ann PutImages elsewhere PERMISSION_DENIED".to_owned(),
-            format!("INFO key:ann PutImages {} PERMISSION_DENIED", "x".repeat(64)),
-            "INFO unknown PutImages  UNAUTHENTICATED".to_owned(),
+            "INFO key:ann UpsertImages elsewhere PERMISSION_DENIED".to_owned(),
+            format!("INFO key:ann UpsertImages {} PERMISSION_DENIED", "x".repeat(64)),
+            "INFO unknown UpsertImages  UNAUTHENTICATED".to_owned(),
             "INFO key:ann Search elsewhere PERMISSION_DENIED".to_owned(),
         ]
     );
@@ -228,7 +231,7 @@ async fn each_call_is_logged_once_without_its_content() {
     streams_are_logged_by_collection(&channel, &header, free.as_deref().unwrap()).await;
     cancelled_calls_are_logged(&cluster, &channel, &header).await;
     failures_are_bounded(&channel, &header).await;
-    refusals_are_told_and_bounded(&mut searches, &header).await;
+    rejections_are_told_and_bounded(&mut searches, &header).await;
     let _ = std::fs::remove_file(file);
 }
 
@@ -295,8 +298,8 @@ async fn cancelled_calls_are_logged(cluster: &Cluster, channel: &Channel, header
     let delay = |by| (1..=NODES).for_each(|id| *cluster.control(id).delay.lock() = by);
     delay(Duration::from_secs(60));
     let mut images = ImageServiceClient::new(channel.clone());
-    give_up(cluster, images.put_images(as_caller(put("here"), Some(header)))).await;
-    assert_eq!(lines(1).await, ["INFO key:ann PutImages here CANCELLED"]);
+    give_up(cluster, images.upsert_images(as_caller(put("here"), Some(header)))).await;
+    assert_eq!(lines(1).await, ["INFO key:ann UpsertImages here CANCELLED"]);
     give_up(cluster, ingest(channel, header, &["there", "here"])).await;
     let told = ["here", "there"].map(|name| format!("INFO key:ann IngestImages {name} CANCELLED"));
     assert_eq!(sorted_lines(2).await, told);
@@ -331,7 +334,7 @@ async fn failures_are_bounded(channel: &Channel, header: &str) {
 }
 
 /// Denied calls of a known caller are logged up to a limit.
-async fn refusals_are_told_and_bounded(searches: &mut SearchServiceClient<Channel>, header: &str) {
+async fn rejections_are_told_and_bounded(searches: &mut SearchServiceClient<Channel>, header: &str) {
     let begun = Instant::now();
     for _ in 0..RATE * 5 {
         let search = pb::SearchRequest {
@@ -342,14 +345,14 @@ async fn refusals_are_told_and_bounded(searches: &mut SearchServiceClient<Channe
     }
     let most = 21 + (20.0 * begun.elapsed().as_secs_f64()) as usize;
     let lines = take();
-    let refusal = |line: &&Line| {
+    let rejection = |line: &&Line| {
         line["outcome"] == "PERMISSION_DENIED"
             && (&*line["rpc"], &*line["who"], &*line["level"]) == ("Search", "key:ann", "INFO")
     };
-    let told = lines.iter().filter(refusal).count();
+    let told = lines.iter().filter(rejection).count();
     assert!(
         (10..=most).contains(&told),
-        "{told} lines of refusals where {most} may be"
+        "{told} lines of rejections where {most} may be"
     );
     // The next line counts the skipped ones before it, so only the last may be missing.
     let accounted = |lines: &[Line]| -> u64 {

@@ -280,14 +280,14 @@ tests:
   - name: overloaded processes raise alerts, idle ones do not
     interval: 15s
     input_series:
-      - series: omma_shard_refused_total{instance="n1", queue="encoder"}
+      - series: omma_shard_rejected_total{instance="n1", queue="encoder"}
         values: 0+3x60
-      - series: omma_shard_refused_total{instance="n2", queue="encoder"}
+      - series: omma_shard_rejected_total{instance="n2", queue="encoder"}
         values: 0x60
       # Refused requests only once.
-      - series: omma_shard_refused_total{instance="n3", queue="encoder"}
+      - series: omma_shard_rejected_total{instance="n3", queue="encoder"}
         values: 0x20 3x40
-      - series: omma_coordinator_refused_total{instance="c1", queue="requests"}
+      - series: omma_coordinator_rejected_total{instance="c1", queue="requests"}
         values: 0+3x60
       - series: omma_index_unindexed_images{instance="n1", group="1"}
         values: 60000x60
@@ -368,9 +368,9 @@ tests:
         values: 0+90x30
       - series: omma_rpc_requests_total{instance="c1", rpc="omma.v1.SearchService/Search", code="UNAVAILABLE"}
         values: 0+10x30
-      - series: omma_shard_refused_total{instance="n1", queue="encoder"}
+      - series: omma_shard_rejected_total{instance="n1", queue="encoder"}
         values: 0+3x30
-      - series: omma_coordinator_refused_total{instance="c1", queue="requests"}
+      - series: omma_coordinator_rejected_total{instance="c1", queue="requests"}
         values: 0+3x30
       - series: omma_build_info{instance="n1"}
         values: 1x30

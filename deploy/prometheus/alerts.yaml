@@ -252,8 +252,8 @@ groups:
 
       - alert: OmmaQueueFull
         expr: >-
-          rate(omma_shard_refused_total[5m]) > 0 or rate(omma_coordinator_refused_total[5m]) > 0
-        # Waits longer than the effect of a single refusal.
+          rate(omma_shard_rejected_total[5m]) > 0 or rate(omma_coordinator_rejected_total[5m]) > 0
+        # Waits longer than the effect of a single rejection.
         for: 6m
         labels:
           severity: warning

@@ -42,12 +42,12 @@ def by_transform(copies: dict[str, dict], values: dict[str, list]) -> list[list]
     return [[name, *np.mean([values[id] for id in ids], axis=0), len(ids)] for name, ids in parts.items()]
 
 
-def score(centres: dict[str, str], copies: dict[str, dict]) -> tuple[set[str], list[str], float]:
-    """The copies that were found, the false members, and the precision. `centres` has the centre of each other member."""
+def score(centers: dict[str, str], copies: dict[str, dict]) -> tuple[set[str], list[str], float]:
+    """The copies that were found, the false members, and the precision. `centers` has the center of each other member."""
     originals = {id: row["original"] for id, row in copies.items()}
-    found = {id for id, original in originals.items() if centres.get(id, id) == centres.get(original, original)}
-    false = [id for id, centre in centres.items() if originals.get(id, id) != originals.get(centre, centre)]
-    return found, false, 1 - len(false) / len(centres) if centres else float("nan")
+    found = {id for id, original in originals.items() if centers.get(id, id) == centers.get(original, original)}
+    false = [id for id, center in centers.items() if originals.get(id, id) != originals.get(center, center)]
+    return found, false, 1 - len(false) / len(centers) if centers else float("nan")
 
 
 def originals_and_negatives(data: pathlib.Path, temporary: pathlib.Path, copies: dict[str, dict], seed: str) -> dict:
@@ -78,20 +78,20 @@ def at_the_door(images: omma.Collection, data: pathlib.Path, copies: dict[str, d
 
 
 def of_omma(images: omma.Collection, files: dict, copies: dict[str, dict]) -> dict[str, str]:
-    """Prints what the groups hold of each set of files, and returns the centres."""
-    groups = [*images.duplicates.groups(), *images.duplicates.groups("another_shot")]
+    """Prints what the groups hold of each set of files, and returns the centers."""
+    groups = [*images.duplicates.groups(), *images.duplicates.groups("similar_shot")]
     members = {image.id: (group.id, image.relation) for group in groups for image in group.images[1:]}
-    centres = {id: centre for id, (centre, relation) in members.items() if relation.is_copy}
-    false = score(centres, copies)[1]
-    counts = [Counter("/".join(id.split("/")[:2]) for id in ids) for ids in (files, false, members.keys() - centres)]
+    centers = {id: center for id, (center, relation) in members.items() if relation.is_copy}
+    false = score(centers, copies)[1]
+    counts = [Counter("/".join(id.split("/")[:2]) for id in ids) for ids in (files, false, members.keys() - centers)]
     rows = [[name, *(count[name] for count in counts)] for name in counts[0]]
     table("Omma's groups by set", ["set", "files", "false copies", "classed another shot"], rows)
     kept = {group.id for group in groups} & {row["original"] for row in copies.values()}
     print(f"\nThe original is the representative, and proposed to keep, in {len(kept)} groups.")
     if false:
-        rows = [[id, members[id][1].kind, centres[id]] for id in sorted(false)[:: len(false) // 30 + 1]]
+        rows = [[id, members[id][1].kind, centers[id]] for id in sorted(false)[:: len(false) // 30 + 1]]
         table(f"{len(rows)} of {len(false)} false copies", ["image", "class", "representative"], rows)
-    return centres
+    return centers
 
 
 def hamming(hashes: list[str]) -> np.ndarray:
@@ -140,7 +140,7 @@ def imagededup_cnn(paths: list[pathlib.Path]) -> tuple[str, np.ndarray, float]:
 
 
 def of_others(files: dict[str, pathlib.Path], copies: dict[str, dict]) -> dict[tuple[str, str], dict[str, str]]:
-    """The centres of each other tool that is installed, by its name and threshold."""
+    """The centers of each other tool that is installed, by its name and threshold."""
     ids, results = list(files), {}
     for tool in (imagehash_phash, imagededup_phash, imagededup_cnn):
         try:
@@ -150,18 +150,18 @@ def of_others(files: dict[str, pathlib.Path], copies: dict[str, dict]) -> dict[t
             continue
         nearest = [(ids[i], ids[distances[i, :i].argmin()], float(distances[i, :i].min())) for i in range(1, len(ids))]
 
-        def centres_at(threshold: float, nearest: list = nearest) -> dict[str, str]:
-            centres = {}
+        def centers_at(threshold: float, nearest: list = nearest) -> dict[str, str]:
+            centers = {}
             for id, earlier, distance in nearest:
                 if distance <= threshold:
-                    centres[id] = centres.get(earlier, earlier)
-            return centres
+                    centers[id] = centers.get(earlier, earlier)
+            return centers
 
-        scores = ((t, *score(centres_at(t), copies)) for t in {distance for _, _, distance in nearest})
+        scores = ((t, *score(centers_at(t), copies)) for t in {distance for _, _, distance in nearest})
         good = [(len(found), precision, t) for t, found, _, precision in scores if precision >= LEAST_PRECISION]
         best = max(good)[2] if good else -1
-        results[name, f"best: {best:.3g}" if good else "best: none reaches 99 %"] = centres_at(best)
-        results[name, f"default: {default}"] = centres_at(default)
+        results[name, f"best: {best:.3g}" if good else "best: none reaches 99 %"] = centers_at(best)
+        results[name, f"default: {default}"] = centers_at(default)
     return results
 
 
@@ -182,7 +182,7 @@ def main() -> None:
         rows = [[name, f"{seconds:.1f}", f"{1000 * seconds / len(files):.1f}"] for name, seconds in times.items()]
         table(f"Time for {len(files):,} files", ["step", "seconds", "ms per file"], rows)
         results = {("Omma", "as it is"): of_omma(images, files, copies)} | of_others(files, copies)
-    scores = {key: score(centres, copies) for key, centres in results.items()}
+    scores = {key: score(centers, copies) for key, centers in results.items()}
     rows = [[*key, len(found) / len(copies), precision, len(false)] for key, (found, false, precision) in scores.items()]
     table("Groups", ["tool", "threshold", "recall", "precision", "false copies"], rows)
     best = {name: found for (name, threshold), (found, _, _) in scores.items() if not threshold.startswith("default")}

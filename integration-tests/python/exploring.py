@@ -99,14 +99,14 @@ def odd_precisions(db: omma.Client, rows: np.ndarray, labels: np.ndarray, strang
     labels = np.r_[(labels + swapped * rng.integers(1, len(names), own)) % len(names), rng.integers(len(names), size=count)]
     rows, is_stranger = np.r_[rows, rng.choice(strangers, count, replace=False)], np.arange(own + count) >= own
     with supplied(db, rows, labels) as images:
-        doubts, oddness = (table.sort_values("id").score.to_numpy() for table in (images.mislabelled("label"), images.outliers()))
+        doubts, oddness = (table.sort_values("id").score.to_numpy() for table in (images.mislabeled("label"), images.outliers()))
 
     def theirs(issue: str, **given: np.ndarray) -> np.ndarray:
         lab = Datalab({"label": labels}, label_name="label", verbosity=0)
         lab.find_issues(issue_types={issue: {}}, **given)
         return -lab.get_issues(issue)[f"{issue}_score"].to_numpy()
 
-    # cleanlab advises to give it a trained classifier's probabilities. With embeddings alone it asks the neighbours, as Omma does.
+    # cleanlab advises to give it a trained classifier's probabilities. With embeddings alone it asks the neighbors, as Omma does.
     classifier = LogisticRegression(C=10, max_iter=300)
     trained = theirs("label", pred_probs=cross_val_predict(classifier, rows, labels, method="predict_proba"))
     of_labels = [average_precision_score(swapped, scores[:own]) for scores in (doubts, theirs("label", features=rows), trained)]
@@ -122,7 +122,7 @@ def compare_odd(db: omma.Client, sets: dict[str, tuple[np.ndarray, np.ndarray, n
 
 
 def kept(rows: np.ndarray, places: np.ndarray) -> tuple[float, float]:
-    """The share of the nearest neighbours that are also the nearest on the map, and trustworthiness (Venna and Kaski, 2001)."""
+    """The share of the nearest neighbors that are also the nearest on the map, and trustworthiness (Venna and Kaski, 2001)."""
     ranks = []
     for at in np.random.default_rng(0).permutation(len(rows))[:QUERIES]:
         scores, distances = rows @ rows[at], ((places - places[at]) ** 2).sum(axis=1)
@@ -135,7 +135,7 @@ def kept(rows: np.ndarray, places: np.ndarray) -> tuple[float, float]:
 def compare_maps(db: omma.Client, sets: dict[str, np.ndarray]) -> None:
     from umap import UMAP
 
-    print("| data | neighbours kept: Omma | umap-learn | ratio | trustworthiness: Omma | umap-learn | Omma's seconds |\n" + "|---" * 7 + "|")
+    print("| data | neighbors kept: Omma | umap-learn | ratio | trustworthiness: Omma | umap-learn | Omma's seconds |\n" + "|---" * 7 + "|")
     for name, rows in sets.items():
         with supplied(db, rows, np.zeros(len(rows))) as images:
             started = time.monotonic()

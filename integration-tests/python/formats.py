@@ -21,7 +21,7 @@ import pillow_heif
 import pydicom
 from PIL import Image, ImageOps
 
-#: Most mean difference of a channel, of 255. Decoders round and enlarge colours differently; a wrong range costs about 9.
+#: Most mean difference of a channel, of 255. Decoders round and enlarge colors differently; a wrong range costs about 9.
 MOST_DIFFERENCE = 3.0
 FORMATS = {
     "jpg": "JPEG", "jpeg": "JPEG", "png": "PNG", "webp": "WebP", "tif": "TIFF", "heic": "HEIC", "heif": "HEIC", "hif": "HEIC",
@@ -30,10 +30,10 @@ FORMATS = {
 
 
 def sample(alpha: bool = False) -> Image.Image:
-    """Has the whole range of grays and colours, and no symmetry."""
+    """Has the whole range of grays and colors, and no symmetry."""
     y, x = np.mgrid[0:1:200j, 0:1:312j]
-    colours = np.where((y < 0.4)[..., None], np.dstack([x, x, x]), np.dstack([x, y, (1 - x) * y]))
-    return Image.fromarray((255 * np.dstack([colours, *[np.clip(2 * x, 0, 1)] * alpha])).round().astype(np.uint8))
+    colors = np.where((y < 0.4)[..., None], np.dstack([x, x, x]), np.dstack([x, y, (1 - x) * y]))
+    return Image.fromarray((255 * np.dstack([colors, *[np.clip(2 * x, 0, 1)] * alpha])).round().astype(np.uint8))
 
 
 def make(folder: pathlib.Path) -> None:
@@ -86,8 +86,8 @@ def dicom_frames(path: pathlib.Path) -> Iterator[np.ndarray]:
     data = pydicom.dcmread(path)
     for frame in data.pixel_array if int(data.get("NumberOfFrames") or 1) > 1 else [data.pixel_array]:
         if data.PhotometricInterpretation == "PALETTE COLOR":
-            colours = pydicom.pixels.apply_color_lut(frame, data)
-            yield colours / (257 if colours.dtype == np.uint16 else 1)
+            colors = pydicom.pixels.apply_color_lut(frame, data)
+            yield colors / (257 if colors.dtype == np.uint16 else 1)
         elif frame.ndim == 3:
             yield frame / (2**data.BitsStored - 1) * 255
         else:

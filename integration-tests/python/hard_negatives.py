@@ -1,7 +1,7 @@
 """Pictures that look like copies of each other and are none: what a search for duplicates must leave alone.
 
 Usage: hard_negatives.py DATA_FOLDER OUT_FOLDER [--seed N]. Writes OUT_FOLDER/KIND/SET-N.jpg or .png, 10 sets of 4
-pictures for each kind. Those of a set are the look-alikes; no two files are copies. Each of the kinds film, product and
+pictures for each kind. Those of a set are the look-alikes; no two files are copies. Each of the kinds video, product and
 template alters photos of DATA_FOLDER, so keep DATA_FOLDER/photos and DATA_FOLDER/iconic out of the same collection.
 """
 
@@ -21,7 +21,7 @@ def words(rng, count):
     return " ".join(rng.choices(WORDS, k=count))
 
 
-def colour(rng, low=0, high=255):
+def color(rng, low=0, high=255):
     return tuple(rng.randint(low, high) for _ in range(3))
 
 
@@ -29,7 +29,7 @@ def write(picture, place, text, size, fill, **more):
     ImageDraw.Draw(picture).text(place, text, font=ImageFont.load_default(size), fill=fill, **more)
 
 
-def film(rng, number, photo):
+def video(rng, number, photo):
     """A thing crosses the scene, of a sixteenth to a fifth of its height; the camera stands, pans or zooms."""
     scene, side = ImageOps.fit(photo(), (800, 560)), rng.randint(24, 72)
     thing, mask = ImageOps.fit(photo(), (side, side)), Image.new("L", (side, side))
@@ -63,7 +63,7 @@ def screenshot(rng, number, _photo):
     """One app, light or dark, on a phone or a desktop; all rows of its list differ, or only two."""
     (width, height), left = [((1280, 800), 260), ((540, 1080), 0)][number % 2]
     ground, ink = [("white", "#222"), ("#1e1f24", "#ddd")][number // 2 % 2]
-    accent, menu = colour(rng, 20, 170), [words(rng, 2) for _ in range(9)]
+    accent, menu = color(rng, 20, 170), [words(rng, 2) for _ in range(9)]
     fixed = [(words(rng, 2).title(), words(rng, 6)) for _ in range(14)]
     for _ in range(EACH):
         picture = Image.new("RGB", (width, height), ground)
@@ -83,7 +83,7 @@ def screenshot(rng, number, _photo):
 
 
 def product(rng, number, photo):
-    """One catalogue picture, in which the thing or only its middle has another hue; in half the sets at equal luma."""
+    """One catalog picture, in which the thing or only its middle has another hue; in half the sets at equal luma."""
     original = ImageOps.pad(photo("iconic"), (480, 480), color="white")
     y, cb, cr = np.moveaxis(np.asarray(original.convert("YCbCr"), float), 2, 0)
     chroma, rows = cb - 128 + 1j * (cr - 128), np.arange(480)[:, None]
@@ -103,11 +103,11 @@ def template(rng, number, photo):
         draw.rectangle((0, 0, 600, 110), fill="white")
         y, style = 55, {"fill": "black"}
     elif number % 3 == 2:
-        draw.rectangle((0, 0, 600, 600), fill=colour(rng, 170))
+        draw.rectangle((0, 0, 600, 600), fill=color(rng, 170))
         for _ in range(25):
             left, top, side = rng.randint(0, 560), rng.choice([0, 450]) + rng.randint(0, 110), rng.randint(15, 60)
-            draw.ellipse((left, top, left + side, top + side), fill=colour(rng))
-        y, style = 300, {"fill": colour(rng, 0, 90)}
+            draw.ellipse((left, top, left + side, top + side), fill=color(rng))
+        y, style = 300, {"fill": color(rng, 0, 90)}
     for first in rng.sample(WORDS, EACH):
         picture = ground.copy()
         write(picture, (300, y), f"{first} {words(rng, rng.randint(0, 2))}".upper(), size, anchor="mm", **style)
@@ -126,7 +126,7 @@ def main():
     def photo(folder="photos"):
         return Image.open(unused[folder].pop(rng.randrange(len(unused[folder])))).convert("RGB")
 
-    for kind, ending in [(film, "jpg"), (page, "png"), (screenshot, "png"), (product, "jpg"), (template, "jpg")]:
+    for kind, ending in [(video, "jpg"), (page, "png"), (screenshot, "png"), (product, "jpg"), (template, "jpg")]:
         folder = arguments.out / kind.__name__
         folder.mkdir(parents=True, exist_ok=True)
         for number in range(SETS):

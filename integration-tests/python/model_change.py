@@ -76,8 +76,8 @@ def main() -> None:
     """Prints two tables."""
     address, data, model = sys.argv[1], pathlib.Path(sys.argv[2]), (sys.argv[3:] or ["siglip2"])[0]
     captions = rows(data / "captions.csv")
-    labelled = captions + [row for row in rows(data / "labels.csv") if row["dataset"] == "grocery"]
-    classes, pictures = {row["path"]: row["class"] for row in labelled}, {row["path"]: data / row["path"] for row in labelled}
+    labeled = captions + [row for row in rows(data / "labels.csv") if row["dataset"] == "grocery"]
+    classes, pictures = {row["path"]: row["class"] for row in labeled}, {row["path"]: data / row["path"] for row in labeled}
     with omma.connect(address) as db, ThreadPoolExecutor(len(RATES)) as threads:
         changed = fresh(db, "changed")
         store(changed, pictures.items())

@@ -31,19 +31,19 @@ def use_generated_client(url: str, picture: Path) -> None:
     sys.path.insert(0, os.getcwd())
     from generated import Client, models, types
     from generated.api.collection import create_collection, set_alias
-    from generated.api.image import list_images, put_image
+    from generated.api.image import list_images, upsert_image
     from generated.api.search import search
 
     client = Client(base_url=url)
     made = create_collection.sync("photos", client=client, body=models.CreateCollectionBody(quantization=models.Quantization.I8))
     assert made.quantization == "i8", made
     set_alias.sync("live", client=client, body=models.SetAliasBody(collection="photos"))
-    stored = put_image.sync("photos", "a.jpg", client=client, body=types.File(picture.read_bytes()))
+    stored = upsert_image.sync("photos", "a.jpg", client=client, body=types.File(picture.read_bytes()))
     assert stored.effect == "created", stored
     [image] = list_images.sync("live", client=client, include_embeddings=True).images
     [embedding] = image.embeddings.to_dict().values()
     copy = models.NewImage.from_dict({"embedding": embedding, "attributes": {"price": 5, "tags": ["x"]}})
-    put_image.sync("photos", "b.jpg", client=client, body=copy)
+    upsert_image.sync("photos", "b.jpg", client=client, body=copy)
     query = models.Query(image_id="a.jpg", filter_="price < 10", include_attributes=True)
     [hit] = search.sync("photos", client=client, body=query).hits
     assert (hit.id, hit.attributes["price"]) == ("b.jpg", 5) and hit.score > 0.99, hit

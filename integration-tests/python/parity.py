@@ -6,7 +6,7 @@
     venv/bin/python integration-tests/python/parity.py --data ../shared/data --embed target/debug/examples/embed
 
 The reference does the steps of Hugging Face's image processors one after the other: EXIF orientation, RGB, resize,
-centre crop, rescale, normalise. Prints percentiles of the cosine between the two, by folder, and the worst pictures;
+center crop, rescale, normalise. Prints percentiles of the cosine between the two, by folder, and the worst pictures;
 fails if the 1st percentile of all is below 0.999.
 
 reference() and load_model() may be imported by other tests.

@@ -6,7 +6,7 @@
     integration-tests/python/publishers.py MODEL_FOLDER ../shared/data target/debug/examples/model_cost
 
 It takes pictures and descriptions of `captions.csv`, and photos. It fails below a cosine of 0.999 for any of them in floats,
-or below a mean of 0.995 in 8 bits. Both sides get pictures with a colour profile as the same sRGB pixels: libraries round that
+or below a mean of 0.995 in 8 bits. Both sides get pictures with a color profile as the same sRGB pixels: libraries round that
 conversion differently.
 """
 
@@ -26,7 +26,7 @@ from PIL import Image, ImageCms, ImageOps
 
 
 def as_shown(path):
-    """A picture as viewers show it, and as Omma reads it: upright, and in sRGB. `transformers` ignores colour profiles."""
+    """A picture as viewers show it, and as Omma reads it: upright, and in sRGB. `transformers` ignores color profiles."""
     picture = ImageOps.exif_transpose(Image.open(path))
     if profile := picture.info.get("icc_profile"):
         return ImageCms.profileToProfile(picture, io.BytesIO(profile), ImageCms.createProfile("sRGB"), outputMode="RGB")

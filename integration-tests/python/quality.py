@@ -4,7 +4,7 @@ Usage: quality.py HOST:PORT DATA_FOLDER [--classes], with client/python on PYTHO
 number differs from brute force by more than 0.01.
 
 - near-duplicates: each altered copy must find its original among all photos: recall@1 and recall@5 by transform;
-- labelled photos: each photo's neighbours should be of its class: precision@5 and mean average precision over the whole
+- labeled photos: each photo's neighbors should be of its class: precision@5 and mean average precision over the whole
   ranking, itself left out. The means are over photos; --classes prints each class too.
 """
 
@@ -116,7 +116,7 @@ def by_label(label: str, members: list[dict], found: list[list[str]], exact: lis
     return numbers
 
 
-def labelled(db: omma.Client, rows: list[dict], ids: list[str], stored: np.ndarray, classes: bool) -> Comparison:
+def labeled(db: omma.Client, rows: list[dict], ids: list[str], stored: np.ndarray, classes: bool) -> Comparison:
     """Photos against photos of their data set, which is small enough for k to reach its end."""
     comparison = Comparison()
     place = {identifier: i for i, identifier in enumerate(ids)}
@@ -159,7 +159,7 @@ def main() -> None:
         print(f"{len(ids)} photos, embeddings of {stored.shape[1]} numbers")
         comparisons = [
             near_duplicates(db, data, ids, stored),
-            labelled(db, rows, ids, stored, "--classes" in sys.argv),
+            labeled(db, rows, ids, stored, "--classes" in sys.argv),
         ]
     worst = max(c.worst for c in comparisons)
     print(f"\nlargest difference {worst:.4f}; at most {MOST_DIFFERENCE} is allowed")

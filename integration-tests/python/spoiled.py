@@ -36,7 +36,7 @@ def blurred(picture: Image.Image, rng: np.random.Generator) -> np.ndarray:
 
 
 def empty(pixels: np.ndarray, rng: np.random.Generator) -> np.ndarray:
-    """A placeholder with a small sign, a plain colour, or a wall in uneven light."""
+    """A placeholder with a small sign, a plain color, or a wall in uneven light."""
     (height, width, _), kind = pixels.shape, rng.integers(3)
     plain = np.ones(pixels.shape) * rng.uniform(70, 210, 3)
     if kind == 0:

@@ -12,7 +12,7 @@ use omma_proto::v1::cluster_service_client::ClusterServiceClient;
 use omma_proto::v1::collection_service_client::CollectionServiceClient;
 use omma_proto::v1::image_service_client::ImageServiceClient;
 use omma_proto::v1::model_service_client::ModelServiceClient;
-use omma_proto::v1::new_image::Content;
+use omma_proto::v1::new_image::Data;
 use omma_proto::v1::query::Target;
 use omma_proto::v1::search_service_client::SearchServiceClient;
 use omma_proto::v1::subscription_service_client::SubscriptionServiceClient;
@@ -206,13 +206,13 @@ impl Client {
     ///
     /// # Errors
     /// If the call fails.
-    pub async fn put(&self, collection: &str, images: Vec<NewImage>) -> Result<PutImagesResponse, Status> {
-        let request = PutImagesRequest {
+    pub async fn put(&self, collection: &str, images: Vec<NewImage>) -> Result<UpsertImagesResponse, Status> {
+        let request = UpsertImagesRequest {
             collection: collection.to_owned(),
             images,
             request_id: request_id(),
         };
-        Ok(self.images().put_images(request).await?.into_inner())
+        Ok(self.images().upsert_images(request).await?.into_inner())
     }
 
     /// Stores images, all of which must succeed. Retries with the same request id for the time `patience`.
@@ -224,8 +224,8 @@ impl Client {
         collection: &str,
         images: Vec<NewImage>,
         patience: Duration,
-    ) -> Result<PutImagesResponse> {
-        let request = PutImagesRequest {
+    ) -> Result<UpsertImagesResponse> {
+        let request = UpsertImagesRequest {
             collection: collection.to_owned(),
             images,
             request_id: request_id(),
@@ -233,10 +233,10 @@ impl Client {
         let deadline = Instant::now() + patience;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
-            let answer = retrying("PutImages", left, || {
+            let answer = retrying("UpsertImages", left, || {
                 let mut client = self.images();
                 let request = request.clone();
-                async move { client.put_images(request).await }
+                async move { client.upsert_images(request).await }
             });
             let answer = answer.await?.into_inner();
             let refused: Vec<_> = answer
@@ -362,20 +362,20 @@ pub fn request_id() -> String {
 }
 
 /// An image with a picture.
-pub fn picture_image(id: &str, picture: Bytes) -> NewImage {
+pub fn image_with_content(id: &str, picture: Bytes) -> NewImage {
     NewImage {
         id: id.to_owned(),
-        content: Some(Content::Picture(picture)),
+        data: Some(Data::Content(picture)),
         ..NewImage::default()
     }
 }
 
 /// An image with an embedding.
 pub fn vector_image(id: &str, values: Vec<f32>) -> NewImage {
-    let content = Some(Content::Embedding(Embedding { values }));
+    let content = Some(Data::Embedding(Embedding { values }));
     NewImage {
         id: id.to_owned(),
-        content,
+        data: content,
         ..NewImage::default()
     }
 }

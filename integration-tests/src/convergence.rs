@@ -1,6 +1,6 @@
 //! Decides from a cluster's status whether it is ready, and whether its replicas are equal.
 
-use omma_proto::v1::{Agreement, GetClusterStatusResponse, GroupStatus};
+use omma_proto::v1::{GetClusterStatusResponse, GroupStatus, SyncState};
 
 /// The expected size of a cluster.
 #[derive(Debug, Clone, Copy)]
@@ -87,7 +87,7 @@ fn group_not_converged(group: &GroupStatus, shape: Shape) -> Option<String> {
             ));
         }
     }
-    (group.agreement() != Agreement::Equal).then(|| format!("group {id}: agreement is {:?}", group.agreement()))
+    (group.agreement() != SyncState::InSync).then(|| format!("group {id}: agreement is {:?}", group.agreement()))
 }
 
 /// Number of images in all shard groups, according to each group's first replica.
@@ -129,7 +129,7 @@ mod tests {
             group_id,
             leader_node_id: 7,
             replicas: vec![replica(7), replica(8)],
-            agreement: Agreement::Equal.into(),
+            sync_state: SyncState::InSync.into(),
             ..Default::default()
         };
         let node = NodeStatus {
@@ -170,7 +170,7 @@ mod tests {
             |s| s.groups[1].replicas[0].image_count = 5,
             |s| s.nodes[1].reachable = false,
             |s| drop(s.groups[1].replicas.pop()),
-            |s| s.groups[1].agreement = Agreement::CatchingUp.into(),
+            |s| s.groups[1].sync_state = SyncState::CatchingUp.into(),
         ];
         for (i, change) in changes.iter().enumerate() {
             let mut status = equal();

@@ -32,7 +32,7 @@ pub mod placement;
 pub mod ports;
 pub mod power;
 pub mod process;
-pub mod refusal;
+pub mod rejection;
 pub mod replicas;
 pub mod rpc_faults;
 pub mod runtime;

@@ -1,4 +1,4 @@
-//! Pictures with malicious colour profiles: compressed several times, nested, split into a chain of segments, or very many.
+//! Pictures with malicious color profiles: compressed several times, nested, split into a chain of segments, or very many.
 
 use std::io::Write;
 

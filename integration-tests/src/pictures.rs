@@ -13,10 +13,10 @@ use crate::vectors::generator;
 /// A picture of `width` × `height` pixels: a background gradient with shapes on it.
 pub fn draw(seed: u64, width: u32, height: u32) -> RgbImage {
     let mut rng = generator(seed, 0x91C7);
-    let mut colour = || Rgb([rng.random::<u8>(), rng.random::<u8>(), rng.random::<u8>()]);
-    let from = colour();
-    let to = colour();
-    let shapes: Vec<_> = (0..6).map(|_| colour()).collect();
+    let mut color = || Rgb([rng.random::<u8>(), rng.random::<u8>(), rng.random::<u8>()]);
+    let from = color();
+    let to = color();
+    let shapes: Vec<_> = (0..6).map(|_| color()).collect();
     let places: Vec<(f32, f32, f32, bool)> = (0..6)
         .map(|_| (rng.random(), rng.random(), rng.random_range(0.05..0.35), rng.random()))
         .collect();

@@ -240,7 +240,7 @@ mod tests {
         // An empty query, image or id, at different positions of a request.
         for (name, number) in [
             ("BatchSearchRequest", 2),
-            ("PutImagesRequest", 2),
+            ("UpsertImagesRequest", 2),
             ("BatchGetImagesRequest", 2),
         ] {
             let request = [number << 3 | 2, 0].repeat(MAX_FIELDS + 1);
@@ -265,14 +265,14 @@ mod tests {
 
     #[test]
     fn bytes_of_pictures_do_not_count_but_packed_numbers_do() {
-        let content = Some(pb::new_image::Content::Picture(vec![0x12, 0].repeat(MAX_FIELDS).into()));
+        let content = Some(pb::new_image::Data::Content(vec![0x12, 0].repeat(MAX_FIELDS).into()));
         let images = vec![pb::NewImage {
-            content,
+            data: content,
             ..Default::default()
         }];
         check(
-            "PutImagesRequest",
-            &pb::PutImagesRequest {
+            "UpsertImagesRequest",
+            &pb::UpsertImagesRequest {
                 images,
                 ..Default::default()
             }
@@ -288,10 +288,10 @@ mod tests {
 
     #[test]
     fn embeddings_weigh_more_than_pictures_of_their_size() {
-        use pb::new_image::Content;
+        use pb::new_image::Data;
         let [picture, embedding] = [
-            Content::Picture(vec![1; 32 << 10].into()),
-            Content::Embedding(pb::Embedding {
+            Data::Content(vec![1; 32 << 10].into()),
+            Data::Embedding(pb::Embedding {
                 values: vec![1.0; 8192],
             }),
         ]
@@ -299,7 +299,7 @@ mod tests {
             weight(
                 "NewImage",
                 &pb::NewImage {
-                    content: Some(content),
+                    data: Some(content),
                     ..Default::default()
                 }
                 .encode_to_vec(),
@@ -344,7 +344,7 @@ mod tests {
     fn damaged_messages_are_refused() {
         for bytes in [&[0xFF][..], &[0], &[0x12, 0x01, 0xFF]] {
             assert_eq!(
-                check("PutImagesRequest", bytes).unwrap_err().code(),
+                check("UpsertImagesRequest", bytes).unwrap_err().code(),
                 tonic::Code::Internal,
                 "{bytes:?}"
             );

@@ -3,7 +3,7 @@
 use crate::v1::Filter;
 use crate::v1::filter::Condition;
 use crate::v1::query::Target;
-use crate::v1::term::Target as Part;
+use crate::v1::weighted_target::Target as Part;
 
 impl From<Condition> for Filter {
     fn from(condition: Condition) -> Self {
@@ -17,7 +17,7 @@ impl From<Condition> for Filter {
 impl From<Part> for Target {
     fn from(part: Part) -> Self {
         match part {
-            Part::Picture(picture) => Self::Picture(picture),
+            Part::Image(picture) => Self::Image(picture),
             Part::Embedding(embedding) => Self::Embedding(embedding),
             Part::ImageId(id) => Self::ImageId(id),
             Part::Text(text) => Self::Text(text),
@@ -28,7 +28,7 @@ impl From<Part> for Target {
 impl From<Target> for Part {
     fn from(target: Target) -> Self {
         match target {
-            Target::Picture(picture) => Self::Picture(picture),
+            Target::Image(picture) => Self::Image(picture),
             Target::Embedding(embedding) => Self::Embedding(embedding),
             Target::ImageId(id) => Self::ImageId(id),
             Target::Text(text) => Self::Text(text),

@@ -4,7 +4,7 @@
 //! and stored log entries.
 
 #![forbid(unsafe_code)]
-#![allow(missing_docs, clippy::all)]
+#![allow(missing_docs, clippy::all, clippy::missing_errors_doc)]
 
 pub mod attributes;
 pub mod codec;

@@ -13,17 +13,17 @@ CLUSTERS = 300
 def overlapping(random, dimension):
     """As `omma-bench` makes them: clusters of equal size, which share half of the directions in which they vary."""
     normal = lambda *shape: random.standard_normal(shape, dtype=numpy.float32)
-    centres, own, shared = normal(CLUSTERS, dimension), normal(CLUSTERS, 16, dimension), normal(16, dimension)
-    of = lambda c, n: centres[c] + 0.2 * normal(n, dimension) + 0.35 * (normal(n, 16) @ own[c] + normal(n, 16) @ shared)
+    centers, own, shared = normal(CLUSTERS, dimension), normal(CLUSTERS, 16, dimension), normal(16, dimension)
+    of = lambda c, n: centers[c] + 0.2 * normal(n, dimension) + 0.35 * (normal(n, 16) @ own[c] + normal(n, 16) @ shared)
     return lambda count: by_cluster(random.integers(CLUSTERS, size=count), dimension, of)
 
 
 def low_rank(random, dimension):
-    """Overlapping clusters of unequal size, each of which varies in two dozen directions, so that near neighbours differ little."""
+    """Overlapping clusters of unequal size, each of which varies in two dozen directions, so that near neighbors differ little."""
     normal = lambda *shape: random.standard_normal(shape, dtype=numpy.float32)
-    centres = 0.7 * normal(dimension) + 0.1 * normal(CLUSTERS, 48) @ normal(48, dimension) + 0.5 * normal(CLUSTERS, dimension)
+    centers = 0.7 * normal(dimension) + 0.1 * normal(CLUSTERS, 48) @ normal(48, dimension) + 0.5 * normal(CLUSTERS, dimension)
     own, sizes = normal(CLUSTERS, 24, dimension), random.lognormal(size=CLUSTERS)
-    of = lambda c, n: centres[c] + 0.12 * normal(n, 24) @ own[c] + 0.1 * normal(n, dimension)
+    of = lambda c, n: centers[c] + 0.12 * normal(n, 24) @ own[c] + 0.1 * normal(n, dimension)
     return lambda count: by_cluster(random.choice(CLUSTERS, count, p=sizes / sizes.sum()), dimension, of)
 
 
@@ -35,7 +35,7 @@ def by_cluster(clusters, dimension, of):
 
 
 def mixtures(random, pictures):
-    """As many embeddings as needed from a few real ones: each is moved towards four of its neighbours, and three other pictures."""
+    """As many embeddings as needed from a few real ones: each is moved towards four of its neighbors, and three other pictures."""
     normal = lambda *shape: random.standard_normal(shape, dtype=numpy.float32)
     near, mean = numpy.argsort(-pictures @ pictures.T)[:, 1:30], pictures.mean(0)
 

@@ -24,7 +24,7 @@ def run(*command, **options) -> str:
     return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, timeout=300, **options).stdout
 
 
-def refusal(*command) -> str:
+def rejection(*command) -> str:
     with pytest.raises(subprocess.CalledProcessError) as failure:
         run(*command, stderr=subprocess.PIPE)
     return failure.value.stderr
@@ -92,7 +92,7 @@ def test_the_notes_are_the_section_of_the_tag(checkout):
 def test_a_tag_is_refused_if_one_version_differs(checkout, name, before):
     path = checkout / name
     path.write_text(path.read_text().replace(before + VERSION, before + VERSION + "1"))
-    assert name in refusal(checkout / "scripts/release/notes", f"v{VERSION}")
+    assert name in rejection(checkout / "scripts/release/notes", f"v{VERSION}")
 
 
 def test_wheels_have_the_version_of_cargo_and_one_builder():
@@ -134,16 +134,16 @@ def test_the_checksums_cover_every_file(files):
 
 def test_a_release_needs_every_platform(files):
     next(files.glob("*macosx*")).unlink()
-    assert "macosx" in refusal(SCRIPTS / "assemble", "registry.example.com")
+    assert "macosx" in rejection(SCRIPTS / "assemble", "registry.example.com")
     assert not (files / "SHA256SUMS").exists()
 
 
 def test_nothing_is_pushed_to_another_registry_or_after_damage(files, images, registry):
     run(SCRIPTS / "assemble", registry)
-    assert "another registry" in refusal(SCRIPTS / "push", f"{registry}/other")
+    assert "another registry" in rejection(SCRIPTS / "push", f"{registry}/other")
     wheel = next(files.glob("*.whl"))
     wheel.write_text("damaged")
-    assert wheel.name in refusal(SCRIPTS / "push", registry)
+    assert wheel.name in rejection(SCRIPTS / "push", registry)
     assert run(CRANE, "catalog", registry.split("/")[0]) == ""
 
 

@@ -12,7 +12,7 @@ use omma_common::embeddings::Embeddings;
 use omma_common::plan;
 use omma_common::vector::to_bytes;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{PutRecord, PutRecords};
+use omma_proto::internal::v1::{UpsertRecord, UpsertRecords};
 use omma_shard::group::state_machine::{CommittedEntry, StateMachine};
 use omma_shard::images::{ImageState, ImagesConfig, command};
 use omma_shard::search::{Reading, answer};
@@ -35,18 +35,18 @@ fn open(folder: &std::path::Path) -> ImageState {
 
 /// A command that puts `vectors` under new ids.
 fn put(first: u64, vectors: &[Vec<f32>]) -> Bytes {
-    let record = |(i, v): (usize, &Vec<f32>)| PutRecord {
+    let record = |(i, v): (usize, &Vec<f32>)| UpsertRecord {
         id: format!("i{}", first + i as u64),
         values: [(FIELD, Embeddings::from(v.clone()).to_value())].into(),
-        ..PutRecord::default()
+        ..UpsertRecord::default()
     };
     let records = vectors.iter().enumerate().map(record).collect();
-    let put = PutRecords {
+    let put = UpsertRecords {
         schema: Some(one_vector(DIMENSION)),
         records,
-        ..PutRecords::default()
+        ..UpsertRecords::default()
     };
-    command::encode(&format!("request-{first}"), UID, Command::Put(put))
+    command::encode(&format!("request-{first}"), UID, Command::Upsert(put))
 }
 
 fn apply(c: &mut Criterion) {

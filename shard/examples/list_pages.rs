@@ -10,7 +10,7 @@ use omma_common::embeddings::Embeddings;
 use omma_common::schema::built_in::ATTRIBUTES;
 use omma_common::schema::values;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{PutRecord, PutRecords};
+use omma_proto::internal::v1::{UpsertRecord, UpsertRecords};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, EqualsCondition, Filter, ImageOrder};
@@ -36,14 +36,14 @@ fn value(kind: Kind) -> AttributeValue {
     AttributeValue { kind: Some(kind) }
 }
 
-/// Mixes the bits of `n`, so that neighbours differ.
+/// Mixes the bits of `n`, so that neighbors differ.
 fn mixed(n: u64) -> u64 {
     let n = (n ^ (n >> 31)).wrapping_mul(0x7fb5_d329_728e_a185);
     (n ^ (n >> 27)).wrapping_mul(0x81da_def4_bc2d_d44d) >> 20
 }
 
 /// Ids are in another order than the log, as with a folder that is indexed by several workers.
-fn record(n: u64, images: u64) -> PutRecord {
+fn record(n: u64, images: u64) -> UpsertRecord {
     let random = mixed(n);
     let number = random % images;
     let share = |name: &str, one_in: u64| {
@@ -66,14 +66,14 @@ fn record(n: u64, images: u64) -> PutRecord {
     // Few different embeddings: the graph is not what is measured.
     let angle = (random % 50) as f32;
     let embedding = Embeddings::from(vec![angle.cos(), angle.sin(), 0.0, 0.0]).to_value();
-    PutRecord {
+    UpsertRecord {
         id: format!("photos/{number:08}/{n}.jpg"),
         values: [
             (FIELD, embedding),
             (ATTRIBUTES, values::of_attributes(attributes, Bytes::new())),
         ]
         .into(),
-        ..PutRecord::default()
+        ..UpsertRecord::default()
     }
 }
 
@@ -82,14 +82,14 @@ fn fill(state: &ImageState, images: u64) -> Result<(), StateError> {
         let records = ((index - 1) * PER_COMMAND..index * PER_COMMAND)
             .map(|n| record(n, images))
             .collect();
-        let put_micros = 1_700_000_000_000_000 + index as i64 * 10_000;
-        let put = PutRecords {
+        let write_micros = 1_700_000_000_000_000 + index as i64 * 10_000;
+        let put = UpsertRecords {
             schema: Some(one_vector(DIMENSION)),
             records,
-            put_micros,
-            ..PutRecords::default()
+            write_micros,
+            ..UpsertRecords::default()
         };
-        let command = Some(command::encode("", UID, Command::Put(put)));
+        let command = Some(command::encode("", UID, Command::Upsert(put)));
         state.apply(vec![CommittedEntry { index, command }], Bytes::new())?;
     }
     state.flush()

@@ -170,11 +170,11 @@ pub struct EncoderArgs {
     #[arg(long, env = "OMMA_ONNXRUNTIME", value_name = "FILE")]
     pub onnxruntime: Option<PathBuf>,
     /// Largest accepted picture, in bytes.
-    #[arg(long, default_value_t = omma_common::limits::DEFAULT_MAX_PICTURE_BYTES, value_name = "BYTES")]
-    pub max_picture_bytes: usize,
+    #[arg(long, default_value_t = omma_common::limits::DEFAULT_MAX_IMAGE_BYTES, value_name = "BYTES")]
+    pub max_image_bytes: usize,
     /// Largest accepted picture, in pixels. If left out: 64,000,000, or less if --memory-limit-mib is too small for that.
     #[arg(long, value_name = "PIXELS")]
-    pub max_picture_pixels: Option<u64>,
+    pub max_image_pixels: Option<u64>,
     /// Pictures of one tenant that are decoded at once, or processed by the model on a CPU; the number of cores if left out.
     /// One more thread serves the other tenants.
     #[arg(long, value_name = "THREADS")]
@@ -204,8 +204,8 @@ impl EncoderArgs {
             device: self.device,
             precision: self.model_precision,
             runtime_library: self.onnxruntime.clone(),
-            max_picture_bytes: self.max_picture_bytes,
-            max_picture_pixels: self.max_picture_pixels.unwrap_or(memory.pixels()),
+            max_image_bytes: self.max_image_bytes,
+            max_image_pixels: self.max_image_pixels.unwrap_or(memory.pixels()),
             decode_memory: self.max_decode_memory_mib.map_or(memory.decode, |mib| mib << 20),
             waiting_bytes: memory.waiting,
             decode_timeout: Duration::from_secs(self.max_decode_seconds.max(1)),
@@ -315,12 +315,12 @@ mod tests {
         let small = config(&["--memory-limit-mib", "1024"]);
         assert!(usual.cache_bytes <= 512 << 20 && usual.encoder.decode_memory == 1 << 30);
         assert!(!cfg!(target_os = "linux") || config(&["--max-memory-mib", "640"]).cache_bytes == 20 << 20);
-        assert_eq!(usual.encoder.max_picture_pixels, 64_000_000);
+        assert_eq!(usual.encoder.max_image_pixels, 64_000_000);
         assert_eq!(
             (small.cache_bytes, small.encoder.decode_memory),
             ((1 << 30) / 16, 512 << 20)
         );
-        assert!(small.encoder.max_picture_pixels < 64_000_000 && small.encoder.waiting_bytes == 128 << 20);
+        assert!(small.encoder.max_image_pixels < 64_000_000 && small.encoder.waiting_bytes == 128 << 20);
         let given = [
             "--memory-limit-mib",
             "1024",

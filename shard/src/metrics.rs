@@ -2,7 +2,7 @@
 
 omma_common::metrics! {
     REFUSED: Counters = Counters::of(
-        "omma_shard_refused_total",
+        "omma_shard_rejected_total",
         "Requests refused because a queue, or the disk, was full.",
         "queue",
         &["encoder", "proposals", "reads", "answers", "unindexed", "disk", "tenant"],

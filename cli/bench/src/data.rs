@@ -7,7 +7,7 @@ use bytes::Bytes;
 use clap::Args;
 use omma_client::attributes::integer;
 use omma_client::proto::NewImage;
-use omma_client::{image_from_embedding, image_from_picture};
+use omma_client::{image_from_content, image_from_embedding};
 use walkdir::WalkDir;
 
 use crate::generate::Recipe;
@@ -71,7 +71,7 @@ impl Stored {
                 attributes: [(HUNDREDTH.to_owned(), integer(hundredth(i)))].into(),
                 ..image_from_embedding(format!("v{i}"), vectors.row(i))
             },
-            Self::Pictures(pictures) => image_from_picture(pictures[i].0.clone(), pictures[i].1.clone()),
+            Self::Pictures(pictures) => image_from_content(pictures[i].0.clone(), pictures[i].1.clone()),
         }
     }
 }

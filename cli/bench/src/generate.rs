@@ -1,4 +1,4 @@
-//! Generates unit vectors around random centres, similar to embeddings of pictures: vectors of a cluster differ in few
+//! Generates unit vectors around random centers, similar to embeddings of pictures: vectors of a cluster differ in few
 //! directions, half of which are the same for all clusters, and clusters overlap. In data without overlap any index
 //! finds all.
 //!
@@ -19,11 +19,11 @@ pub(crate) struct Recipe {
     /// Number of clusters of generated vectors.
     #[arg(long, value_name = "N", default_value_t = 300)]
     pub(crate) clusters: usize,
-    /// Distance of a generated vector from the centre of its cluster, relative to the length of the centre. Clusters
+    /// Distance of a generated vector from the center of its cluster, relative to the length of the center. Clusters
     /// overlap from about 1 on.
     #[arg(long, value_name = "LENGTH", default_value_t = 2.0)]
     pub(crate) spread: f32,
-    /// Number of directions in which generated vectors differ from their centre. Half of them are the same for all
+    /// Number of directions in which generated vectors differ from their center. Half of them are the same for all
     /// clusters, as in real embeddings. 0: all directions.
     #[arg(long, value_name = "N", default_value_t = 32)]
     pub(crate) rank: usize,
@@ -32,18 +32,18 @@ pub(crate) struct Recipe {
     pub(crate) seed: u64,
 }
 
-/// First numbers of the centres and queries, so that no two vectors share a random stream.
-const CENTRES: u64 = 1 << 62;
+/// First numbers of the centers and queries, so that no two vectors share a random stream.
+const CENTERS: u64 = 1 << 62;
 const QUERIES: u64 = 1 << 61;
 const DIRECTIONS: u64 = 1 << 60;
-/// Share of the deviation from a centre that is in all directions.
+/// Share of the deviation from a center that is in all directions.
 const NOISE: f32 = 0.1;
 
 /// Makes any row of a recipe.
 #[derive(Debug, Clone)]
 pub(crate) struct Generator {
     recipe: Recipe,
-    centres: Vec<Vec<f32>>,
+    centers: Vec<Vec<f32>>,
     directions: Vec<Vec<Vec<f32>>>,
 }
 
@@ -62,13 +62,13 @@ impl Generator {
                     dimension,
                     ..
                 },
-            centres,
+            centers,
             directions,
         } = self;
         let mut stream = Stream::of(*seed, number);
-        let cluster = (number % centres.len() as u64) as usize;
+        let cluster = (number % centers.len() as u64) as usize;
         let all = if *rank == 0 { *spread } else { NOISE * spread };
-        let mut row: Vec<f32> = centres[cluster].iter().map(|x| x + all * stream.bell()).collect();
+        let mut row: Vec<f32> = centers[cluster].iter().map(|x| x + all * stream.bell()).collect();
         for direction in directions
             .get(cluster)
             .into_iter()
@@ -95,12 +95,12 @@ impl Generator {
 impl Recipe {
     pub(crate) fn generator(self) -> Generator {
         let clusters = self.clusters.max(1) as u64;
-        let centres = (0..clusters)
-            .map(|c| Stream::of(self.seed, CENTRES + c).numbers(&self))
+        let centers = (0..clusters)
+            .map(|c| Stream::of(self.seed, CENTERS + c).numbers(&self))
             .collect();
         Generator {
             recipe: self,
-            centres,
+            centers,
             directions: self.directions(clusters),
         }
     }
@@ -214,12 +214,12 @@ mod tests {
             .count();
         assert!(
             (40..170).contains(&elsewhere),
-            "{elsewhere} of 200 have their nearest neighbour in another cluster"
+            "{elsewhere} of 200 have their nearest neighbor in another cluster"
         );
     }
 
     #[test]
-    fn rows_have_unit_length_and_neighbours_in_their_cluster() {
+    fn rows_have_unit_length_and_neighbors_in_their_cluster() {
         let stored = RECIPE.stored(100);
         for i in 0..100 {
             assert!((dot(stored.row(i), stored.row(i)) - 1.0).abs() < 1e-5);

@@ -109,7 +109,7 @@ async fn by_requests(
                 .map(|row| stored.image(*row))
                 .collect();
             let outcomes = connections[client % connections.len()]
-                .put_images(&collection, images)
+                .upsert_images(&collection, images)
                 .await?;
             let answered = (outcomes.len() as u64, Instant::now());
             outcomes.into_iter().try_for_each(|outcome| outcome.result.map(drop))?;

@@ -238,8 +238,8 @@ mod tests {
             (Reason::SlotsMoved, Duration::ZERO, false),
             (Reason::DiskFull, WAIT_FOR_MOVES, false),
         ] {
-            let refusal = Cell::new(Some(ClientError::from(ApiError::new(reason, "not now").to_status())));
-            let result = after_moves(patience, async || refusal.take().map_or(Ok(()), Err)).await;
+            let rejection = Cell::new(Some(ClientError::from(ApiError::new(reason, "not now").to_status())));
+            let result = after_moves(patience, async || rejection.take().map_or(Ok(()), Err)).await;
             assert_eq!(result.is_ok(), begins, "{reason:?} within {patience:?}");
         }
     }

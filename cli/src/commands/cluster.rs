@@ -175,8 +175,8 @@ async fn draining(omma: &Omma, node_id: u64) -> Result<Option<String>, CliError>
 /// Progress of a change to `groups` groups, until these have equal shares of the slots, and no slots move.
 async fn regrouping(omma: &Omma, groups: u32) -> Result<Option<String>, CliError> {
     let status = omma.status().await?;
-    if status.wanted_group_count != groups {
-        let other = status.wanted_group_count;
+    if status.target_group_count != groups {
+        let other = status.target_group_count;
         return Err(CliError::Failed(format!(
             "another command has set the number of shard groups to {other}"
         )));

@@ -34,7 +34,7 @@ pub(crate) async fn run(context: &Context, args: EmbedArgs) -> Result<(), CliErr
     };
     if let Some(path) = &args.picture {
         let whole = tokio::fs::read(path).await.map_err(CliError::reading(path))?;
-        input.picture = scale_to_fit(whole.into(), &Limits::default());
+        input.image = scale_to_fit(whole.into(), &Limits::default());
     }
     let (field, mut outcomes) = context
         .connect()

@@ -67,7 +67,7 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
             }
         },
     )?;
-    for Image { id, .. } in images.iter().filter(|image| image.needs_picture) {
+    for Image { id, .. } in images.iter().filter(|image| image.needs_content) {
         note(format!(
             "omma: a model has not seen {id:?}, which has no thumbnail: index its picture again"
         ));

@@ -68,7 +68,7 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
     let encoder = blocking("loading the model", || Encoder::start(config))
         .await?
         .map_err(failed)?;
-    let rate = pictures_per_second(&encoder, picture()?).await.map_err(failed)?;
+    let rate = images_per_second(&encoder, picture()?).await.map_err(failed)?;
     let info = encoder.default_model().info();
     let device = encoder.default_model().device();
     let gpu = encoder
@@ -86,7 +86,7 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
             "model": info.model, "library": info.runtime, "driver": driver, "device": device.to_string(),
             "precision": test.and_then(|test| test.precision).map(|own| own.to_string()),
             "agreement": test.map(|test| test.agreement), "batch": test.map(|test| test.batch),
-            "gpu_problem": gpu.as_ref().err(), "pictures_per_second": rate,
+            "gpu_problem": gpu.as_ref().err(), "images_per_second": rate,
         })
     };
     let human = || {
@@ -185,7 +185,7 @@ fn picture() -> Result<Bytes, CliError> {
 }
 
 /// With decoding, and with enough pictures at once to keep the device busy.
-async fn pictures_per_second(encoder: &Encoder, picture: Bytes) -> Result<f64, ApiError> {
+async fn images_per_second(encoder: &Encoder, picture: Bytes) -> Result<f64, ApiError> {
     let models = [encoder.default_model().framed(Framing::Whole)];
     let encode = || {
         encoder.encode(

@@ -172,14 +172,14 @@ mod tests {
 
     #[test]
     fn a_filter_needs_certain_attributes_and_types() {
-        let filter = filter::parse("price < 10 and not sold = true and (colour = 'red' or exists(size))").unwrap();
+        let filter = filter::parse("price < 10 and not sold = true and (color = 'red' or exists(size))").unwrap();
         let names: Vec<_> = compared(&filter)
             .iter()
             .map(|(name, value)| (*name, value.and_then(class)))
             .collect();
         assert_eq!(
             names,
-            [("price", Some("a number")), ("colour", Some("a text")), ("size", None)]
+            [("price", Some("a number")), ("color", Some("a text")), ("size", None)]
         );
     }
 

@@ -1,10 +1,10 @@
 //! Explains the date and the negation that the server found in the text of a query.
 
-use omma_client::proto::Reading;
+use omma_client::proto::ParsedQuery;
 
 /// Returns one paragraph for a date and one for a negation, each after a blank line.
-pub(super) fn explained(reading: &Reading) -> String {
-    let Reading {
+pub(super) fn explained(reading: &ParsedQuery) -> String {
+    let ParsedQuery {
         date, filter, negated, ..
     } = reading;
 

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
-use omma_client::proto::term::Target as Part;
+use omma_client::proto::weighted_target::Target as Part;
 use omma_client::proto::{
     BoundingBox, Consistency, Embedding, Filter, GroupBy, Query, SearchResponse, SearchTimings, WeightedField,
 };
@@ -60,7 +60,7 @@ pub(crate) struct SearchArgs {
     min_relevance: Option<f32>,
     /// Leave out images that do not really match the query, even if none remain. The same as --min-relevance 0.5.
     #[arg(long, conflicts_with = "min_relevance")]
-    only_alike: bool,
+    only_matches: bool,
     /// How thoroughly to search, as a factor from 0.1 to 100. A higher one finds more of the nearest images, and takes
     /// longer.
     #[arg(long, value_name = "FACTOR", value_parser = number(0.1, 100.0))]
@@ -83,11 +83,11 @@ pub(crate) struct SearchArgs {
     hidden: bool,
     /// Return the copies of one picture or stored image, and say what kind each is. A comparison of the pictures decides,
     /// not the score.
-    #[arg(long, conflicts_with_all = ["fields", "k", "min_score", "min_relevance", "only_alike", "accuracy", "group_by",
+    #[arg(long, conflicts_with_all = ["fields", "k", "min_score", "min_relevance", "only_matches", "accuracy", "group_by",
                                       "distinct", "diverse", "filter", "consistency", "allow_partial", "crop", "without_regions",
                                       "page_token", "attribute_names", "thumbnails"])]
     copies: bool,
-    /// Only images whose attributes satisfy this filter, such as "colour = 'red' and price < 10"; see below.
+    /// Only images whose attributes satisfy this filter, such as "color = 'red' and price < 10"; see below.
     #[arg(long = "where", value_name = "FILTER", value_parser = filter::parse)]
     filter: Option<Filter>,
     /// How fresh the answer must be.
@@ -186,7 +186,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         include_hidden: args.hidden,
         without_regions: args.without_regions,
         min_score: args.min_score,
-        min_relevance: args.min_relevance.or(args.only_alike.then_some(query::ALIKE)),
+        min_relevance: args.min_relevance.or(args.only_matches.then_some(query::ALIKE)),
         accuracy: args.accuracy,
         diversity: args.diverse,
         text_weight: args.text_weight,
@@ -211,12 +211,12 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
     let token = &args.page.page_token;
     let mut answer = omma.search_page(collection, query.clone(), &options, token).await;
     if let Err(error) = &answer
-        && error.reason() == Some(Reason::PictureTooLarge)
+        && error.reason() == Some(Reason::ImageTooLarge)
     {
         fit(&mut parts, Limits::from_errors(std::iter::once(error))).await;
         Query {
             target: query.target,
-            terms: query.terms,
+            targets: query.targets,
             ..
         } = target(parts, args.crop, args.k)?;
         answer = omma.search_page(collection, query.clone(), &options, token).await;
@@ -260,13 +260,12 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
 
 /// The query for `parts`, of which `crop` is for the only picture or stored image that is wanted.
 fn target(parts: Vec<(Part, f32)>, crop: Option<BoundingBox>, k: u32) -> Result<Query, CliError> {
-    let is_cropped =
-        |(part, weight): &(Part, f32)| *weight > 0.0 && matches!(part, Part::Picture(_) | Part::ImageId(_));
+    let is_cropped = |(part, weight): &(Part, f32)| *weight > 0.0 && matches!(part, Part::Image(_) | Part::ImageId(_));
     let positions: Vec<_> = (0..parts.len()).filter(|at| is_cropped(&parts[*at])).collect();
     let mut query = query::terms(parts, k);
     match &positions[..] {
         _ if crop.is_none() => {}
-        [only] if !query.terms.is_empty() => query.terms[*only].r#box = crop,
+        [only] if !query.targets.is_empty() => query.targets[*only].r#box = crop,
         [_] => query.r#box = crop,
         _ => return Err(CliError::Usage("--box needs exactly one picture or --id".into())),
     }
@@ -287,7 +286,7 @@ async fn read_parts(args: TargetArgs) -> Result<Vec<(Part, f32)>, CliError> {
         .chain(args.less.iter().map(|path| (path, less)))
     {
         let bytes = tokio::fs::read(path).await.map_err(CliError::reading(path))?;
-        parts.push((Part::Picture(bytes.into()), weight));
+        parts.push((Part::Image(bytes.into()), weight));
     }
     for path in &args.embedding {
         let text = tokio::fs::read_to_string(path).await.map_err(CliError::reading(path))?;
@@ -308,7 +307,7 @@ async fn read_parts(args: TargetArgs) -> Result<Vec<(Part, f32)>, CliError> {
 /// Scales pictures down if a server would refuse them.
 async fn fit(parts: &mut [(Part, f32)], limits: Limits) {
     for (part, _) in parts {
-        let Part::Picture(picture) = part else { continue };
+        let Part::Image(picture) = part else { continue };
         let whole = picture.clone();
         // If decoding fails, the picture is sent as it is: the server says what is wrong.
         if let Ok(smaller) = tokio::task::spawn_blocking(move || scale_to_fit(whole, &limits)).await {
@@ -368,14 +367,18 @@ fn human(collection: &str, answer: &SearchResponse, found: String) -> String {
             answer.unknown_words.join(", ")
         ));
     }
-    out.extend(answer.reading.as_ref().map(super::reading::explained));
+    out.extend(answer.parsed_query.as_ref().map(super::reading::explained));
     out.extend(super::missing_counts::warnings(&answer.missing_counts).map(|warning| format!("\n{warning}\n")));
     if let Some(timings) = &answer.timings {
         out.push_str(&format!("\n{}\n", where_time_went(timings)));
     }
-    if let Some(coverage) = answer.coverage.as_ref().filter(|c| c.groups_answered < c.groups_asked) {
-        let answered = coverage.groups_answered;
-        let asked = coverage.groups_asked;
+    if let Some(coverage) = answer
+        .coverage
+        .as_ref()
+        .filter(|c| c.successful_groups < c.total_groups)
+    {
+        let answered = coverage.successful_groups;
+        let asked = coverage.total_groups;
         out.push_str(&format!("Partial: {answered} of {asked} shard groups answered.\n"));
         for failure in &coverage.failures {
             out.push_str(&format!("  group {}: {}\n", failure.group_id, failure.message));

@@ -191,7 +191,7 @@ fn default_model(node: &NodeStatus) -> Option<&ModelStatus> {
 }
 
 fn rate(model: &ModelStatus) -> String {
-    match model.pictures_per_second {
+    match model.images_per_second {
         _ if !model.loaded => String::new(),
         slow @ ..10.0 => format!("{slow:.1}"),
         fast => thousands(fast.round() as u64),
@@ -216,7 +216,7 @@ fn models(status: &GetClusterStatusResponse) -> String {
     all.sort_by_key(|(model, _)| &model.name);
     let mut table = Table::new(&["model", "node", "device", ">pictures/s", ">encoded", "state"]);
     for (model, node) in all {
-        let state = match model.problem.as_str() {
+        let state = match model.error.as_str() {
             _ if model.loaded => "loaded".to_owned(),
             "" => "NOT LOADED".to_owned(),
             problem => format!("NOT LOADED: {problem}"),
@@ -306,7 +306,7 @@ fn short(node_id: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use omma_client::proto::{Agreement, EncoderStatus, ReplicaRole, ReplicaStatus, VectorSpace};
+    use omma_client::proto::{EncoderStatus, ReplicaRole, ReplicaStatus, SyncState, VectorSpace};
 
     use super::*;
 
@@ -328,7 +328,7 @@ mod tests {
             group_id: 1,
             leader_node_id: 1,
             replicas: vec![replica, gone],
-            agreement: Agreement::Different.into(),
+            sync_state: SyncState::Diverged.into(),
             ..Default::default()
         };
         let leaderless = GroupStatus {
@@ -352,7 +352,7 @@ mod tests {
                 }),
                 models: vec![ModelStatus {
                     name: "big".into(),
-                    problem: "no memory".into(),
+                    error: "no memory".into(),
                     ..Default::default()
                 }],
                 node_id: 1,

@@ -143,7 +143,7 @@ async fn request(args: CreateArgs) -> Result<CreateSubscriptionRequest, CliError
     Ok(CreateSubscriptionRequest {
         collection: args.subscription.within.collection,
         subscription: args.subscription.name,
-        picture,
+        image: picture,
         text: args.text.unwrap_or_default(),
         image_id: args.id.unwrap_or_default(),
         r#box: args.crop,

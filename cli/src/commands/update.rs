@@ -2,7 +2,7 @@
 
 use clap::{ArgGroup, Args};
 use omma_client::attributes::{parse_timestamp, string, timestamp};
-use omma_client::proto::{AttributeUpdate, AttributeValue, Filter, JobState, PutEffect, UpdateMatchingImagesRequest};
+use omma_client::proto::{AttributeUpdate, AttributeValue, Filter, JobState, UpdateMatchingImagesRequest, WriteEffect};
 use omma_client::{Omma, attribute_update, filter};
 use omma_common::file_attributes;
 use serde_json::json;
@@ -83,7 +83,7 @@ async fn by_ids(context: &Context, omma: &Omma, args: UpdateArgs) -> Result<(), 
         .await?
     {
         match outcome.result {
-            Ok(PutEffect::Unchanged) => unchanged += 1,
+            Ok(WriteEffect::Unchanged) => unchanged += 1,
             Ok(_) => updated += 1,
             Err(error) => {
                 note(printable(&format!("failed: {}: {error}", outcome.id)));

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use omma_client::Omma;
-use omma_client::proto::{Agreement, GetClusterStatusResponse};
+use omma_client::proto::{GetClusterStatusResponse, SyncState};
 use omma_common::telemetry::DEFAULT_FILTER;
 use tokio::time::Instant;
 
@@ -135,7 +135,7 @@ pub(super) fn all_equal(status: &GetClusterStatusResponse) -> bool {
         && status.groups.iter().all(|group| {
             group.replicas.len() == NODES
                 && group.replicas.iter().all(|replica| replica.reachable)
-                && group.agreement() == Agreement::Equal
+                && group.agreement() == SyncState::InSync
         })
 }
 
@@ -145,7 +145,7 @@ fn summary(status: &GetClusterStatusResponse) -> String {
     let equal = status
         .groups
         .iter()
-        .filter(|group| group.agreement() == Agreement::Equal)
+        .filter(|group| group.agreement() == SyncState::InSync)
         .count();
     let groups = status.groups.len();
     format!("{up} nodes answer; of {groups} groups {led} have a leader and {equal} have equal replicas")
@@ -181,7 +181,7 @@ mod tests {
             group_id,
             leader_node_id: 1,
             replicas: (1..=3).map(replica).collect(),
-            agreement: Agreement::Equal.into(),
+            sync_state: SyncState::InSync.into(),
             ..Default::default()
         };
         let node = |node_id| NodeStatus {
@@ -209,7 +209,7 @@ mod tests {
     #[test]
     fn equal_means_all_replicas_of_all_groups() {
         let mut behind = status();
-        behind.groups[2].agreement = Agreement::CatchingUp.into();
+        behind.groups[2].sync_state = SyncState::CatchingUp.into();
         let mut gone = status();
         gone.groups[0].replicas[1].reachable = false;
         let mut missing = status();

@@ -1,7 +1,7 @@
 //! Stores altered copies among the pictures, and lets the cluster find them.
 
 use omma_client::proto::{DuplicateGroup, DuplicateKind};
-use omma_client::{Omma, image_from_picture};
+use omma_client::{Omma, image_from_content};
 use omma_sync::PictureFile;
 
 use super::searching::{prepare, spread};
@@ -27,7 +27,8 @@ pub(super) async fn find(
             continue;
         };
         let id = format!("copies/{}.jpg", transform.label);
-        omma.put_images(collection, vec![image_from_picture(&id, copy)]).await?;
+        omma.upsert_images(collection, vec![image_from_content(&id, copy)])
+            .await?;
         pairs.push([id, stored[at].id.clone()]);
     }
     let job = omma

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use omma_client::proto::{Consistency, GetClusterStatusResponse, PutEffect};
-use omma_client::{ClientError, Omma, ReadOptions, image_from_picture};
+use omma_client::proto::{Consistency, GetClusterStatusResponse, WriteEffect};
+use omma_client::{ClientError, Omma, ReadOptions, image_from_content};
 use omma_common::limits::MAX_IDS;
 use omma_common::shutdown::{self, Shutdown};
 use omma_sync::PictureFile;
@@ -166,7 +166,7 @@ async fn kill(
     pictures: Vec<PictureFile>,
     output: Output,
 ) -> Result<Observations, CliError> {
-    // Without retries, so that the results show the cluster's behaviour and not the client's.
+    // Without retries, so that the results show the cluster's behavior and not the client's.
     let searcher = Omma::builder(&cluster.endpoint)
         .retries(0)
         .timeout(SEARCH_TIMEOUT)
@@ -237,12 +237,12 @@ async fn write(omma: &Omma, collection: &str, pictures: Vec<PictureFile>, begun:
     written
 }
 
-async fn write_one(omma: &Omma, collection: &str, picture: &PictureFile) -> Result<PutEffect, String> {
+async fn write_one(omma: &Omma, collection: &str, picture: &PictureFile) -> Result<WriteEffect, String> {
     let bytes = tokio::fs::read(&picture.path).await.map_err(|e| e.to_string())?;
-    let mut image = image_from_picture(picture.id.clone(), bytes);
+    let mut image = image_from_content(picture.id.clone(), bytes);
     image.attributes = attributes(picture);
     let outcomes = omma
-        .put_images(collection, vec![image])
+        .upsert_images(collection, vec![image])
         .await
         .map_err(|e: ClientError| e.to_string())?;
     let outcome = outcomes.into_iter().next().ok_or("the answer is empty")?;

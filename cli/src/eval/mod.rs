@@ -43,7 +43,7 @@ pub(crate) struct EvalArgs {
     #[arg(short, value_name = "HITS", default_value_t = 10,
           value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_K)))]
     k: u32,
-    /// Most queries. If there are more labelled images, an evenly spread sample of them is used.
+    /// Most queries. If there are more labeled images, an evenly spread sample of them is used.
     #[arg(long, value_name = "N", default_value_t = 5_000, value_parser = clap::value_parser!(u32).range(1..))]
     queries: u32,
     /// How thoroughly to search; see `omma search --help`.
@@ -90,12 +90,12 @@ pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliErro
             return Err(CliError::Failed(format!(
                 "{} has none of the {}, such as {example:?}: index them, or name the --prefix of their ids",
                 side.name,
-                count(labels.len() as u64, "labelled image", "labelled images")
+                count(labels.len() as u64, "labeled image", "labeled images")
             )));
         }
         if outcome.means.all().0 == 0 {
             return Err(CliError::Failed(format!(
-                "{}: there is nothing to measure, as each labelled image is the only one of its class; is --label the right \
+                "{}: there is nothing to measure, as each labeled image is the only one of its class; is --label the right \
                  column?",
                 side.name
             )));
@@ -190,7 +190,7 @@ fn tell_missing(labels: &Labels, side: &Variant, outcome: &Outcome, before: Opti
             &side.collection
         };
         note(format!(
-            "omma: {name} is without {missing} of {} labelled images",
+            "omma: {name} is without {missing} of {} labeled images",
             labels.len()
         ));
     }

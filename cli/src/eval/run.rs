@@ -1,4 +1,4 @@
-//! Searches a collection for the neighbours of each labelled image.
+//! Searches a collection for the neighbors of each labeled image.
 
 use std::collections::HashMap;
 
@@ -44,11 +44,11 @@ pub(super) struct Outcome {
     pub(super) means: Means,
     /// Worst first.
     pub(super) worst: Vec<QueryResult>,
-    /// Labelled images that are in the collection.
+    /// Labeled images that are in the collection.
     pub(super) images: usize,
     /// Queries whose image is the only one of its class, so that there is nothing to find.
     pub(super) alone: usize,
-    /// Queries with so many unlabelled hits that the figures are too low.
+    /// Queries with so many unlabeled hits that the figures are too low.
     pub(super) crowded: usize,
     /// The compared fields that were learned, perhaps from these very images: the cluster does not keep their ids.
     pub(super) learned: Vec<String>,
@@ -74,7 +74,7 @@ impl Variant {
         Ok(present)
     }
 
-    /// Searches with up to `queries` of the labelled images, and keeps the `worst`, each with its first `k` hits.
+    /// Searches with up to `queries` of the labeled images, and keeps the `worst`, each with its first `k` hits.
     pub(super) async fn measure(
         &self,
         labels: &Labels,
@@ -132,9 +132,9 @@ impl Variant {
                 outcome.alone += 1;
                 continue;
             };
-            let labelled = hits.iter().filter(|hit| labels.contains_key(&hit.id)).count();
+            let labeled = hits.iter().filter(|hit| labels.contains_key(&hit.id)).count();
             // The image itself is not among the hits.
-            outcome.crowded += usize::from(hits.len() + 1 >= MAX_K as usize && labelled < relevant.min(k));
+            outcome.crowded += usize::from(hits.len() + 1 >= MAX_K as usize && labeled < relevant.min(k));
             outcome.means.add(class, quality);
             let hits = hits.into_iter().take(k).map(|hit| (hit.id, hit.score)).collect();
             all.push(QueryResult {

@@ -10,9 +10,9 @@ use crate::kind::is_archive;
 /// Longest prefix of ids. It leaves enough bytes for a readable part of the path.
 const MAX_PREFIX_BYTES: usize = 128;
 
-/// Stands between the id of a film and the second of a frame, as in URLs (media fragments).
+/// Stands between the id of a video and the second of a frame, as in URLs (media fragments).
 const TIME: &str = "#t=";
-/// Bytes that the id of a film leaves for the time of a frame.
+/// Bytes that the id of a video leaves for the time of a frame.
 const TIME_BYTES: usize = 16;
 /// Stands between the id of a file and the number of a further page, as in URLs of PDFs.
 const PAGE: &str = "#page=";
@@ -39,8 +39,8 @@ pub(crate) fn id_of_picture(prefix: &str, relative: &Path) -> String {
     if container_of(&id).is_none() { id } else { unlike() }
 }
 
-/// The id of a film. Those of its frames have the time in addition.
-pub(crate) fn id_of_film(prefix: &str, relative: &Path) -> String {
+/// The id of a video. Those of its frames have the time in addition.
+pub(crate) fn id_of_video(prefix: &str, relative: &Path) -> String {
     id_of_text(prefix, &with_slashes(relative), relative, MAX_ID_BYTES - TIME_BYTES)
 }
 
@@ -91,18 +91,18 @@ fn id_with_digest(prefix: &str, path: &str, relative: &Path, most: usize) -> Str
     format!("{start}{}", &clean[clean.ceil_char_boundary(cut)..])
 }
 
-/// The id of a frame: `film.mp4#t=12.0`.
-pub(crate) fn id_of_frame(film: &str, second: f64) -> String {
-    format!("{film}{TIME}{second:.1}")
+/// The id of a frame: `video.mp4#t=12.0`.
+pub(crate) fn id_of_frame(video: &str, second: f64) -> String {
+    format!("{video}{TIME}{second:.1}")
 }
 
-/// The film and the second of a frame's id; `None` for other images.
+/// The video and the second of a frame's id; `None` for other images.
 pub(crate) fn frame_of(id: &str) -> Option<(&str, f64)> {
-    let (film, second) = id.rsplit_once(TIME)?;
+    let (video, second) = id.rsplit_once(TIME)?;
     let (whole, tenths) = second.split_once('.')?;
     let is_time =
         tenths.len() == 1 && !whole.is_empty() && whole.bytes().chain(tenths.bytes()).all(|b| b.is_ascii_digit());
-    Some((film, second.parse().ok().filter(|_| is_time)?))
+    Some((video, second.parse().ok().filter(|_| is_time)?))
 }
 
 /// The id of the file of which an image is a part: a member, a frame or a further page. `None` for other images.
@@ -117,7 +117,7 @@ pub(crate) fn container_of(id: &str) -> Option<&str> {
             .filter(|(_, page)| is_number(page))
             .map(|(file, _)| file)
     };
-    archive.or_else(|| frame_of(id).map(|(film, _)| film)).or_else(paged)
+    archive.or_else(|| frame_of(id).map(|(video, _)| video)).or_else(paged)
 }
 
 /// The page of its file that an image is, from 0. `None` for a frame or a member.
@@ -183,22 +183,22 @@ mod tests {
     }
 
     #[test]
-    fn frames_belong_to_films() {
-        let film = id_of_film("p/", Path::new("a/holiday.mp4"));
-        let frame = id_of_frame(&film, 12.0);
+    fn frames_belong_to_videos() {
+        let video = id_of_video("p/", Path::new("a/holiday.mp4"));
+        let frame = id_of_frame(&video, 12.0);
         assert_eq!(
             (frame.as_str(), frame_of(&frame)),
-            ("p/a/holiday.mp4#t=12.0", Some((film.as_str(), 12.0)))
+            ("p/a/holiday.mp4#t=12.0", Some((video.as_str(), 12.0)))
         );
         assert_eq!(
             (file_of("a#1.jpg"), file_of("a#t=b.jpg"), file_of(&frame)),
-            ("a#1.jpg", "a#t=b.jpg", film.as_str())
+            ("a#1.jpg", "a#t=b.jpg", video.as_str())
         );
         for id in ["a#t=12.0.jpg", "a#t=12", "a#t=1e5", "a#t=-1.0", "a#t=.0", "a#t=inf"] {
             assert_eq!((frame_of(id), id_of_picture("", Path::new(id)).as_str()), (None, id));
         }
         assert!(id_of_picture("", Path::new("a.mp4#t=12.0")).starts_with('~'));
-        let long = id_of_film("", Path::new(&"x".repeat(250)));
+        let long = id_of_video("", Path::new(&"x".repeat(250)));
         assert!(long.starts_with('~') && check_image_id(&id_of_frame(&long, 1_000_000.5)).is_ok());
         assert_eq!(id_of_url("", "https://a.b/c//d.jpg"), "https://a.b/c//d.jpg");
     }

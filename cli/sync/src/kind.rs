@@ -11,8 +11,8 @@ pub(crate) enum Kind {
     Picture,
     /// A picture in this format, which Omma cannot decode.
     Unreadable(&'static str),
-    /// A film; ffmpeg may decode it.
-    Film,
+    /// A video; ffmpeg may decode it.
+    Video,
     /// ZIP or tar.
     Archive,
     Other,
@@ -39,7 +39,7 @@ const EXTENSIONS: &[(Kind, &[&str])] = &[
     ),
     // MPEG transport streams (.ts) are recognised by their bytes, too: programs in TypeScript have the same extension.
     (
-        Kind::Film,
+        Kind::Video,
         &[
             "mp4", "m4v", "mov", "qt", "mkv", "webm", "avi", "wmv", "asf", "flv", "mpg", "mpeg", "m2v", "vob", "mts",
             "m2ts", "3gp", "3g2", "ogv", "mxf", "divx",
@@ -127,7 +127,7 @@ pub(super) fn of_content<R: Read>(
 ) -> std::io::Result<Kind> {
     let extension = extension(name);
     match of_extension(&extension) {
-        Some(kind @ (Kind::Picture | Kind::Film | Kind::Archive | Kind::Other)) => Ok(kind),
+        Some(kind @ (Kind::Picture | Kind::Video | Kind::Archive | Kind::Other)) => Ok(kind),
         _ => {
             open()?.take(SNIFFED_BYTES as u64).read_to_end(start)?;
             // The index of a medical disc is a DICOM file without a picture.
@@ -143,7 +143,7 @@ pub(super) fn of_content<R: Read>(
 /// `start`: the first [`SNIFFED_BYTES`], or fewer if the file is shorter. `extension` is in lower case.
 fn of(extension: &str, start: &[u8]) -> Kind {
     if extension == "ts" && start.first() == Some(&0x47) && start.get(2).is_some_and(|byte| *byte < 0x20) {
-        return Kind::Film;
+        return Kind::Video;
     }
     match (of_bytes(start), of_extension(extension)) {
         (Kind::Other, Some(named @ Kind::Unreadable(_))) => named,
@@ -176,7 +176,7 @@ mod tests {
             ("mp4", b"\0\0\0\x20ftypisom\0\0\0\0", Kind::Other),
             ("", b"MM\0*\0\0\0\x08", Kind::Picture),
             ("", b"\0\0\0\x18ftypcrx \0\0\0\0", Kind::Picture),
-            ("ts", b"\x47\x40\0\x10\0\0", Kind::Film),
+            ("ts", b"\x47\x40\0\x10\0\0", Kind::Video),
             ("ts", b"Good.morning()", Kind::Other),
             ("svgz", b"\x1F\x8B", Kind::Unreadable("compressed SVG")),
             ("txt", b"BMW and others", Kind::Other),
@@ -191,7 +191,7 @@ mod tests {
             ["a/b.JPG", "a/b.MOV", "a.b/0123abc", "a.jpg.part", "a.Tar.gz"].map(|name| of_name(Path::new(name)));
         assert_eq!(
             names,
-            [Kind::Picture, Kind::Film, Kind::Picture, Kind::Other, Kind::Archive]
+            [Kind::Picture, Kind::Video, Kind::Picture, Kind::Other, Kind::Archive]
         );
     }
 }

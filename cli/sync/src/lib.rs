@@ -43,7 +43,7 @@ pub use sources::left_out::{Examples, LeftOut, LeftOutReason};
 pub use sources::picture::{Limits, scale_to_fit};
 pub use sources::picture_file::{PictureFile, list_pictures};
 pub use sources::stamp::Stamp;
-pub use tally::{ContainerOutcome, Doubt, MissingImages, Tally};
+pub use tally::{ContainerOutcome, MissingImages, ReviewReason, Tally};
 use watch::{FolderHistory, watch};
 
 /// Indexes what `options` name, once or (with `watch`) until it is stopped. Creates the collection if it is missing.

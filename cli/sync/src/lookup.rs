@@ -16,5 +16,5 @@ pub(crate) fn by_id(stored: Vec<Image>) -> HashMap<String, Image> {
 
 /// Whether an image was stored as an embedding, and a model needs its picture. Sending that replaces no other one.
 pub(crate) fn waits_for_first_picture(image: &Image) -> bool {
-    image.needs_picture && image.content_digest.is_empty()
+    image.needs_content && image.content_digest.is_empty()
 }

@@ -15,7 +15,7 @@ pub trait Observer: Debug + Send + Sync {
     fn event(&self, event: Event<'_>) -> Result<(), Box<dyn Error + Send + Sync>>;
     /// Receives a warning or a hint, as one line.
     fn note(&self, text: &str);
-    /// Makes the bar for sending so many files; [`ProgressBar::hidden`] shows nothing. Frames of films lengthen it.
+    /// Makes the bar for sending so many files; [`ProgressBar::hidden`] shows nothing. Frames of videos lengthen it.
     fn progress(&self, files: u64) -> ProgressBar;
     /// Whether the user answers a question with yes. It may block.
     fn confirm(&self, question: &str) -> bool;

@@ -16,7 +16,7 @@ use crate::sources::left_out::{SERVICE_FOLDERS, parse_pattern};
 #[derive(Debug, Args)]
 #[command(after_long_help = details())]
 pub struct Options {
-    /// A folder, with all its subfolders; single pictures or films; a bucket (s3://BUCKET/PREFIX); or URLs of pictures.
+    /// A folder, with all its subfolders; single pictures or videos; a bucket (s3://BUCKET/PREFIX); or URLs of pictures.
     /// The path of a file within the folder or bucket becomes the image's id.
     #[arg(required_unless_present = "urls", value_name = "FOLDER, FILES or URL")]
     pub paths: Vec<PathBuf>,
@@ -34,12 +34,12 @@ pub struct Options {
     /// Leave out files and folders with this name ("*.cr2", "drafts") or path ("2019/*/small"). Can be repeated.
     #[arg(long, value_name = "GLOB", value_parser = parse_pattern)]
     pub exclude: Vec<Pattern>,
-    /// Leave out films.
+    /// Leave out videos.
     #[arg(long)]
-    pub no_films: bool,
-    /// Longest time that ffmpeg may take for one film. A film also fails if ffmpeg takes a minute for one frame.
+    pub no_videos: bool,
+    /// Longest time that ffmpeg may take for one video. A video also fails if ffmpeg takes a minute for one frame.
     #[arg(long, value_name = "TIME", default_value = "2h", value_parser = parse_timeout)]
-    pub film_timeout: Duration,
+    pub video_timeout: Duration,
     /// File with attributes of the pictures: a table or JSON Lines, see below.
     #[arg(long, value_name = "FILE")]
     pub attributes: Option<PathBuf>,
@@ -86,8 +86,8 @@ pub struct Options {
 fn details() -> String {
     format!(
         "Ids:\n  A path that is longer than 256 bytes (with the prefix) or not valid text is replaced by ~DIGEST/ and its end.\
-         \n\nFilms:\n  Need ffmpeg on this machine. A frame every two seconds and one at each cut become images with ids like \
-         film.mp4#t=12.0, and with the attributes \"film\" and \"second\". Frames like the one before are left out.\
+         \n\nVideos:\n  Need ffmpeg on this machine. A frame every two seconds and one at each cut become images with ids like \
+         video.mp4#t=12.0, and with the attributes \"video\" and \"second\". Frames like the one before are left out.\
          \n\nPages and archives:\n  Further pages of a PDF or TIFF and frames of a DICOM file get ids like scan.tif#page=2. The pictures in \
          ZIP and tar files get ids like photos.zip#2024/cat.jpg, and attributes from the .json, .txt and .cls files of their names \
          (WebDataset).\n\nWhat files know:\n  Filters can use taken, year, camera, folder, keywords, rating, width, height, format and \

@@ -25,7 +25,7 @@ const MAX_BYTES: u64 = 512 << 20;
 /// # Errors
 /// Why there is none, for people. That names no path.
 pub fn render<'a>(folders: impl Iterator<Item = &'a Path>, image: &Image, size: u32) -> Result<Vec<u8>, String> {
-    let page = page_of(&image.id).ok_or("it is a part of a film or an archive")?;
+    let page = page_of(&image.id).ok_or("it is a part of a video or an archive")?;
     let bytes = folders.filter_map(|folder| as_indexed(folder, image)).next();
     let bytes = bytes.ok_or("no folder of `omma serve --originals` has its file as it was indexed")?;
     let mut renderer = Renderer::default();
@@ -99,7 +99,7 @@ pub fn paths(collection: &Collection, images: &[Image]) -> Result<Vec<Option<Pat
                 .finalize(),
         )
     };
-    // A film has many images.
+    // A video has many images.
     let mut digests = HashMap::new();
     let path = |image: &Image| {
         let digest = Some(digest_of_file(image)?);

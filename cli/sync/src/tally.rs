@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 use omma_client::ClientError;
-use omma_client::proto::PutEffect;
+use omma_client::proto::WriteEffect;
 use omma_common::error::Reason;
 
 use crate::error::is_unavailable;
@@ -27,7 +27,7 @@ pub struct ContainerOutcome {
 
 /// Why an image stays although its file is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Doubt {
+pub enum ReviewReason {
     /// Its folder is there, but has no pictures.
     EmptyFolder,
     /// A file that is not stored yet may have its picture, and will need its attributes.
@@ -48,7 +48,7 @@ pub struct MissingImages {
     /// The etags of this folder's images whose files are gone, by id.
     pub(crate) etags: HashMap<String, String>,
     /// Images that stay.
-    pub kept: BTreeMap<Doubt, Vec<String>>,
+    pub kept: BTreeMap<ReviewReason, Vec<String>>,
     /// Number of the files of `ids` whose picture is not in the folder under another name either.
     pub(crate) lost: usize,
     /// Ids of files that are gone, and whose images have expired. Only `--prune` forgets them: they may return.
@@ -67,7 +67,7 @@ impl MissingImages {
 /// What one pass over the files has done.
 #[derive(Debug, Default)]
 pub struct Tally {
-    /// Films, archives and files with pages, by id.
+    /// Videos, archives and files with pages, by id.
     pub containers: BTreeMap<String, ContainerOutcome>,
     /// The number of pages of each file that was read and may have several, by id.
     pub(crate) page_counts: HashMap<String, Option<u32>>,
@@ -82,7 +82,7 @@ pub struct Tally {
     /// Images that only got other attributes.
     pub updated: Examples,
     /// Ids of images that were sent because of their attributes alone.
-    pub(crate) same_picture: HashSet<String>,
+    pub(crate) same_image: HashSet<String>,
     /// Images whose picture was encoded again, with another result than before or for a new model.
     pub reencoded: u64,
     /// Ids of images that were sent only to be encoded again.
@@ -93,7 +93,7 @@ pub struct Tally {
     pub old_parts: Vec<String>,
     /// Images that stay although their archives no longer have them, since the run does not prune.
     pub gone_members: Examples,
-    /// Ids of pictures and films that were not stored, because their images may be another folder's.
+    /// Ids of pictures and videos that were not stored, because their images may be another folder's.
     pub conflicts: Vec<String>,
     /// Images that were stored already.
     pub unchanged: u64,
@@ -137,22 +137,22 @@ pub struct Tally {
 
 impl Tally {
     /// Records the result of one image. Returns an error if all other images would meet it, too.
-    pub(crate) fn answered(&mut self, id: String, result: Result<PutEffect, ClientError>) -> Result<(), ClientError> {
+    pub(crate) fn answered(&mut self, id: String, result: Result<WriteEffect, ClientError>) -> Result<(), ClientError> {
         // An image whose answer is late may have been stored.
         if !result.as_ref().is_err_and(is_unavailable) {
             self.indexed
                 .extend(self.unanswered.remove_entry(&id).filter(|_| result.is_ok()));
         }
         match result {
-            Ok(PutEffect::Unchanged) if self.needed.contains(&id) => self.reencoded += 1,
-            Ok(PutEffect::Unchanged) => self.unchanged += 1,
-            Ok(PutEffect::Replaced) if self.to_reencode.contains(&id) => self.reencoded += 1,
-            Ok(PutEffect::Replaced) if self.same_picture.contains(&id) => self.updated.add(&id),
-            Ok(PutEffect::Replaced) => self.replaced.add(&id),
-            Ok(PutEffect::Created | PutEffect::Unspecified) => self.created += 1,
+            Ok(WriteEffect::Unchanged) if self.needed.contains(&id) => self.reencoded += 1,
+            Ok(WriteEffect::Unchanged) => self.unchanged += 1,
+            Ok(WriteEffect::Updated) if self.to_reencode.contains(&id) => self.reencoded += 1,
+            Ok(WriteEffect::Updated) if self.same_image.contains(&id) => self.updated.add(&id),
+            Ok(WriteEffect::Updated) => self.replaced.add(&id),
+            Ok(WriteEffect::Created | WriteEffect::Unspecified) => self.created += 1,
             Err(error) if holds_for_all(&error) => return Err(error),
-            Err(error) if matches!(error.reason(), Some(Reason::PictureTooLarge | Reason::ImageChanged)) => {
-                self.same_picture.remove(&id);
+            Err(error) if matches!(error.reason(), Some(Reason::ImageTooLarge | Reason::ImageChanged)) => {
+                self.same_image.remove(&id);
                 self.to_reencode.remove(&id);
                 self.to_repeat.push((id, error));
             }
@@ -210,13 +210,13 @@ mod tests {
         let mut tally = Tally::default();
         let error = |reason| Err(ClientError::from(ApiError::new(reason, "x").to_status()));
         assert!(tally.answered("a".into(), error(Reason::DiskFull)).is_err());
-        assert!(tally.answered("b".into(), error(Reason::InvalidPicture)).is_ok());
-        assert!(tally.answered("c".into(), error(Reason::PictureTooLarge)).is_ok());
-        assert!(tally.answered("d".into(), Ok(PutEffect::Replaced)).is_ok());
-        tally.same_picture.insert("e".into());
-        assert!(tally.answered("e".into(), Ok(PutEffect::Replaced)).is_ok());
+        assert!(tally.answered("b".into(), error(Reason::InvalidImage)).is_ok());
+        assert!(tally.answered("c".into(), error(Reason::ImageTooLarge)).is_ok());
+        assert!(tally.answered("d".into(), Ok(WriteEffect::Updated)).is_ok());
+        tally.same_image.insert("e".into());
+        assert!(tally.answered("e".into(), Ok(WriteEffect::Updated)).is_ok());
         tally.to_reencode.insert("f".into());
-        assert!(tally.answered("f".into(), Ok(PutEffect::Replaced)).is_ok());
+        assert!(tally.answered("f".into(), Ok(WriteEffect::Updated)).is_ok());
         assert!(tally.answered("g".into(), error(Reason::ImageChanged)).is_ok());
         assert_eq!((tally.failures.len(), tally.to_repeat.len(), tally.stored()), (1, 2, 3));
         assert_eq!(

@@ -182,7 +182,7 @@ pub(crate) async fn watch(
             job.report(&tally)?;
         }
         match cleaned {
-            Err(SyncError::Failed(refusal)) => report_once(job, &mut problem, refusal),
+            Err(SyncError::Failed(rejection)) => report_once(job, &mut problem, rejection),
             Err(SyncError::Client(error)) if is_unavailable(&error) => {
                 seen.has_missing = true;
                 report_once(job, &mut problem, format!("{error}; trying again"));

@@ -1,6 +1,6 @@
 //! Folders that change between runs of `omma index`: nothing is lost, and nothing gets what belongs to others.
 
-use omma_client::image_from_picture;
+use omma_client::image_from_content;
 
 use super::*;
 
@@ -21,7 +21,7 @@ impl Place {
 
     /// What another client does.
     fn put(&self, id: &str, bytes: &'static [u8]) {
-        let image = image_from_picture(id, bytes);
+        let image = image_from_content(id, bytes);
         self.server.state.lock().store.put("photos", image, "").unwrap();
     }
 }
@@ -139,11 +139,11 @@ async fn writes_of_others_during_a_run_are_noticed_by_the_next() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn renumbered_pictures_keep_their_attributes() {
     let place = Place::new().await;
-    let mut table = "id,colour\n".to_owned();
+    let mut table = "id,color\n".to_owned();
     // More than one lookup has.
     for n in 1..=600 {
         place.write(&format!("{n:03}.jpg"), format!("{n:03}{}", "x".repeat(n % 50)));
-        table += &format!("{n:03}.jpg,colour {n}\n");
+        table += &format!("{n:03}.jpg,color {n}\n");
     }
     std::fs::write(place.disk.path().join("table.csv"), table).unwrap();
     place.run(&["index", "album", "--attributes", "table.csv"]).await;
@@ -157,8 +157,8 @@ async fn renumbered_pictures_keep_their_attributes() {
     );
     for n in [1, 2, 249, 250, 251, 599] {
         assert_eq!(
-            place.attribute(&format!("{n:03}.jpg"), "colour").await,
-            format!("colour {}", n + 1)
+            place.attribute(&format!("{n:03}.jpg"), "color").await,
+            format!("color {}", n + 1)
         );
     }
     // And back, so that each takes the id of one that was sent before.
@@ -168,8 +168,8 @@ async fn renumbered_pictures_keep_their_attributes() {
     place.run(&["index", "album", "--prune"]).await;
     for n in [2, 250, 251, 252, 600] {
         assert_eq!(
-            place.attribute(&format!("{n:03}.jpg"), "colour").await,
-            format!("colour {n}")
+            place.attribute(&format!("{n:03}.jpg"), "color").await,
+            format!("color {n}")
         );
     }
 }
@@ -294,8 +294,8 @@ async fn a_part_of_a_folder_has_the_ids_of_the_whole() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pictures_left_out_without_a_flag_make_the_run_fail() {
     let place = Place::new().await;
-    place.write("film.mp4", "film");
-    let mut command = place.omma(&["index", "album/film.mp4", "--exclude", "nothing"]);
+    place.write("video.mp4", "video");
+    let mut command = place.omma(&["index", "album/video.mp4", "--exclude", "nothing"]);
     command.env("PATH", place.disk.path());
     let output = finished(command).await;
     let said = text(&output.stdout);
@@ -306,13 +306,13 @@ async fn pictures_left_out_without_a_flag_make_the_run_fail() {
         "{said}{told}"
     );
     // A run that stores nothing fails, whatever its flags.
-    for more in [&[][..], &["--no-films"], &["--keep-going"]] {
+    for more in [&[][..], &["--no-videos"], &["--keep-going"]] {
         let mut command = place.omma(&[&["index", "album"], more].concat());
         command.env("PATH", place.disk.path());
-        assert_eq!(finished(command).await.status.code(), Some(1), "only films, {more:?}");
+        assert_eq!(finished(command).await.status.code(), Some(1), "only videos, {more:?}");
     }
 
-    place.remove("film.mp4");
+    place.remove("video.mp4");
     place.write("a.jpg", "aaaa");
     for (table, code) in [("id,n\nb.jpg,1\nc.jpg,2\n", 1), ("id,n\na.jpg,1\nc.jpg,2\n", 0)] {
         std::fs::write(place.disk.path().join("table.csv"), table).unwrap();
@@ -324,8 +324,8 @@ async fn pictures_left_out_without_a_flag_make_the_run_fail() {
     }
 }
 
-/// Makes a film; `false` without ffmpeg.
-pub(super) fn film(path: &Path, source: &[&str]) -> bool {
+/// Makes a video; `false` without ffmpeg.
+pub(super) fn video(path: &Path, source: &[&str]) -> bool {
     let made = Command::new("ffmpeg")
         .args(["-y", "-v", "error", "-f", "lavfi", "-i"])
         .args(source)
@@ -338,27 +338,27 @@ pub(super) fn film(path: &Path, source: &[&str]) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_shortened_film_loses_its_last_frames() {
+async fn a_shortened_video_loses_its_last_frames() {
     let place = Place::new().await;
     place.write("a.jpg", "aaaa");
-    let path = place.disk.path().join("album/film.mp4");
+    let path = place.disk.path().join("album/video.mp4");
     let long = "color=red:s=320x180:r=25:d=5[a];color=blue:s=320x180:r=25:d=2[b];[a][b]concat";
-    if !film(&path, &[long, "-c:v", "mpeg4"]) {
+    if !video(&path, &[long, "-c:v", "mpeg4"]) {
         return omma_test_support::skip("ffmpeg");
     }
     // It has no pictures.
-    assert!(film(&place.disk.path().join("album/sound.mp4"), &["sine=d=1"]));
+    assert!(video(&place.disk.path().join("album/sound.mp4"), &["sine=d=1"]));
     let (report, code) = place.run(&["index", "album"]).await;
     assert_eq!(
         (&report["created"], &report["no_pictures"], code),
         (&json!(3), &json!(1), Some(0)),
         "{report}"
     );
-    assert!(film(&path, &["color=red:s=320x180:r=25:d=3", "-c:v", "mpeg4"]));
-    // Its last frame goes with the film that had it: nobody has to prune.
+    assert!(video(&path, &["color=red:s=320x180:r=25:d=3", "-c:v", "mpeg4"]));
+    // Its last frame goes with the video that had it: nobody has to prune.
     let (report, _) = place.run(&["index", "album"]).await;
     assert_eq!(some(&report, &["old_frames", "gone"]), json!([1, []]), "{report}");
-    assert_eq!(place.ids(), set(&["a.jpg", "film.mp4#t=0.0"]));
+    assert_eq!(place.ids(), set(&["a.jpg", "video.mp4#t=0.0"]));
     let (report, _) = place.run(&["index", "album"]).await;
     assert_eq!(
         (&report["unchanged"], &report["gone"]),
@@ -366,14 +366,14 @@ async fn a_shortened_film_loses_its_last_frames() {
         "{report}"
     );
 
-    // Another camera numbers its films alike.
+    // Another camera numbers its videos alike.
     place.folder("other");
     std::fs::write(place.disk.path().join("other/b.jpg"), "bbbb").unwrap();
-    assert!(film(
-        &place.disk.path().join("other/film.mp4"),
+    assert!(video(
+        &place.disk.path().join("other/video.mp4"),
         &["testsrc2=s=320x180:r=25:d=3", "-c:v", "mpeg4"]
     ));
-    for (more, code) in [("--keep-going", 1), ("--no-films", 0)] {
+    for (more, code) in [("--keep-going", 1), ("--no-videos", 0)] {
         let output = finished(place.omma(&["index", "other", more])).await;
         assert_eq!(output.status.code(), Some(code), "{more}: {}", text(&output.stdout));
     }

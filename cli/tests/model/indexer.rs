@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::sync::OnceLock;
 
 use omma_client::attributes::integer;
-use omma_client::image_from_picture;
+use omma_client::image_from_content;
 use omma_client::proto::NewImage;
 
 use super::disk::bytes;
@@ -186,8 +186,8 @@ impl World {
         }
         if is_complete && !said.contains("Nothing was sent") {
             self.histories[self.live].check_work(&run, &self.folders[self.current]);
-            let labelled = self.label(COLLECTIONS[self.live]);
-            self.histories[self.live].finish(self.current, &self.folders[self.current], labelled);
+            let labeled = self.label(COLLECTIONS[self.live]);
+            self.histories[self.live].finish(self.current, &self.folders[self.current], labeled);
         }
         self.touched.retain(|number| *number == self.live && !has_ended);
         self.indexer.take_if(|_| has_ended);
@@ -225,7 +225,7 @@ impl World {
                         collection,
                         NewImage {
                             attributes,
-                            ..image_from_picture(id, bytes(image.picture))
+                            ..image_from_content(id, bytes(image.picture))
                         },
                         "",
                     )

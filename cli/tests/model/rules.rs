@@ -35,7 +35,7 @@ pub(super) struct History {
     /// Files that were stored at the end of a run, and have not been touched since.
     intact: BTreeSet<File>,
     /// Pictures, each with its folder, that must keep their labels under any name.
-    labelled: BTreeSet<(usize, Picture)>,
+    labeled: BTreeSet<(usize, Picture)>,
 }
 
 impl History {
@@ -49,7 +49,7 @@ impl History {
         self.intact
             .retain(|(folder, id, picture)| folders[*folder].files.get(id) == Some(picture));
         // Nobody can follow a picture that was renamed while a part of its folder is out of sight.
-        self.labelled.retain(|(number, picture)| {
+        self.labeled.retain(|(number, picture)| {
             let folder = &folders[*number];
             let is_intact = self.intact.iter().any(|file| (file.0, file.2) == (*number, *picture));
             is_intact || (folder.usb == Usb::Mounted && folder.files.values().any(|other| other == picture))
@@ -79,8 +79,7 @@ impl History {
         }
         self.intact
             .retain(|(_, id, picture)| now.get(id).is_some_and(|image| image.picture == *picture));
-        self.labelled
-            .retain(|(folder, _)| !run.replace || *folder == run.folder);
+        self.labeled.retain(|(folder, _)| !run.replace || *folder == run.folder);
         self.images = now;
     }
 
@@ -92,7 +91,7 @@ impl History {
                 let is_foreign = self.is_seen_elsewhere(run.folder, id, image.picture);
                 assert!(is_foreign && !run.replace, "{id} has an old picture");
                 assert!(run.said.contains("--replace"), "{id} was kept without naming the flag");
-            } else if self.labelled.contains(&(run.folder, picture)) {
+            } else if self.labeled.contains(&(run.folder, picture)) {
                 assert_eq!(image.label, Some(picture), "{id} has lost its attributes");
             }
         }
@@ -120,17 +119,17 @@ impl History {
     }
 
     /// Notes the files that are stored after a run that has ended, and that all images have got their labels.
-    pub(super) fn finish(&mut self, number: usize, folder: &Folder, labelled: Images) {
-        self.images = labelled;
+    pub(super) fn finish(&mut self, number: usize, folder: &Folder, labeled: Images) {
+        self.images = labeled;
         for (id, picture) in folder.readable() {
             if self.images.get(id).is_some_and(|image| image.picture == picture) {
                 self.intact.insert((number, id.clone(), picture));
-                self.labelled.insert((number, picture));
+                self.labeled.insert((number, picture));
             }
         }
         // A copy in another folder may have the image now.
         let seen = &self.seen;
-        self.labelled
+        self.labeled
             .retain(|(folder, picture)| seen.iter().all(|file| file.2 != *picture || file.0 == *folder));
     }
 }

@@ -3,10 +3,10 @@
 use std::os::unix::fs::{PermissionsExt, symlink};
 
 use omma_client::attributes::integer;
-use omma_client::image_from_picture;
+use omma_client::image_from_content;
 use omma_client::proto::NewImage;
 
-use super::folders::{film, set};
+use super::folders::{set, video};
 use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -92,13 +92,13 @@ async fn a_bucket_of_the_same_name_on_another_server_is_another_folder() {
     }
     index_bucket(&place, &old).await;
     new.put("photos/2024/a.jpg", "another picture");
-    let refusal = async || text(&finished(bucket_command(&place, &new, &["--prune"])).await.stderr);
-    assert!(refusal().await.contains("Nothing was sent") && place.ids().len() == 2);
+    let rejection = async || text(&finished(bucket_command(&place, &new, &["--prune"])).await.stderr);
+    assert!(rejection().await.contains("Nothing was sent") && place.ids().len() == 2);
     let report = index_bucket_with(&place, &new, &["--moved-from", &old.url("photos/2024")]).await;
     assert_eq!(some(&report, &["replaced", "gone"]), json!([1, ["b.jpg"]]), "{report}");
 
     new.truncate_lists();
-    let why = refusal().await;
+    let why = rejection().await;
     assert!(why.contains("incomplete") && place.ids().len() == 2, "{why}");
 }
 
@@ -145,9 +145,9 @@ async fn a_run_undoes_no_write_of_another_client() {
     place.write("new.jpg", "ours");
     let priced = NewImage {
         attributes: [("price".to_owned(), integer(7))].into(),
-        ..image_from_picture("a.jpg", &b"a.jpg"[..])
+        ..image_from_content("a.jpg", &b"a.jpg"[..])
     };
-    place.server.state.lock().faults.meanwhile = vec![priced, image_from_picture("new.jpg", &b"theirs"[..])];
+    place.server.state.lock().faults.meanwhile = vec![priced, image_from_content("new.jpg", &b"theirs"[..])];
     let (report, code) = place.run(&["index", "album", "--reencode"]).await;
     assert_eq!(
         (some(&report, &["reencoded", "conflicts"]), code),
@@ -166,7 +166,7 @@ async fn a_run_undoes_no_write_of_another_client() {
     assert_eq!(stored.content_digest, blake3::hash(b"theirs").as_bytes());
 
     place.remove("b.jpg");
-    place.server.state.lock().faults.meanwhile = vec![image_from_picture("b.jpg", &b"theirs"[..])];
+    place.server.state.lock().faults.meanwhile = vec![image_from_content("b.jpg", &b"theirs"[..])];
     assert_eq!(
         (
             &place.run(&["index", "album", "--prune"]).await.0["deleted"],
@@ -305,11 +305,11 @@ async fn no_way_of_moving_a_file_loses_its_attributes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_film_touches_only_its_own_frames() {
+async fn a_video_touches_only_its_own_frames() {
     let place = Place::new().await;
     let scenes = |path: &str, second: &str| {
         let source = format!("color=red:s=64x64:r=5:d=2[a];{second}[b];[a][b]concat");
-        film(&place.disk.path().join(path), &[&source, "-c:v", "mpeg4"])
+        video(&place.disk.path().join(path), &[&source, "-c:v", "mpeg4"])
     };
     for name in ["clip.mp4#t=12.0.jpg", "clip.mp4#t=12.0", "clip.mp4#t=0.0"] {
         place.write(name, [b"\xFF\xD8\xFF", name.as_bytes()].concat());
@@ -325,7 +325,7 @@ async fn a_film_touches_only_its_own_frames() {
         "{report}"
     );
 
-    // A copy of the film has the same frames. Another film only begins alike.
+    // A copy of the video has the same frames. Another video only begins alike.
     let ids = place.ids();
     let other = place.folder("other");
     std::fs::copy(place.disk.path().join("album/clip.mp4"), other.join("clip.mp4")).unwrap();

@@ -1,4 +1,4 @@
-//! `omma index` after earlier runs: a corrected table, a forgotten `--prefix`, renamed copies and films, and pictures
+//! `omma index` after earlier runs: a corrected table, a forgotten `--prefix`, renamed copies and videos, and pictures
 //! that are encoded again.
 
 use super::*;
@@ -174,15 +174,15 @@ async fn renamed_copies_of_a_picture_keep_their_own_attributes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_attributes_of_a_film_follow_it_when_it_is_edited_or_renamed() {
+async fn the_attributes_of_a_video_follow_it_when_it_is_edited_or_renamed() {
     let place = Place::new().await;
-    let write = |colours: &[&str]| {
-        let scenes: String = colours
+    let write = |colors: &[&str]| {
+        let scenes: String = colors
             .iter()
-            .map(|colour| format!("color={colour}:s=64x64:r=5:d=2[{colour}];"))
+            .map(|color| format!("color={color}:s=64x64:r=5:d=2[{color}];"))
             .collect();
-        let source = format!("{scenes}[{}]concat=n={}", colours.join("]["), colours.len());
-        folders::film(&place.disk.path().join("album/a.mp4"), &[&source, "-c:v", "mpeg4"])
+        let source = format!("{scenes}[{}]concat=n={}", colors.join("]["), colors.len());
+        folders::video(&place.disk.path().join("album/a.mp4"), &[&source, "-c:v", "mpeg4"])
     };
     let owned_by_ada = async || {
         let mut ids = Vec::new();

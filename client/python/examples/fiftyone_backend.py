@@ -140,7 +140,7 @@ class OmmaSimilarityIndex(SimilarityIndex):
     ) -> tuple[Any, ...]:
         """Implements the search of the base class. Distances are cosine similarities."""
         if query is None or reverse or aggregation not in (None, "mean"):
-            raise ValueError("only nearest neighbours of given queries are supported, with the aggregation None or 'mean'")
+            raise ValueError("only nearest neighbors of given queries are supported, with the aggregation None or 'mean'")
         vectors = np.asarray([query] if isinstance(query, str) else query)
         if not np.issubdtype(vectors.dtype, np.number):
             vectors = np.array([image.embedding for image in self._stored([str(i) for i in vectors], False)])

@@ -15,7 +15,7 @@ def main(folder: str, *uploads: str) -> None:
         known.ingest(folder)
         for upload in uploads:
             # A high score is no proof, but a comparison of the pixels is. Nothing is stored.
-            copies = [copy for copy in known.duplicates.search(upload) if copy.kind != "another_shot"]
+            copies = [copy for copy in known.duplicates.search(upload) if copy.kind != "similar_shot"]
             print(f"{upload}: " + (f"hold back, {copies[0].kind} {copies[0].id}" if copies else "not known"))
 
 

@@ -33,7 +33,7 @@ def new_field(
 
 
 def _weights(embeddings: list[Any]) -> bytes:
-    """A centre of zeros, and the embeddings with length 1, so that scores are cosines."""
+    """A center of zeros, and the embeddings with length 1, so that scores are cosines."""
     import numpy as np
 
     try:

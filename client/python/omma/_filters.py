@@ -42,14 +42,14 @@ class Condition:
 
 
 Filter: TypeAlias = str | Mapping[str, Any] | Condition
-"""A filter on attributes: a text such as `price < 10 and colour = 'red'`, a dict, or a result of `where`.
+"""A filter on attributes: a text such as `price < 10 and color = 'red'`, a dict, or a result of `where`.
 
 Texts support `=`, `!=`, `<`, `<=`, `>`, `>=`, `between`, `in (…)`, `exists(…)`, `has words`, `begins with`, `and`, `or`,
 `not` and parentheses. Strings are quoted. Times are written as `2024-05-01`, which means the whole day in UTC, or
 `2024-05-01T12:00:00Z`. A mistake raises InvalidArgumentError, which shows its position. Places are found by
 `place within 5 km of (48.14, 11.58)`.
 
-A dict such as `{"colour": "red", "size": [38, 40]}` matches images that have all these values. A list matches any of its
+A dict such as `{"color": "red", "size": [38, 40]}` matches images that have all these values. A list matches any of its
 values, and None matches images without the attribute. Use a dict or `where` for values that users enter.
 
 In both, `id` is the image's id. A text names an attribute of that name in back quotes."""

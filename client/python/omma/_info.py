@@ -48,7 +48,7 @@ class Field:
     min_score: float | None = None
     """For tags: the lowest score of a word that fits."""
     labels: str = ""
-    """For `mislabelled`: the attribute with the labels."""
+    """For `mislabeled`: the attribute with the labels."""
     attributes: tuple[str, ...] = ()
     """For the kind `attributes`: the names by which filters know its values, such as `map.x`."""
 
@@ -84,7 +84,7 @@ class CollectionInfo:
     """Whether the collection keeps thumbnails."""
     keep_gps: bool
     """Whether images keep where their pictures were taken."""
-    picture_url: str
+    image_url: str
     """URL of the original pictures, in which `{id}` stands for the image id. May be empty."""
     expiry_attribute: str
     """Attribute with the time at which an image expires. Empty if images do not expire."""
@@ -115,7 +115,7 @@ class CollectionInfo:
             created=to_datetime(c.create_time),
             thumbnails=not c.without_thumbnails,
             keep_gps=c.keep_gps,
-            picture_url=c.picture_url,
+            image_url=c.image_url,
             expiry_attribute=c.expiry_attribute,
             quantization=next((name for name, number in QUANTIZATIONS.items() if number == c.quantization), None),
             tenant=c.tenant,

@@ -20,7 +20,7 @@ from google.protobuf.message import Message
 
 from omma import _pictures, _sources, errors
 from omma._boxes import stored_boxes
-from omma._outage import FATAL_REASONS, MAX_FIRST_OUTAGE, MAX_OUTAGE, RESPONSE_TIMEOUT, Outage, refusal_delay
+from omma._outage import FATAL_REASONS, MAX_FIRST_OUTAGE, MAX_OUTAGE, RESPONSE_TIMEOUT, Outage, rejection_delay
 from omma._progress import ProgressLine, ingest_line
 from omma._proto import api_pb2 as pb
 from omma._session import Session
@@ -59,7 +59,7 @@ class Ingest:
         replace_attributes: bool,
         ids: Iterable[str | int] | None = None,
         replace: bool = False,
-        drop_picture: bool = False,
+        drop_content: bool = False,
         reencode: bool = False,
         find_duplicates: bool = False,
         progress: bool | None,
@@ -71,7 +71,7 @@ class Ingest:
         self._server = settings.server
         self._source, self._prefix, self._attributes = _sources.open_source(source, ids), prefix, attributes
         self._replace_attributes, self._reencode, self._find_copies = replace_attributes, reencode, find_duplicates
-        self._may_replace, self._drop_picture = replace or not self._source.has_made_ids, drop_picture
+        self._may_replace, self._drop_content = replace or not self._source.has_made_ids, drop_content
         self._report = Report(skipped=self._source.skipped)
         self._progress, self._describe = ProgressLine(progress), partial(ingest_line, self._report, self._source.total)
         # Guards the fields below and the report. Each thread has a condition of its own: if all waited for the same one,
@@ -149,7 +149,7 @@ class Ingest:
             named = {"embeddings": item.embeddings} if item.embeddings else None
             image = _pictures.new_image(image_id, item.picture, named, item.attributes, more)
             image.reencode, image.find_duplicates = self._reencode, self._find_copies
-            image.drop_picture = self._drop_picture and not image.picture
+            image.drop_content = self._drop_content and not image.picture
         except ValueError as error:
             # InvalidArgumentError is a ValueError, too. protobuf raises others for ids that are not valid UTF-8.
             return self._add_failure(image_id.encode(errors="replace").decode(), error)
@@ -215,7 +215,7 @@ class Ingest:
         for entry in entries:
             image, stored = entry.request.image, stored_images.get(entry.request.image.id)
             is_same = bool(stored and image.picture and blake3(image.picture).digest() == stored.content_digest)
-            waits_for_first_picture = stored and image.picture and stored.needs_picture and not stored.content_digest
+            waits_for_first_picture = stored and image.picture and stored.needs_content and not stored.content_digest
             if stored and not (is_same or waits_for_first_picture or self._may_replace):
                 conflicts.append(entry)
                 continue
@@ -225,7 +225,7 @@ class Ingest:
             image.if_match, image.if_absent = stored.etag if stored else "", not stored
             has_same_attributes = stored and dict(image.attributes) == dict(stored.attributes)
             has_new_boxes = stored and image.boxes and [*image.boxes] != stored_boxes(stored)
-            adds_embeddings = image.reencode or image.embeddings or has_new_boxes or (stored and stored.needs_picture)
+            adds_embeddings = image.reencode or image.embeddings or has_new_boxes or (stored and stored.needs_content)
             (unchanged if is_same and has_same_attributes and not adds_embeddings else changed).append(entry)
         with self._lock:
             self._report.unchanged += len(unchanged)
@@ -332,7 +332,7 @@ class Ingest:
                 return self._images_read.notify()
             if error:
                 entry.refused_at = entry.refused_at or now
-                delay = refusal_delay(error, entry.refusals, now - entry.refused_at)
+                delay = rejection_delay(error, entry.rejections, now - entry.refused_at)
                 if delay is not None:
                     self._window.retry_at(entry, now + delay)
                     return self._work_changed.notify_all()

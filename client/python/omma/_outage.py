@@ -56,13 +56,13 @@ class Outage:
         return max(error.retry_after or 0, self._backoff.next_delay())
 
 
-def refusal_delay(error: errors.OmmaError, refusals: int, age: float) -> float | None:
-    """Returns the seconds until a refused image is sent again, doubled with each refusal; None if its error is final. `age`:
-    seconds since the first refusal.
+def rejection_delay(error: errors.OmmaError, rejections: int, age: float) -> float | None:
+    """Returns the seconds until a refused image is sent again, doubled with each rejection; None if its error is final. `age`:
+    seconds since the first rejection.
     """
     if not _may_pass(error):
         return None
-    delay = min(max(error.retry_after or 0, 0.01) * 2 ** min(refusals, 5), 2.0)
+    delay = min(max(error.retry_after or 0, 0.01) * 2 ** min(rejections, 5), 2.0)
     return delay if age + delay < RESPONSE_TIMEOUT else None
 
 

@@ -162,10 +162,10 @@ def to_content(picture: Any) -> bytes | pb.Embedding:
         return to_embedding(picture)
     data = _scale_if_too_large(_encode(picture))
     if not data:
-        raise invalid_argument("the picture is empty", reason="INVALID_PICTURE")
+        raise invalid_argument("the picture is empty", reason="INVALID_IMAGE")
     if len(data) > _MAX_SENT_BYTES:
         message = f"the picture has {len(data) / 1e6:.0f} MB"
-        raise invalid_argument(message, reason="PICTURE_TOO_LARGE")
+        raise invalid_argument(message, reason="IMAGE_TOO_LARGE")
     return data
 
 

@@ -15,13 +15,13 @@ from omma.errors import invalid_argument
 if TYPE_CHECKING:
     import pandas
 
-DuplicateKind: TypeAlias = Literal["identical", "same_picture", "part_of", "another_shot", "raw_pair"]
+DuplicateKind: TypeAlias = Literal["identical", "same_image", "part_of", "similar_shot", "raw_pair"]
 """What two pictures are to each other. The first three are copies.
 
 - `identical`: the same bytes; without pictures, the same embedding.
-- `same_picture`: recompressed, resized, turned, mirrored, grey, or with a caption.
+- `same_image`: recompressed, resized, turned, mirrored, grey, or with a caption.
 - `part_of`: one is a crop of the other, or was pasted into it.
-- `another_shot`: the same scene a moment later or a step aside, or the same layout with other content.
+- `similar_shot`: the same scene a moment later or a step aside, or the same layout with other content.
 - `raw_pair`: a camera's raw file, and a picture that was made of it. They are never in one group."""
 
 
@@ -47,9 +47,9 @@ class Relation:
     box: Box | None = None
     """With `part_of`: where the part lies in the whole."""
     differences: tuple[str, ...] = ()
-    """Any of `turned`, `mirrored`, `grey`, `brightness`, `sharpness`, `overlay`, `colours` and `content`."""
+    """Any of `turned`, `mirrored`, `grey`, `brightness`, `sharpness`, `overlay`, `colors` and `content`."""
     is_edited: bool = False
-    """Whether the image shows that it was made of the other: by a caption, a border, blur, or lost colours or highlights."""
+    """Whether the image shows that it was made of the other: by a caption, a border, blur, or lost colors or highlights."""
     transform: tuple[float, ...] = field(default=(), repr=False)
     """Six numbers a to f: the place (x, y) of the image is (ax + cy + e, bx + dy + f) in the other picture, in fractions of
     their widths and heights."""
@@ -57,7 +57,7 @@ class Relation:
     @property
     def is_copy(self) -> bool:
         """False for another shot, and for a raw file and its JPEG."""
-        return self.kind in ("identical", "same_picture", "part_of")
+        return self.kind in ("identical", "same_image", "part_of")
 
     @staticmethod
     def _from_proto(relation: pb.Relation) -> Relation:
@@ -100,7 +100,7 @@ class DuplicateImage:
     keep: bool
     """False if it is spare, or if somebody has hidden it."""
     reason: str | None
-    """Why the image `kept_id` is preferred, if there is a clear reason: `more_pixels`, `more_described`, `not_cropped`,
+    """Why the image `kept_id` is preferred, if there is a clear reason: `more_pixels`, `more_metadata`, `not_cropped`,
     `first_id` if they are equally good, and others."""
     decision: Literal["kept", "hidden"] | None
     """What somebody has decided."""
@@ -113,7 +113,7 @@ class DuplicateImage:
     kept_id: str | None = None
     """The image that the verdict compares it with, which stays."""
     doubt: str | None = None
-    """With `look`: `edited`, `has_more`, `even`, `fine_detail`, `same_file` or `only_one_left`."""
+    """With `look`: `edited`, `has_more`, `even`, `fine_detail`, `same_file` or `last_copy`."""
     extras: tuple[str, ...] = ()
     """With `has_more`: what the kept image lacks, such as `pixels` or `keywords`."""
 
@@ -134,7 +134,7 @@ class DuplicateImage:
             file_attributes=attributes_from_proto(image.file_attributes),
             verdict=_name(pb.Verdict, "VERDICT_", image.verdict),
             kept_id=image.kept_id or None,
-            doubt=_name(pb.Doubt, "DOUBT_", image.doubt) if image.doubt else None,
+            doubt=_name(pb.ReviewReason, "REVIEW_REASON_", image.doubt) if image.doubt else None,
             extras=tuple(image.extras),
         )
 

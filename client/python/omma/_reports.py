@@ -15,14 +15,14 @@ Effect: TypeAlias = Literal["created", "replaced", "unchanged"]
 """The effect of a put or an update. `unchanged` means that the same picture and attributes were already stored."""
 
 EFFECTS: Mapping[int, Effect] = {
-    pb.PUT_EFFECT_CREATED: "created",
-    pb.PUT_EFFECT_REPLACED: "replaced",
-    pb.PUT_EFFECT_UNCHANGED: "unchanged",
+    pb.WRITE_EFFECT_CREATED: "created",
+    pb.WRITE_EFFECT_UPDATED: "replaced",
+    pb.WRITE_EFFECT_UNCHANGED: "unchanged",
 }
 
 
 @dataclass(frozen=True)
-class PutResult:
+class WriteResult:
     """The outcome of a put with `find_duplicates=True`."""
 
     effect: Effect
@@ -32,9 +32,9 @@ class PutResult:
     """Whether `duplicates` may lack some copies, for example because the collection has no thumbnails."""
 
     @staticmethod
-    def _from_proto(result: pb.PutResult) -> PutResult:
+    def _from_proto(result: pb.WriteResult) -> WriteResult:
         duplicates = [Duplicate._from_proto(copy) for copy in result.duplicates]
-        return PutResult(EFFECTS[result.effect], duplicates, result.duplicates_incomplete)
+        return WriteResult(EFFECTS[result.effect], duplicates, result.duplicates_incomplete)
 
 
 @dataclass(frozen=True)
@@ -43,7 +43,7 @@ class Failure:
 
     id: str
     reason: str
-    """A stable identifier, such as `INVALID_PICTURE`: see `omma.errors`."""
+    """A stable identifier, such as `INVALID_IMAGE`: see `omma.errors`."""
     message: str
     """What went wrong, and what to do."""
 
@@ -73,9 +73,9 @@ class Report:
     """Files of a folder that are hidden, or not pictures."""
     seconds: float = 0.0
     duplicates: dict[str, list[Duplicate]] = field(default_factory=dict)
-    """With `find_duplicates=True`: the images that have copies or other shots, by their ids. See `PutResult.duplicates`."""
+    """With `find_duplicates=True`: the images that have copies or other shots, by their ids. See `WriteResult.duplicates`."""
     duplicates_incomplete: int = 0
-    """With `find_duplicates=True`: the number of images whose copies may be missing. See `PutResult.incomplete`."""
+    """With `find_duplicates=True`: the number of images whose copies may be missing. See `WriteResult.incomplete`."""
     dropped_fields: Counter[str] = field(default_factory=Counter)
     """How many replaced images have lost their value of each field, such as your own embedding of their old picture."""
 
@@ -100,9 +100,9 @@ class Report:
         rate = self.processed / self.seconds if self.seconds else 0
         return f"{counts} in {self.seconds:.1f} s ({rate:.0f}/s){failures}{rest}"
 
-    def _count(self, result: pb.PutResult) -> None:
+    def _count(self, result: pb.WriteResult) -> None:
         """Adds a write that has succeeded."""
-        outcome = PutResult._from_proto(result)
+        outcome = WriteResult._from_proto(result)
         setattr(self, outcome.effect, getattr(self, outcome.effect) + 1)
         self.dropped_fields.update(result.dropped_fields)
         self.duplicates_incomplete += outcome.incomplete

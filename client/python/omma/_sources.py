@@ -254,7 +254,7 @@ def _read_folder(root: Path) -> Items:
 
 def _file_to_item(root: Path, name: str) -> Item:
     if extension(name) in UNSUPPORTED:
-        return Item(name, None, error=f"{extension(name).upper()} is not supported", reason="UNSUPPORTED_PICTURE")
+        return Item(name, None, error=f"{extension(name).upper()} is not supported", reason="UNSUPPORTED_IMAGE")
     path = root / name
     # Unlike the methods of Path, these functions raise nothing for a file that may not be seen.
     if os.path.exists(path) and not os.path.isfile(path):  # noqa: PTH110, PTH113

@@ -24,7 +24,7 @@ class TextMatch:
 
     @staticmethod
     def _from_proto(match: pb.TextMatch) -> TextMatch:
-        fits = {number: name.removeprefix("TEXT_FIT_").lower() for name, number in pb.TextFit.items()}
+        fits = {number: name.removeprefix("TEXT_MATCH_KIND_").lower() for name, number in pb.TextMatchKind.items()}
         return TextMatch(match.attribute, tuple(match.words), fits.get(match.fit, ""))
 
 

@@ -26,7 +26,7 @@ class Entry:
     given: frozenset[str] = frozenset()
     """Names of the attributes that the caller gave. A lookup adds those of the stored image."""
     lookups: int = 1
-    refusals: int = 0
+    rejections: int = 0
     refused_at: float | None = None
     """When the server refused the image for the first time."""
 
@@ -103,7 +103,7 @@ class Window:
 
     def retry_at(self, entry: Entry, time: float) -> None:
         """Schedules a retry of an image that the server refused."""
-        entry.refusals += 1
+        entry.rejections += 1
         heapq.heappush(self._retry_queue, (time, entry.request.sequence))
 
     def look_up_again(self, entry: Entry) -> None:

@@ -51,7 +51,7 @@ _ADVICE = {
     "COLLECTION_EXISTS": "use it, or choose another name",
     "COLLECTION_DELETING": "wait until the old collection is gone, or choose another name",
     "COLLECTION_IN_USE": "switch its alias with db.set_alias(…), or delete it with db.delete_alias(…)",
-    "IMAGE_HAS_PICTURE": "in Python, use update_attributes(…) or update_many(…), or pass drop_picture=True",
+    "IMAGE_HAS_CONTENT": "in Python, use update_attributes(…) or update_many(…), or pass drop_content=True",
     "ALIAS_NOT_FOUND": "list all with db.aliases()",
     "FIELD_NOT_FOUND": "info().fields lists the models of a collection, and add_model(…) adds one",
     "FIELD_IN_USE": "add another model and wait for it, or choose another default with update(default_field=…)",
@@ -61,14 +61,14 @@ _ADVICE = {
     "VECTOR_SPACE_MISMATCH": "send embeddings of the collection's own vector space, or use a collection for pictures",
     "NOT_CALIBRATED": "use min_score= instead, or give the model a calibration.json",
     "NO_ENCODER": "send embeddings, or start the nodes with a model that can encode this",
-    "UNSUPPORTED_PICTURE": "convert it to JPEG or PNG",
-    "PICTURE_TOO_LARGE": "send it smaller; with Pillow installed, pictures are scaled down to the default limits",
+    "UNSUPPORTED_IMAGE": "convert it to JPEG or PNG",
+    "IMAGE_TOO_LARGE": "send it smaller; with Pillow installed, pictures are scaled down to the default limits",
     "MESSAGE_TOO_LARGE": "send it smaller, or in smaller parts",
     "NOT_LEADER": "the cluster may be electing a leader; try again shortly",
     "UNKNOWN_GROUP": "the cluster may be electing a leader; try again shortly",
     "GROUP_UNAVAILABLE": "the cluster may be electing a leader; try again shortly",
     "NODE_UNREACHABLE": "the cluster may be electing a leader; try again shortly",
-    "PARTIAL_ANSWER": "try again, or pass allow_partial=True",
+    "PARTIAL_RESULT": "try again, or pass allow_partial=True",
     "CLUSTER_FORMING": "the cluster has just started; try again shortly",
     "SHUTTING_DOWN": "try again when the server is back",
     "UNAUTHENTICATED": "set an API key: connect(api_key=…) or OMMA_API_KEY",
@@ -124,7 +124,7 @@ class OmmaError(Exception):
     code: str
     """The gRPC code, such as `NOT_FOUND`."""
     reason: str
-    """A stable identifier, such as `INVALID_PICTURE`. The class of the error lists them."""
+    """A stable identifier, such as `INVALID_IMAGE`. The class of the error lists them."""
     fields: tuple[FieldProblem, ...]
     """The wrong fields of the request."""
     retry_after: float | None
@@ -160,9 +160,9 @@ class InvalidArgumentError(OmmaError, ValueError):
     """The request is invalid.
 
     - `INVALID_ARGUMENT`: for example a mistake in a filter, or a number out of range. `fields` may say which field is wrong.
-    - `INVALID_PICTURE`: this is no picture, or a damaged one.
-    - `UNSUPPORTED_PICTURE`: the format of the picture is not supported.
-    - `PICTURE_TOO_LARGE`: the picture has too many bytes or pixels.
+    - `INVALID_IMAGE`: this is no picture, or a damaged one.
+    - `UNSUPPORTED_IMAGE`: the format of the picture is not supported.
+    - `IMAGE_TOO_LARGE`: the picture has too many bytes or pixels.
     - `MESSAGE_TOO_LARGE`: the request or its answer has too many bytes.
     - `INVALID_EMBEDDING`: the embedding has the wrong dimension, or only zeros.
     - `FILE_NOT_FOUND`, `FILE_NOT_READABLE`: there is no file at the path, or it cannot be read.
@@ -199,7 +199,7 @@ class PreconditionError(OmmaError):
     - `NOT_CALIBRATED`: `min_relevance` cannot be used, because it is not known what the model's scores mean.
     - `IMAGE_CHANGED`: another client has written the image since it was read. See `CollectionWrites.put_if`.
     - `CONDITION_NOT_MET`: the image does not satisfy the `condition` of an update.
-    - `IMAGE_HAS_PICTURE`: an embedding would replace a picture, whose thumbnail would be lost.
+    - `IMAGE_HAS_CONTENT`: an embedding would replace a picture, whose thumbnail would be lost.
     - `COLLECTION_IN_USE`: the collection has an alias, and cannot be deleted.
     - `FIELD_IN_USE`: a learned model or a subscription needs the model, or it is the default and no other one is ready.
     - `QUOTA_EXCEEDED`: the tenant or the cluster has as much of something as it may. The message names the limit.
@@ -224,7 +224,7 @@ class UnavailableError(OmmaError):
     - `SERVER_STOPPED`: the clients of `omma.local` were closed, and so its server was stopped.
     - `GROUP_UNAVAILABLE`, `NODE_UNREACHABLE`, `NOT_LEADER`, `UNKNOWN_GROUP`, `SLOTS_MOVED`: a part of the cluster does not
       answer, or is moving. This mostly passes within seconds.
-    - `PARTIAL_ANSWER`: some shard groups did not answer, and the search did not have `allow_partial=True`.
+    - `PARTIAL_RESULT`: some shard groups did not answer, and the search did not have `allow_partial=True`.
     - `CLUSTER_FORMING`, `SHUTTING_DOWN`: the server is starting or stopping.
     - `COLLECTION_DELETING`: an old collection with this name is still being deleted.
     - `SCHEMA_CHANGED`: the collection got another field during the write.

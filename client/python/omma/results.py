@@ -19,7 +19,7 @@ from omma._learned import Event, Learned, Method, Quality, Subscription
 from omma._matrices import Classification, Embeddings
 from omma._proto import api_pb2 as pb
 from omma._relations import Duplicate, DuplicateCount, DuplicateGroup, DuplicateImage, DuplicateKind, Relation
-from omma._reports import Effect, Failure, PutResult, Report
+from omma._reports import Effect, Failure, WriteResult, Report
 from omma._tables import to_frame
 from omma._texts import TextLine, TextMatch
 from omma._values import Value, attributes_from_proto, to_datetime
@@ -59,7 +59,7 @@ __all__ = [
     "Learned",
     "Method",
     "Node",
-    "PutResult",
+    "WriteResult",
     "Quality",
     "Quantization",
     "Relation",
@@ -154,7 +154,7 @@ class Image(_Displayed):
     """Changes with the picture and the attributes. See `CollectionWrites.put_if`."""
     embeddings: dict[str, Sequence[float]] = field(default_factory=dict, repr=False)
     """By the names of their fields, if they were requested. Each is normalised to length 1."""
-    needs_picture: bool = field(default=False, repr=False)
+    needs_content: bool = field(default=False, repr=False)
     """Whether a model has not seen the image, and no thumbnail will do: put its picture again."""
     file_attributes: dict[str, Value] = field(default_factory=dict, repr=False)
     """What its file knows, such as `taken`, `camera`, `width`, `keywords`. Filters use each one that `attributes` lacks."""
@@ -189,10 +189,10 @@ class Image(_Displayed):
         created = to_datetime(image.create_time) if image.HasField("create_time") else None
         embeddings: dict[str, Sequence[float]] = {name: array("f", e.values) for name, e in sorted(image.embeddings.items())}
         digest, thumbnail = image.content_digest, image.thumbnail or None
-        needs_picture, of_file = image.needs_picture, attributes_from_proto(image.file_attributes)
+        needs_content, of_file = image.needs_content, attributes_from_proto(image.file_attributes)
         fields, lines = attributes_from_proto(image.fields), tuple(map(TextLine._from_proto, image.lines))
         return Image(
-            image.id, attributes, digest, thumbnail, created, image.etag, embeddings, needs_picture, of_file, fields, lines
+            image.id, attributes, digest, thumbnail, created, image.etag, embeddings, needs_content, of_file, fields, lines
         )
 
 
@@ -235,7 +235,7 @@ class Gallery(list[_Record]):
         - the attributes, the computed fields, and the attributes of the files. One whose name is taken is in a column such
           as `attribute_id` or `file_width`.
 
-        Only what Omma notes for its own use is left out: `digest`, `etag`, `created` and `needs_picture`.
+        Only what Omma notes for its own use is left out: `digest`, `etag`, `created` and `needs_content`.
         """
         table = to_frame((record._row() for record in self), ["id", "score"] if isinstance(self, Hits) else ["id"])
         if any(_place(record) for record in self):
@@ -359,7 +359,7 @@ class Hits(Gallery[Hit]):
         hits.unknown_words, hits.next_page = tuple(response.unknown_words), response.next_page_token
         hits.date_filter, hits.negated = response.reading.filter, response.reading.negated
         hits.fields, hits.missing_counts = tuple(response.fields), dict(response.missing_counts)
-        hits.complete = response.coverage.groups_asked == response.coverage.groups_answered
+        hits.complete = response.coverage.total_groups == response.coverage.successful_groups
         hits.seconds = response.timings.total.seconds + response.timings.total.nanos / 1e9
         return hits
 

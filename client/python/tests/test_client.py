@@ -94,28 +94,28 @@ def test_attributes_keep_their_types(photos: omma.Collection) -> None:
 
 
 def test_reading_counting_deleting(photos: omma.Collection) -> None:
-    colours = ["red", "red", "blue"]
-    for number, colour in enumerate(colours):
-        photos.put(f"{number}", draw(number), {"colour": colour, "price": 10 - number})
+    colors = ["red", "red", "blue"]
+    for number, color in enumerate(colors):
+        photos.put(f"{number}", draw(number), {"color": color, "price": 10 - number})
     assert [image.id for image in photos.list(order_by="price")] == ["2", "1", "0"]
-    assert [image.id for image in photos.list("colour = 'red'", order_by="-price")] == ["0", "1"]
+    assert [image.id for image in photos.list("color = 'red'", order_by="-price")] == ["0", "1"]
     assert [image.id for image in photos.get_many(["2", "gone", "0"])] == ["2", "0"]
     assert Image.open(io.BytesIO(photos.thumbnail("1"))).size == (128, 96)
     assert (photos.count(), photos.count("price < 10"), photos.info().images) == (3, 2, 3)
-    assert photos.facet("colour") == [("red", 2), ("blue", 1)]
-    assert photos.facet("colour", limit=1).truncated
+    assert photos.facet("color") == [("red", 2), ("blue", 1)]
+    assert photos.facet("color", limit=1).truncated
     with pytest.raises(errors.InvalidArgumentError, match="matches all 3 images"):
         photos.delete(filter="prize != 3")
-    page = photos.page({"colour": ["red", "blue"]}, size=2, order_by="price")
+    page = photos.page({"color": ["red", "blue"]}, size=2, order_by="price")
     assert [
-        image.id for image in [*page, *photos.page({"colour": ["red", "blue"]}, after=page.next_page, order_by="price")]
+        image.id for image in [*page, *photos.page({"color": ["red", "blue"]}, after=page.next_page, order_by="price")]
     ] == [
         "2",
         "1",
         "0",
     ]
     assert photos.delete([]) == 0
-    assert photos.delete(filter={"colour": "blue"}) == 1
+    assert photos.delete(filter={"color": "blue"}) == 1
     assert photos.delete(["0", "gone"], "gone") == 1
     with pytest.raises(errors.NotFoundError) as raised:
         photos.get("0")
@@ -134,7 +134,7 @@ def test_a_misspelled_attribute_is_said(photos: omma.Collection) -> None:
 def test_errors_say_what_to_do(db: omma.Client, photos: omma.Collection) -> None:
     with pytest.raises(errors.InvalidArgumentError) as raised:
         photos.put("a", b"these bytes are no picture")
-    assert raised.value.reason == "INVALID_PICTURE"
+    assert raised.value.reason == "INVALID_IMAGE"
     with pytest.raises(errors.NotFoundError, match=r"create=True"):
         db.collection("nowhere").count()
     with pytest.raises(errors.InvalidArgumentError, match=r"k must be a number from 1 to 1000, not 2000"):
@@ -158,14 +158,14 @@ def test_errors_say_what_to_do(db: omma.Client, photos: omma.Collection) -> None
 
 
 def test_collections_of_own_embeddings(db: omma.Client) -> None:
-    vectors = db.collection("vectors", create=True, dimension=3, vector_space="mine", picture_url="https://example.com/{id}")
+    vectors = db.collection("vectors", create=True, dimension=3, vector_space="mine", image_url="https://example.com/{id}")
     assert db.collection("precise", create=True, dimension=3, quantization="i16").info().quantization == "i16"
     vectors.put("x", [1.0, 0.0, 0.0])
     assert [(hit.score, hit.relevance) for hit in vectors.search([2.0, 0.0, 0.0])] == [(1, None)]
     with pytest.raises(errors.PreconditionError, match=r"not calibrated"):
         vectors.search([2.0, 0.0, 0.0], min_relevance=0.5)
     info = vectors.info()
-    assert (info.dimension, info.vector_space, info.picture_url) == (3, "mine", "https://example.com/{id}")
+    assert (info.dimension, info.vector_space, info.image_url) == (3, "mine", "https://example.com/{id}")
     assert "vectors" in [listed.name for listed in db.collections()]
     with pytest.raises(errors.InvalidArgumentError, match=r"with dimension 3, not 4"):
         db.collection("vectors", create=True, dimension=4)
@@ -177,13 +177,13 @@ def test_collections_of_own_embeddings(db: omma.Client) -> None:
 
 
 def test_results_show_themselves(photos: omma.Collection) -> None:
-    photos.put("<a>", draw(1), {"colour": "red"})
+    photos.put("<a>", draw(1), {"color": "red"})
     hits = photos.search(draw(1))
     shown = hits._repr_html_()
     assert "data:image/jpeg;base64,/9j/" in shown and "&lt;a&gt;" in shown and "<a>" not in shown
-    assert repr(hits) == f"{hits[0].score:.3f}  <a>  relevance 0.99  colour=red" and repr(hits[:0]) == "no images"
+    assert repr(hits) == f"{hits[0].score:.3f}  <a>  relevance 0.99  color=red" and repr(hits[:0]) == "no images"
     table = hits.to_pandas()
-    assert list(table.columns) == ["id", "score", "relevance", "colour", "omma.colours", *hits[0].file_attributes]
+    assert list(table.columns) == ["id", "score", "relevance", "color", "omma.colors", *hits[0].file_attributes]
     assert "data:image/jpeg" in photos.get_many(["<a>"])[:1]._repr_html_()
 
 
@@ -216,7 +216,7 @@ def test_queries_that_a_busy_server_refused_are_sent_again(photos: omma.Collecti
 
 def test_misspelled_attributes_are_said(photos: omma.Collection) -> None:
     assert photos.count("colur = 'red'") == 0, "in an empty collection, there is nothing to say"
-    photos.put("a", draw(1), {"colour": "red"})
+    photos.put("a", draw(1), {"color": "red"})
     calls: list[Callable[[], Any]] = [
         lambda: photos.search(draw(1), filter="colur = 'red'"),
         lambda: photos.search_many([{"image_id": "a"}, {"picture": draw(1), "filter": {"colur": "red"}}]),
@@ -230,7 +230,7 @@ def test_misspelled_attributes_are_said(photos: omma.Collection) -> None:
         with pytest.warns(UserWarning, match="^no image has an attribute 'colur'$") as warned:
             call()
         assert len(warned) == 1
-    assert photos.count("colour = 'blue'") == 0
+    assert photos.count("color = 'blue'") == 0
 
 
 def test_a_date_in_the_text_is_a_filter_only_on_request(photos: omma.Collection) -> None:
@@ -325,7 +325,7 @@ def test_a_collection_has_a_target_and_a_measured_recall(db: omma.Client) -> Non
     few = db.collection("recall", create=True, dimension=2, target_recall=0.9)
     few.put("a", [1, 0])
     assert (few.info().target_recall, list(few.info().recalls.values())) == (0.9, [1.0])
-    assert few.update(picture_url="").target_recall == 0.9
+    assert few.update(image_url="").target_recall == 0.9
     assert few.update(target_recall=0.99).target_recall == 0.99
     with pytest.raises(errors.InvalidArgumentError, match="target_recall"):
         few.update(target_recall=1.0)

@@ -17,7 +17,7 @@ from tests.drawing import draw, jpeg
 
 
 def scene(seed: int) -> NDArray[np.uint8]:
-    """A picture of 512 x 384 pixels with enough corners for verification. Each seed has its own colours, so that a
+    """A picture of 512 x 384 pixels with enough corners for verification. Each seed has its own colors, so that a
     crop is more similar to its whole than to other scenes.
     """
     rng, picture = np.random.default_rng(seed), draw(seed, 384, 512)
@@ -64,12 +64,12 @@ def test_groups_are_found_and_listed(db: omma.Client, album: omma.Collection, mo
     assert [group.to_look_at for group in album.duplicates.groups()] == [[], [], ["c-crop"]]
     images = [image for group in album.duplicates.groups() for image in group.images]
     assert [(image.kind, image.reason, image.decision) for image in images[::2]] == [(None, None, None)] * 3
-    expected = [("identical", "first_id"), ("same_picture", "more_pixels"), ("part_of", "not_cropped")]
+    expected = [("identical", "first_id"), ("same_image", "more_pixels"), ("part_of", "not_cropped")]
     assert [(image.kind, image.reason) for image in images[1::2]] == expected
     assert images[3].file_attributes["width"] == 384
     assert [group.id for group in album.duplicates.groups("part_of")] == ["c"]
     one, none = DuplicateCount(1, 0), DuplicateCount(0, 0)
-    assert album.duplicates.counts() == {"identical": one, "same_picture": one, "part_of": one, "another_shot": none}
+    assert album.duplicates.counts() == {"identical": one, "same_image": one, "part_of": one, "similar_shot": none}
 
     album.put("d-again", jpeg(scene(3)))
     started = album.duplicates.find(wait=False)
@@ -87,7 +87,7 @@ def test_decisions_stay_until_they_are_reset(album: omma.Collection) -> None:
     assert groups(album) == decided
     duplicates.find()
     assert groups(album) == decided
-    [group] = duplicates.groups("same_picture")
+    [group] = duplicates.groups("same_image")
     assert {image.id: (image.reason, image.decision) for image in group.images} == {
         "b": (None, None),
         "b-small": (None, "kept"),
@@ -119,7 +119,7 @@ def test_the_copies_of_one_picture(photos: omma.Collection) -> None:
     assert (whole.id, whole.kind, whole.relation.is_whole, whole.relation.is_copy) == ("a", "part_of", True, True)
     assert whole.relation.box == pytest.approx((0.25, 0.125, 0.625, 0.75), abs=0.02) and 0 < whole.score < 1
     [mirrored] = photos.duplicates.search(scene(0)[:, ::-1])
-    assert (mirrored.kind, mirrored.relation.box) == ("same_picture", None) and "mirrored" in mirrored.relation.differences
+    assert (mirrored.kind, mirrored.relation.box) == ("same_image", None) and "mirrored" in mirrored.relation.differences
     assert mirrored.relation.transform == pytest.approx((-1, 0, 0, 1, 1, 0), abs=0.02)
     assert [(copy.id, copy.relation.is_whole) for copy in photos.duplicates.search(image_id="b")] == [("b-crop", False)]
     assert photos.duplicates.search(scene(2)) == [] and photos.count() == 3
@@ -133,7 +133,7 @@ def test_a_write_asks_whether_its_picture_is_here(photos: omma.Collection) -> No
     assert photos.put("b", jpeg(scene(1))) == "created"
     report = photos.ingest([("b-small", smaller(1)), ("c", jpeg(scene(2)))], find_duplicates=True)
     assert {id: [(c.id, c.kind) for c in copies] for id, copies in report.duplicates.items()} == {
-        "b-small": [("b", "same_picture")]
+        "b-small": [("b", "same_image")]
     }
     assert report.created == 2 and "1 with copies" in repr(report)
     assert photos.ingest([("c-small", smaller(2))]).duplicates == {}
@@ -145,7 +145,7 @@ def test_copies_in_another_collection(db: omma.Client, photos: omma.Collection, 
     training.ingest((seed, jpeg(scene(seed))) for seed in range(3))
     photos.ingest([("a", smaller(0)), ("b", jpeg(scene(3))), ("c", crop(2))])
     leaks = photos.duplicates.compare(training)
-    expected = [("a", [("0", "same_picture")]), ("c", [("2", "part_of")])]
+    expected = [("a", [("0", "same_image")]), ("c", [("2", "part_of")])]
     assert [(id, [(copy.id, copy.kind) for copy in copies]) for id, copies in leaks] == expected
     assert (leaks.checked, leaks.skipped) == (3, 0)
     photos.put("bare", photos.get("b", embeddings=True).embedding)
@@ -170,7 +170,7 @@ def test_a_collection_without_thumbnails_says_that_copies_may_be_missing(db: omm
 
 def test_mistakes_are_named(photos: omma.Collection) -> None:
     duplicates = photos.duplicates
-    with pytest.raises(errors.InvalidArgumentError, match="same_picture"):
+    with pytest.raises(errors.InvalidArgumentError, match="same_image"):
         list(duplicates.groups("same"))  # type: ignore[arg-type]
     with pytest.raises(errors.InvalidArgumentError, match="either"):
         duplicates.search(draw(1), image_id="a")

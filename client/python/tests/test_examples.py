@@ -14,14 +14,14 @@ import numpy as np
 import pytest
 
 import omma
-from examples import mislabelled
+from examples import mislabeled
 from tests.drawing import draw, jpeg
 
 HERE = Path(__file__).resolve().parents[1]
 
 
 def test_a_data_set_of_hugging_face(photos: omma.Collection) -> None:
-    # Two classes, and one mislabelled picture.
+    # Two classes, and one mislabeled picture.
     stripes = [
         np.broadcast_to((np.arange(96) // 6 % 2 * (90 + 10 * n)).astype(np.uint8)[:, None, None], (96, 128, 3))
         for n in range(12)
@@ -35,7 +35,7 @@ def test_a_data_set_of_hugging_face(photos: omma.Collection) -> None:
         photos.ingest(datasets.DatasetDict(train=data))
     assert photos.ingest(data).created == 12
     assert photos.get("5").attributes == {"label": "striped"}
-    assert mislabelled.mislabelled(photos) == [("3", "plain", "striped")]
+    assert mislabeled.mislabeled(photos) == [("3", "plain", "striped")]
     assert photos.ingest(data.to_iterable_dataset(), prefix="streamed/").created == 12
 
 

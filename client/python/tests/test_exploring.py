@@ -16,7 +16,7 @@ WORDS = {"cat": 5 * AXES[0], "dog": AXES[1]}
 
 @pytest.fixture
 def pets(db: omma.Client, request: pytest.FixtureRequest) -> omma.Collection:
-    """30 cats, of which one is labelled as a dog, 30 dogs, and a stranger without a label."""
+    """30 cats, of which one is labeled as a dog, 30 dogs, and a stranger without a label."""
     images = db.collection(request.node.name[-40:].strip("_"), create=True, dimension=8)
     noise = np.random.default_rng(0).normal(0, 0.05, (30, 8))
     images.ingest((f"{k}-{n}", AXES[at] + noise[n], {"kind": k}) for at, k in enumerate(WORDS) for n in range(30))
@@ -40,15 +40,15 @@ def test_tags_are_the_words_that_fit(pets: omma.Collection) -> None:
 
 def test_a_field_with_other_settings_stays(pets: omma.Collection) -> None:
     pets.add_field("tags", words=WORDS, min_score=0.3)
-    pets.add_field("mislabelled", labels="kind")
+    pets.add_field("mislabeled", labels="kind")
     pets.add_field("outlier", dimension=2)
     before = pets.info().fields
-    assert (before["mislabelled"].labels, before["mislabelled"].attributes[0]) == ("kind", "mislabelled.score")
+    assert (before["mislabeled"].labels, before["mislabeled"].attributes[0]) == ("kind", "mislabeled.score")
     calls: dict[str, Callable[[], object]] = {
         r"words=\('cat', 'dog'\)": lambda: pets.tags(["dog", "cat"]),
         "min_score=0.3": lambda: pets.tags(WORDS, min_score=0.4),
-        "labels='kind'": lambda: pets.mislabelled("other", refresh=True),
-        "input='default'": lambda: pets.mislabelled("kind", input="outlier", refresh=True),
+        "labels='kind'": lambda: pets.mislabeled("other", refresh=True),
+        "input='default'": lambda: pets.mislabeled("kind", input="outlier", refresh=True),
         "source='supplied'": lambda: pets.outliers(refresh=True),
     }
     for message, call in calls.items():
@@ -59,12 +59,12 @@ def test_a_field_with_other_settings_stays(pets: omma.Collection) -> None:
 
 
 def test_doubtful_labels_come_first_until_they_are_corrected_and_refreshed(pets: omma.Collection) -> None:
-    doubts = pets.mislabelled("kind")
+    doubts = pets.mislabeled("kind")
     assert doubts.iloc[0].to_dict() == {"id": "cat-7", "label": "dog", "likelier_label": "cat", "score": doubts.score.max()}
     assert doubts.score[0] > 0.9 > 0.5 > doubts.score[1]
     pets.update_attributes("cat-7", {"kind": "cat"})
-    assert pets.mislabelled("kind").score[0] > 0.9
-    assert pets.mislabelled("kind", refresh=True).score[0] < 0.5
+    assert pets.mislabeled("kind").score[0] > 0.9
+    assert pets.mislabeled("kind", refresh=True).score[0] < 0.5
 
 
 def test_outliers_include_new_images_and_warn_of_those_without_the_input(pets: omma.Collection) -> None:

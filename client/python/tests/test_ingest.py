@@ -31,8 +31,8 @@ def test_a_folder_again_and_again(photos: omma.Collection, folder: Path) -> None
     report = photos.ingest(folder)
     assert (report.created, report.skipped) == (12, 2)
     assert {failure.id: failure.reason for failure in report.failed} == {
-        "broken.png": "INVALID_PICTURE",
-        "new.psd": "UNSUPPORTED_PICTURE",
+        "broken.png": "INVALID_IMAGE",
+        "new.psd": "UNSUPPORTED_IMAGE",
         "pipe.jpg": "FILE_NOT_READABLE",
     }
     assert "PSD is not supported: convert it to JPEG" in str(report) and "2 other files skipped" in str(report)
@@ -159,10 +159,10 @@ def test_tables_and_iterables(photos: omma.Collection, folder: Path) -> None:
     assert photos.ingest(table).created == 2
     assert photos.get("a").attributes == {"price": 1.5} and photos.get("b").attributes == {}
     assert photos.ingest([folder / "3.jpg", str(folder / "4.jpg")]).created == 2
-    entries: list[Any] = [("c", draw(5)), ("d", draw(6), {"colour": "red"}), {"id": "e", "image": draw(7), "colour": "blue"}]
+    entries: list[Any] = [("c", draw(5)), ("d", draw(6), {"color": "red"}), {"id": "e", "image": draw(7), "color": "blue"}]
     report = photos.ingest([*entries, ("gone", folder / "gone.jpg"), ("\ud800", draw(1)), ("n", draw(1), {"n": object()})])
     assert (report.created, len(report.failed)) == (3, 3)
-    assert sorted(photos.facet("colour")) == [("blue", 1), ("red", 1)]
+    assert sorted(photos.facet("color")) == [("blue", 1), ("red", 1)]
     for nothing in (5, "no such folder", b"bytes", pandas.DataFrame({"x": [1]})):
         with pytest.raises(errors.InvalidArgumentError):
             photos.ingest(nothing)  # type: ignore[arg-type]
@@ -333,7 +333,7 @@ def test_of_images_with_the_same_id_the_last_one_wins(photos: omma.Collection) -
 class FlakyServer:
     """Refuses each image in turn for each of these reasons, and ends the stream after some answers."""
 
-    refusals = ("UNAVAILABLE", "DEADLINE_EXCEEDED")
+    rejections = ("UNAVAILABLE", "DEADLINE_EXCEEDED")
 
     def __init__(self) -> None:
         self.sent: dict[str, list[str]] = {}
@@ -345,9 +345,9 @@ class FlakyServer:
         for request in itertools.islice(requests, 50):
             ids = self.sent.setdefault(request.image.id, [])
             ids.append(request.request_id)
-            result = pb.PutResult(id=request.image.id, effect=pb.PUT_EFFECT_CREATED)
-            if len(ids) <= len(self.refusals):
-                code = grpc.StatusCode[self.refusals[len(ids) - 1]].value[0]
+            result = pb.WriteResult(id=request.image.id, effect=pb.WRITE_EFFECT_CREATED)
+            if len(ids) <= len(self.rejections):
+                code = grpc.StatusCode[self.rejections[len(ids) - 1]].value[0]
                 result.error.CopyFrom(pb.Status(code=code))
             yield pb.IngestImagesResponse(sequence=request.sequence, result=result)
 
@@ -372,10 +372,10 @@ def test_what_is_sent_again_keeps_its_request_id() -> None:
     assert len({ids[0] for ids in server.sent.values()}) == 40
 
 
-def test_refusals_wait_longer_each_time_but_not_for_ever() -> None:
+def test_rejections_wait_longer_each_time_but_not_for_ever() -> None:
     error = errors.OverloadedError("full", code="RESOURCE_EXHAUSTED", reason="OVERLOADED", retry_after=0.1)
-    assert [_outage.refusal_delay(error, n, 0) for n in (0, 2, 40)] == [0.1, 0.4, 2.0]
-    assert _outage.refusal_delay(error, 0, 60) is None
-    assert _outage.refusal_delay(errors.invalid_argument("no picture"), 0, 0) is None
+    assert [_outage.rejection_delay(error, n, 0) for n in (0, 2, 40)] == [0.1, 0.4, 2.0]
+    assert _outage.rejection_delay(error, 0, 60) is None
+    assert _outage.rejection_delay(errors.invalid_argument("no picture"), 0, 0) is None
     late = errors.DeadlineError("not encoded before the deadline", code="DEADLINE_EXCEEDED", reason="DEADLINE_EXCEEDED")
-    assert (_outage.refusal_delay(late, 0, 0), _outage.refusal_delay(late, 0, 60)) == (0.01, None)
+    assert (_outage.rejection_delay(late, 0, 0), _outage.rejection_delay(late, 0, 60)) == (0.01, None)

@@ -16,9 +16,9 @@ from tests.drawing import draw
 
 
 def test_what_differs_within_classes_is_learned_away(db: omma.Client, tmp_path: Path) -> None:
-    things, rng = db.collection("labelled", create=True, dimension=20), np.random.default_rng(1)
-    centres, spread = rng.normal(size=(10, 20)), np.array([6] * 3 + [0.4] * 17)
-    things.ingest((str(n), centres[n % 10] + spread * rng.normal(size=20), {"kind": n % 10}) for n in range(200))
+    things, rng = db.collection("labeled", create=True, dimension=20), np.random.default_rng(1)
+    centers, spread = rng.normal(size=(10, 20)), np.array([6] * 3 + [0.4] * 17)
+    things.ingest((str(n), centers[n % 10] + spread * rng.normal(size=20), {"kind": n % 10}) for n in range(200))
     with pytest.warns(UserWarning, match="1 ids are of no image, such as 'gone'"):
         tried = things.learn({str(n): n % 10 for n in range(200)} | {"gone": 1}, dry_run=True)
     assert (tried.field, tried.job_id, tried.images, len(things.info().fields)) == ("", None, 200, 1)

@@ -62,7 +62,7 @@ def test_ingest_sends_the_pictures_that_a_new_model_needs(db: omma.Client, tmp_p
     photos.ingest(tmp_path)
     with pytest.warns(UserWarning, match="has not seen 3 images, for which no thumbnail will do"):
         job = photos.add_model(COMPACT)
-    assert (job.state, job.skipped, photos.get("0.jpg").needs_picture) == ("waiting", 3, True)
+    assert (job.state, job.skipped, photos.get("0.jpg").needs_content) == ("waiting", 3, True)
     assert list(db.jobs.skipped(job)) == [(f"{number}.jpg", "no_thumbnail") for number in range(3)]
     assert photos.search(draw(0), fields=COMPACT).missing_counts == {COMPACT: 3}
     assert db.jobs.pause(job).state == "paused"
@@ -70,7 +70,7 @@ def test_ingest_sends_the_pictures_that_a_new_model_needs(db: omma.Client, tmp_p
         db.jobs.wait(job, timeout=0)
     assert photos.ingest(tmp_path).unchanged == 3
     hits = photos.search(draw(0), fields=COMPACT)
-    assert (hits[0].id, hits.missing_counts, photos.get("0.jpg").needs_picture) == ("0.jpg", {}, False)
+    assert (hits[0].id, hits.missing_counts, photos.get("0.jpg").needs_content) == ("0.jpg", {}, False)
     assert db.jobs.resume(job).state != "paused"
 
 

@@ -16,10 +16,10 @@ from tests.drawing import draw
 
 
 def test_tables_keep_all_attributes(photos: omma.Collection) -> None:
-    photos.put("a", draw(1), {"id": 7, "score": 3, "attribute_score": 4, "colour": "red", "width": 2**60 + 1})
+    photos.put("a", draw(1), {"id": 7, "score": 3, "attribute_score": 4, "color": "red", "width": 2**60 + 1})
     stored = photos.get("a")
     rest = stored.file_attributes | stored.fields | {"file_width": 128}
-    rest |= {"width": 2**60 + 1, "attribute_score": 4, "colour": "red"}
+    rest |= {"width": 2**60 + 1, "attribute_score": 4, "color": "red"}
     (row,) = photos.search(draw(1)).to_pandas().to_dict("records")
     assert row.pop("score") > 0.99 and row.pop("relevance") > 0.9
     assert row == {"id": "a", "attribute_id": 7, "attribute_score_": 3, **rest}
@@ -30,12 +30,12 @@ def test_tables_keep_all_attributes(photos: omma.Collection) -> None:
     table, b = photos.to_pandas(embeddings=True, thumbnail=True), photos.get("b", embeddings=True, thumbnail=True)
     assert (table["thumbnail"][1], table["sharpness"][1], int(table["width"][0])) == (b.thumbnail, b["sharpness"], 2**60 + 1)
     assert [*table["embedding"][1]] == [*(b.embedding or ())]
-    assert photos.facet("colour").to_pandas().to_dict("list") == {"value": ["red"], "count": [1]}
+    assert photos.facet("color").to_pandas().to_dict("list") == {"value": ["red"], "count": [1]}
     photos.duplicates.find()
     copies = photos.duplicates.to_pandas()
     assert copies[["group", "id", "kind", "keep", "height"]].iloc[1].tolist() == ["a", "b", "identical", False, 96]
     assert copies.equals(next(photos.duplicates.groups()).to_pandas())
-    assert list(photos.search(draw(1), filter="colour = 'blue'").to_pandas().columns) == ["id", "score"]
+    assert list(photos.search(draw(1), filter="color = 'blue'").to_pandas().columns) == ["id", "score"]
 
 
 def test_records_show_their_pictures_wherever_they_end_up(db: omma.Client, photos: omma.Collection) -> None:
@@ -58,10 +58,10 @@ def all_errors(base: type[errors.OmmaError] = errors.OmmaError) -> list[type[err
 
 @pytest.mark.parametrize("duplicate", [copy.copy, copy.deepcopy, through_pickle])
 def test_results_and_errors_can_be_copied(photos: omma.Collection, duplicate: Callable[[Any], Any]) -> None:
-    photos.put("a", draw(1), {"colour": "red"})
+    photos.put("a", draw(1), {"color": "red"})
     with pytest.warns(UserWarning, match="zyxgrblfx"):
         hits = photos.search(draw(1), text="zyxgrblfx a cat")
-    found: list[Any] = [hits, photos.page(), photos.get("a", embeddings=True), photos.facet("colour"), photos.info()]
+    found: list[Any] = [hits, photos.page(), photos.get("a", embeddings=True), photos.facet("color"), photos.info()]
     for one in [*found, photos.ingest([("b", b"no picture")])]:
         same = duplicate(one)
         assert type(same) is type(one) and same == one

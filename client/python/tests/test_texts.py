@@ -13,5 +13,5 @@ def test_a_title_and_a_named_attribute_find_their_image(db: omma.Client) -> None
     assert hits.to_pandas()["matched"][0] == "title: kettle; brand: Zorbix"
     assert shop.count("title has words 'red'") == shop.count("brand begins with 'Quu'") == 1
     assert shop.info().text_attributes == ("brand",)
-    assert shop.update(picture_url="").text_attributes == ("brand",)
+    assert shop.update(image_url="").text_attributes == ("brand",)
     assert shop.update(text_attributes=[]).text_attributes == ()

@@ -14,13 +14,13 @@ from tests.drawing import draw
 
 
 def test_a_price_changes_without_the_picture(photos: omma.Collection) -> None:
-    photos.put("a", draw(1), {"price": 20, "colour": "red", "new": True})
+    photos.put("a", draw(1), {"price": 20, "color": "red", "new": True})
     photos.subscriptions.create("cheap", filter="price < 10")
     before = photos.get("a", thumbnail=True)
     assert photos.update_attributes("a", {"price": 5}, remove="new", if_match=before.etag) == "replaced"
     assert photos.update_attributes("a", {"price": 5}) == "unchanged"
     [event] = photos.subscriptions.events("cheap", wait=False, attributes=True)
-    assert event.attributes == {"price": 5, "colour": "red"} and photos.thumbnail("a") == before.thumbnail
+    assert event.attributes == {"price": 5, "color": "red"} and photos.thumbnail("a") == before.thumbnail
     with pytest.raises(errors.PreconditionError, match="IMAGE_CHANGED"):
         photos.update_attributes("a", {"price": 1}, if_match=before.etag)
     with pytest.raises(errors.PreconditionError, match="CONDITION_NOT_MET"):
@@ -55,13 +55,13 @@ def test_a_table_rounds_no_integer(photos: omma.Collection) -> None:
 def test_no_write_drops_something_in_silence(photos: omma.Collection) -> None:
     photos.put("a", draw(1))
     ids, matrix = photos.embeddings()
-    assert [failure.reason for failure in photos.ingest(matrix, ids=ids).failed] == ["IMAGE_HAS_PICTURE"]
-    assert "1 lost their omma.thumbnail" in repr(photos.ingest(matrix, ids=ids, drop_picture=True))
+    assert [failure.reason for failure in photos.ingest(matrix, ids=ids).failed] == ["IMAGE_HAS_CONTENT"]
+    assert "1 lost their omma.thumbnail" in repr(photos.ingest(matrix, ids=ids, drop_content=True))
     photos.add_field("mine", 2)
     photos.put("b", draw(2), embeddings={"mine": [1, 0]})
     with pytest.warns(UserWarning, match="'b' has lost its values of mine"):
         photos.put("b", draw(3))
-    assert photos.put("b", matrix[0], drop_picture=True) == "replaced"
+    assert photos.put("b", matrix[0], drop_content=True) == "replaced"
 
 
 def test_results_are_written_back(db: omma.Client) -> None:

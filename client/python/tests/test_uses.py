@@ -89,4 +89,4 @@ def test_a_list_of_known_pictures(capsys: Output) -> None:
     for number in range(3):
         save(f"known/{number}.jpg", jpeg(draw(number, 300, 400)))
     moderator.main("known", save("a.jpg", jpeg(draw(1, 300, 400)[:, ::-1], 60)), save("b.jpg", jpeg(draw(9, 300, 400))))
-    assert capsys.readouterr().out.splitlines() == ["a.jpg: hold back, same_picture 1.jpg", "b.jpg: not known"]
+    assert capsys.readouterr().out.splitlines() == ["a.jpg: hold back, same_image 1.jpg", "b.jpg: not known"]

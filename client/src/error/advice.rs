@@ -21,12 +21,12 @@ pub(super) fn for_reason(reason: Reason) -> Option<&'static str> {
         Reason::JobNotFound => "`omma jobs` lists the jobs",
         Reason::NotCalibrated => "ask for a minimum score instead, or give the model a calibration.json",
         Reason::NoEncoder => "send embeddings, or add a model that can encode this",
-        Reason::UnsupportedPicture => "convert it to JPEG or PNG",
-        Reason::PictureTooLarge | Reason::MessageTooLarge => "send it smaller, or in smaller parts",
+        Reason::UnsupportedImage => "convert it to JPEG or PNG",
+        Reason::ImageTooLarge | Reason::MessageTooLarge => "send it smaller, or in smaller parts",
         Reason::NotLeader | Reason::UnknownGroup | Reason::GroupUnavailable | Reason::NodeUnreachable => {
             "the cluster may be electing a leader; try again shortly"
         }
-        Reason::PartialAnswer => "try again, or allow partial answers",
+        Reason::PartialResult => "try again, or allow partial answers",
         Reason::ClusterForming => "the cluster has just started; try again shortly",
         Reason::ShuttingDown => "ask another coordinator, or try again when it is back",
         Reason::Unauthenticated => "set an API key: --api-key, OMMA_API_KEY, or Builder::api_key",

@@ -7,7 +7,7 @@ use futures::stream::BoxStream;
 use omma_common::error::Reason;
 use omma_common::retry::Backoff;
 use omma_common::rpc_span::RpcSpan;
-use omma_proto::v1::{IngestImagesRequest, IngestImagesResponse, NewImage, PutEffect};
+use omma_proto::v1::{IngestImagesRequest, IngestImagesResponse, NewImage, WriteEffect};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
@@ -17,7 +17,7 @@ use super::window::{Pending, Window};
 use super::{IngestOptions, Ingested};
 use crate::call::{Omma, new_request_id};
 use crate::error::{ClientError, Origin, TransportFailure};
-use crate::images::PutOutcome;
+use crate::images::UpsertOutcome;
 use crate::retry::wait_before_retry;
 
 /// Longest wait for the server to end a stream that has no more images.
@@ -152,15 +152,15 @@ impl Driver {
             .map(|result| result.dropped_fields.clone())
             .unwrap_or_default();
         let outcome = match answer.result {
-            Some(result) => PutOutcome::from_result(result).result,
+            Some(result) => UpsertOutcome::from_result(result).result,
             None => Err(ClientError::malformed("result for an image")),
         };
         let age = now.saturating_duration_since(pending.since);
         if let Err(error) = &outcome
             && (self.options.retry_when_full || !matches!(error.reason(), Some(Reason::DiskFull | Reason::MemoryFull)))
-            && let Some(wait) = wait_for_refused(error, pending.refusals, age, self.options.answer_timeout)
+            && let Some(wait) = wait_for_refused(error, pending.rejections, age, self.options.answer_timeout)
         {
-            pending.refusals += 1;
+            pending.rejections += 1;
             pending.due = Some(now + wait);
             return;
         }
@@ -170,7 +170,7 @@ impl Driver {
         }
     }
 
-    async fn deliver(&self, pending: Pending, result: Result<PutEffect, ClientError>, dropped_fields: Vec<String>) {
+    async fn deliver(&self, pending: Pending, result: Result<WriteEffect, ClientError>, dropped_fields: Vec<String>) {
         let position = pending.request.sequence - 1;
         let id = pending.request.image.map(|image| image.id).unwrap_or_default();
         // Fails only if the receiver is gone, which ends the ingest.
@@ -219,13 +219,13 @@ fn is_retryable(error: &ClientError) -> bool {
     }
 }
 
-/// Delay before a refused image is sent again; `None` if its error is final. The delay doubles with each refusal.
-fn wait_for_refused(error: &ClientError, refusals: u32, age: Duration, answer_timeout: Duration) -> Option<Duration> {
+/// Delay before a refused image is sent again; `None` if its error is final. The delay doubles with each rejection.
+fn wait_for_refused(error: &ClientError, rejections: u32, age: Duration, answer_timeout: Duration) -> Option<Duration> {
     if error.origin() != Origin::Server {
         return None;
     }
     let hint = wait_before_retry(error)?.max(Duration::from_millis(10));
-    let wait = hint.saturating_mul(1 << refusals.min(5)).min(Duration::from_secs(2));
+    let wait = hint.saturating_mul(1 << rejections.min(5)).min(Duration::from_secs(2));
     (age + wait < answer_timeout).then_some(wait)
 }
 
@@ -236,15 +236,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn refusals_wait_longer_each_time_but_not_for_ever() {
+    fn rejections_wait_longer_each_time_but_not_for_ever() {
         let error = ClientError::from(ApiError::new(Reason::Overloaded, "full").to_status());
         let answer_timeout = Duration::from_secs(10);
-        let wait = |refusals, age| wait_for_refused(&error, refusals, Duration::from_secs(age), answer_timeout);
+        let wait = |rejections, age| wait_for_refused(&error, rejections, Duration::from_secs(age), answer_timeout);
         assert_eq!(wait(0, 0), Some(Duration::from_millis(100)));
         assert_eq!(wait(2, 0), Some(Duration::from_millis(400)));
         assert_eq!(wait(40, 0), Some(Duration::from_secs(2)));
         assert_eq!(wait(0, 10), None);
-        let bad = ClientError::from(ApiError::new(Reason::InvalidPicture, "no picture").to_status());
+        let bad = ClientError::from(ApiError::new(Reason::InvalidImage, "no picture").to_status());
         assert_eq!(wait_for_refused(&bad, 0, Duration::ZERO, answer_timeout), None);
     }
 

@@ -11,7 +11,7 @@ mod window;
 use std::time::Duration;
 
 use futures::Stream;
-use omma_proto::v1::{NewImage, PutEffect};
+use omma_proto::v1::{NewImage, WriteEffect};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tracing::Instrument;
@@ -56,8 +56,8 @@ pub struct Ingested {
     /// The image's id.
     pub id: String,
     /// What happened to the image, or why it is not known to be stored.
-    pub result: Result<PutEffect, ClientError>,
-    /// See [`crate::PutOutcome::dropped_fields`].
+    pub result: Result<WriteEffect, ClientError>,
+    /// See [`crate::UpsertOutcome::dropped_fields`].
     pub dropped_fields: Vec<String>,
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use omma_proto::v1::{IngestImagesRequest, NewImage, new_image::Content};
+use omma_proto::v1::{IngestImagesRequest, NewImage, new_image::Data};
 use tokio::time::Instant;
 
 /// Approximate size of an image besides its picture: ids, attributes, framing.
@@ -16,7 +16,7 @@ pub(super) struct Pending {
     /// Time of the first attempt.
     pub(super) since: Instant,
     /// Number of temporary errors so far.
-    pub(super) refusals: u32,
+    pub(super) rejections: u32,
     /// Time of the next attempt, if the image waits for one.
     pub(super) due: Option<Instant>,
 }
@@ -95,7 +95,7 @@ impl Window {
             request: request.clone(),
             bytes,
             since: now,
-            refusals: 0,
+            rejections: 0,
             due: None,
         };
         self.pending.insert(sequence, pending);
@@ -144,9 +144,9 @@ impl Window {
 }
 
 fn weight(image: &NewImage) -> usize {
-    let content = match &image.content {
-        Some(Content::Picture(bytes)) => bytes.len(),
-        Some(Content::Embedding(embedding)) => embedding.values.len() * 4,
+    let content = match &image.data {
+        Some(Data::Content(bytes)) => bytes.len(),
+        Some(Data::Embedding(embedding)) => embedding.values.len() * 4,
         None => 0,
     };
     content + image.id.len() + OVERHEAD_BYTES
@@ -157,10 +157,10 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::images::image_from_picture;
+    use crate::images::image_from_content;
 
     fn push(window: &mut Window, id: &str, bytes: usize) -> u64 {
-        let image = image_from_picture(id, vec![0u8; bytes]);
+        let image = image_from_content(id, vec![0u8; bytes]);
         window
             .push("c", image, format!("request-{id}"), Instant::now())
             .sequence

@@ -51,7 +51,7 @@ impl ClusterService for Shared {
             term: 2,
             slot_count: if group_id == 0 { 0 } else { 4096 / GROUPS },
             replicas: [11, 12, 13].map(replica).to_vec(),
-            agreement: Agreement::Equal.into(),
+            sync_state: SyncState::InSync.into(),
         };
         let node = |node_id: u64| NodeStatus {
             node_id,
@@ -77,7 +77,7 @@ impl ClusterService for Shared {
             vector_space: Some(space()),
             version: "0.1.0".into(),
             moves_paused: state.moves_paused,
-            wanted_group_count: 3,
+            target_group_count: 3,
         }))
     }
 

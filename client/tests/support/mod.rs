@@ -35,7 +35,7 @@ pub struct Faults {
     pub overloaded: u32,
     /// Answer this many calls with GROUP_UNAVAILABLE.
     pub unavailable_calls: u32,
-    /// In this many answers of PutImages, call the outcome of the last image unknown, although it is stored.
+    /// In this many answers of UpsertImages, call the outcome of the last image unknown, although it is stored.
     pub unknown_outcomes: u32,
     /// Refuse every image with DISK_FULL.
     pub disk_full: bool,

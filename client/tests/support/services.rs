@@ -32,20 +32,20 @@ fn token(state: &State) -> Option<SessionToken> {
     Some(session.to_token())
 }
 
-fn put_one(state: &mut State, collection: &str, image: NewImage, request_id: &str) -> PutResult {
+fn put_one(state: &mut State, collection: &str, image: NewImage, request_id: &str) -> WriteResult {
     let id = image.id.clone();
-    put_result(id, state.store.put(collection, image, request_id))
+    write_result(id, state.store.put(collection, image, request_id))
 }
 
-fn put_result(id: String, outcome: Result<PutEffect, ApiError>) -> PutResult {
+fn write_result(id: String, outcome: Result<WriteEffect, ApiError>) -> WriteResult {
     match outcome {
-        Ok(effect) => PutResult {
+        Ok(effect) => WriteResult {
             id,
             effect: effect.into(),
             error: None,
             ..Default::default()
         },
-        Err(error) => PutResult {
+        Err(error) => WriteResult {
             id,
             effect: 0,
             error: Some(error.to_rpc_status()),
@@ -74,8 +74,8 @@ fn answer(hits: Vec<Hit>, include_attributes: bool) -> SearchResponse {
     SearchResponse {
         hits: hits.into_iter().map(strip).collect(),
         coverage: Some(Coverage {
-            groups_asked: GROUPS,
-            groups_answered: GROUPS,
+            total_groups: GROUPS,
+            successful_groups: GROUPS,
             failures: vec![],
         }),
         timings: Some(SearchTimings {
@@ -238,7 +238,10 @@ impl SearchService for Shared {
 impl ImageService for Shared {
     type IngestImagesStream = Pin<Box<dyn Stream<Item = Result<IngestImagesResponse, Status>> + Send>>;
 
-    async fn put_images(&self, request: Request<PutImagesRequest>) -> Result<Response<PutImagesResponse>, Status> {
+    async fn upsert_images(
+        &self,
+        request: Request<UpsertImagesRequest>,
+    ) -> Result<Response<UpsertImagesResponse>, Status> {
         let r = request.into_inner();
         let mut state = self.lock();
         maybe_unavailable(&mut state)?;
@@ -255,7 +258,7 @@ impl ImageService for Shared {
                 Some(ApiError::new(Reason::OutcomeUnknown, "the leader died").to_rpc_status()),
             );
         }
-        Ok(Response::new(PutImagesResponse {
+        Ok(Response::new(UpsertImagesResponse {
             results,
             session_token: token(&state),
         }))
@@ -324,7 +327,7 @@ impl ImageService for Shared {
         for other in std::mem::take(&mut state.faults.meanwhile) {
             put_one(&mut state, &r.collection, other, "");
         }
-        let update = |one: AttributeUpdate| put_result(one.id.clone(), state.store.update(&r.collection, one));
+        let update = |one: AttributeUpdate| write_result(one.id.clone(), state.store.update(&r.collection, one));
         let results = r.updates.into_iter().map(update).collect();
         Ok(Response::new(UpdateAttributesResponse {
             results,
@@ -417,14 +420,14 @@ fn ingest_one(shared: &Shared, collection: &str, request: IngestImagesRequest) -
         .or_insert(1);
     let refused = |reason, why: &str| Some(ApiError::new(reason, why).to_rpc_status());
     let result = if state.faults.disk_full {
-        PutResult {
+        WriteResult {
             id: image.id,
             effect: 0,
             error: refused(Reason::DiskFull, "the disk is nearly full"),
             ..Default::default()
         }
     } else if tries <= state.faults.overloaded {
-        PutResult {
+        WriteResult {
             id: image.id,
             effect: 0,
             error: refused(Reason::Overloaded, "the queue is full"),

@@ -8,7 +8,7 @@ use omma_common::vector::normalise;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{
     AttributeUpdate, AttributeValue, Collection, Embedding, Field, FieldKind, FieldState, Hit, Image,
-    ListImagesRequest, ListImagesResponse, NewImage, PutEffect, Query, VectorSpace, new_image, query,
+    ListImagesRequest, ListImagesResponse, NewImage, Query, VectorSpace, WriteEffect, new_image, query,
 };
 use tonic::Status;
 
@@ -20,7 +20,7 @@ const FIELD: &str = "fake";
 pub fn embed(picture: &[u8]) -> Result<Vec<f32>, ApiError> {
     if picture.starts_with(b"broken") || picture.is_empty() {
         return Err(ApiError::bad_field(
-            Reason::InvalidPicture,
+            Reason::InvalidImage,
             "picture",
             "is no picture of a known format",
         ));
@@ -56,7 +56,7 @@ impl Stored {
 pub struct Store {
     collections: BTreeMap<String, (Collection, BTreeMap<String, Stored>)>,
     aliases: HashMap<String, String>,
-    effects: HashMap<String, PutEffect>,
+    effects: HashMap<String, WriteEffect>,
     next_uid: u64,
     pub applied: u64,
 }
@@ -151,7 +151,7 @@ impl Store {
             .ok_or_else(|| no_collection(name))
     }
 
-    pub fn put(&mut self, collection: &str, image: NewImage, request_id: &str) -> Result<PutEffect, ApiError> {
+    pub fn put(&mut self, collection: &str, image: NewImage, request_id: &str) -> Result<WriteEffect, ApiError> {
         let (_, images) = self
             .collections
             .get_mut(collection)
@@ -161,9 +161,9 @@ impl Store {
         if let Some(&effect) = self.effects.get(&key).filter(|_| !request_id.is_empty()) {
             return Ok(effect);
         }
-        let (embedding, digest) = match image.content {
-            Some(new_image::Content::Picture(bytes)) => (embed(&bytes)?, blake3_of(&bytes)),
-            Some(new_image::Content::Embedding(e)) => {
+        let (embedding, digest) = match image.data {
+            Some(new_image::Data::Content(bytes)) => (embed(&bytes)?, blake3_of(&bytes)),
+            Some(new_image::Data::Embedding(e)) => {
                 let mut values = e.values;
                 normalise(&mut values, DIMENSION)
                     .map_err(|e| ApiError::bad_field(Reason::InvalidEmbedding, "embedding", e))?;
@@ -179,16 +179,16 @@ impl Store {
         };
         stored.add(image.file_attributes);
         let effect = match images.get(&image.id) {
-            None => PutEffect::Created,
+            None => WriteEffect::Created,
             Some(old)
                 if !old.digest.is_empty()
                     && old.digest == stored.digest
                     && (&old.attributes, &old.file_attributes) == (&stored.attributes, &stored.file_attributes)
                     && !image.reencode =>
             {
-                PutEffect::Unchanged
+                WriteEffect::Unchanged
             }
-            Some(_) => PutEffect::Replaced,
+            Some(_) => WriteEffect::Updated,
         };
         let etag = images.get(&image.id).map(Stored::etag).unwrap_or_default();
         if (image.if_absent || !image.if_match.is_empty()) && image.if_match != etag {
@@ -201,7 +201,7 @@ impl Store {
     }
 
     /// Only as `omma index` sends it: with an etag, and with all attributes or none.
-    pub fn update(&mut self, collection: &str, update: AttributeUpdate) -> Result<PutEffect, ApiError> {
+    pub fn update(&mut self, collection: &str, update: AttributeUpdate) -> Result<WriteEffect, ApiError> {
         assert!(update.remove_others || update.set.is_empty());
         let (_, images) = self
             .collections
@@ -217,9 +217,9 @@ impl Store {
         stored.add(update.file_attributes);
         self.applied += 1;
         Ok(if stored.etag() == update.if_match {
-            PutEffect::Unchanged
+            WriteEffect::Unchanged
         } else {
-            PutEffect::Replaced
+            WriteEffect::Updated
         })
     }
 
@@ -289,7 +289,7 @@ impl Store {
             .get(collection)
             .ok_or_else(|| no_collection(collection))?;
         let (vector, itself) = match &query.target {
-            Some(query::Target::Picture(bytes)) => (embed(bytes)?, None),
+            Some(query::Target::Image(bytes)) => (embed(bytes)?, None),
             Some(query::Target::Embedding(e)) => {
                 let mut values = e.values.clone();
                 normalise(&mut values, DIMENSION)

@@ -2,7 +2,7 @@ import { clientError, only } from "./error.js";
 import { batches, store } from "./ingest.js";
 import { toJson } from "./json.js";
 import { type Api, type CallOptions, data, pages, type ReadOptions, type Transport, type WriteOptions } from "./transport.js";
-import type { AttributeUpdate, Body, EventQuery, Hit, Image, Job, NewImage, PutResult, Query, Schemas } from "./types.js";
+import type { AttributeUpdate, Body, EventQuery, Hit, Image, Job, NewImage, WriteResult, Query, Schemas } from "./types.js";
 
 const PATH = "/v1/collections/{collection}";
 const SUBSCRIPTION = `${PATH}/subscriptions/{subscription}` as const;
@@ -36,12 +36,12 @@ export class Collection {
   }
 
   /** Stores an image, or replaces the one with its id. The next search can find it. */
-  async put(image: NewImage, options?: WriteOptions): Promise<PutResult> {
+  async put(image: NewImage, options?: WriteOptions): Promise<WriteResult> {
     return only(await this.putMany([image], options));
   }
 
   /** Stores 1 to 256 images. The results have the same order, and each an `effect` or an `error`. */
-  async putMany(images: readonly NewImage[], options?: WriteOptions): Promise<PutResult[]> {
+  async putMany(images: readonly NewImage[], options?: WriteOptions): Promise<WriteResult[]> {
     return (await data(this.#api.POST(`${PATH}/images`, { ...this.#call(options), body: await toJson({ images }) }))).results;
   }
 
@@ -51,9 +51,9 @@ export class Collection {
    */
   async ingest(
     images: Iterable<NewImage> | AsyncIterable<NewImage>,
-    options: CallOptions & { onResult?: (result: PutResult) => void } = {},
-  ): Promise<{ stored: number; failed: PutResult[] }> {
-    const report = { stored: 0, failed: [] as PutResult[] };
+    options: CallOptions & { onResult?: (result: WriteResult) => void } = {},
+  ): Promise<{ stored: number; failed: WriteResult[] }> {
+    const report = { stored: 0, failed: [] as WriteResult[] };
     for await (const batch of batches(images)) {
       for (const result of await store(batch, (some, requestId) => this.putMany(some, { ...options, requestId }))) {
         if (result.error) report.failed.push(result);
@@ -65,12 +65,12 @@ export class Collection {
   }
 
   /** Sets and removes attributes of an image. `IMAGE_NOT_FOUND`, or with a condition `IMAGE_CHANGED` or `CONDITION_NOT_MET`. */
-  async update(update: AttributeUpdate, options?: WriteOptions): Promise<PutResult> {
+  async update(update: AttributeUpdate, options?: WriteOptions): Promise<WriteResult> {
     return only(await this.updateMany([update], options));
   }
 
   /** Makes 1 to 1000 updates. The results have the same order, and each an `effect` or an `error`. */
-  async updateMany(updates: readonly AttributeUpdate[], options?: WriteOptions): Promise<PutResult[]> {
+  async updateMany(updates: readonly AttributeUpdate[], options?: WriteOptions): Promise<WriteResult[]> {
     return (await data(this.#api.POST(`${PATH}/update`, { ...this.#call(options), body: await toJson({ updates }) }))).results;
   }
 

@@ -2,12 +2,12 @@
 
 import { isTemporary, OmmaError } from "./error.js";
 import { newRequestId } from "./transport.js";
-import type { NewImage, PutResult } from "./types.js";
+import type { NewImage, WriteResult } from "./types.js";
 
 const MAX_IMAGES = 64;
-const MAX_PICTURE_BYTES = 8 << 20;
+const MAX_IMAGE_BYTES = 8 << 20;
 
-type Put = (images: NewImage[], requestId: string) => Promise<PutResult[]>;
+type Put = (images: NewImage[], requestId: string) => Promise<WriteResult[]>;
 
 /** Batches within the limits, none with the same id twice. A larger picture is alone. */
 export async function* batches(images: Iterable<NewImage> | AsyncIterable<NewImage>): AsyncGenerator<NewImage[]> {
@@ -15,7 +15,7 @@ export async function* batches(images: Iterable<NewImage> | AsyncIterable<NewIma
   let bytes = 0;
   for await (const image of images) {
     const size = image.picture instanceof Blob ? image.picture.size : (image.picture?.byteLength ?? 0);
-    const isFull = batch.length === MAX_IMAGES || (batch.length > 0 && bytes + size > MAX_PICTURE_BYTES);
+    const isFull = batch.length === MAX_IMAGES || (batch.length > 0 && bytes + size > MAX_IMAGE_BYTES);
     if (isFull || batch.some(({ id }) => id === image.id)) {
       yield batch;
       [batch, bytes] = [[], 0];
@@ -27,9 +27,9 @@ export async function* batches(images: Iterable<NewImage> | AsyncIterable<NewIma
 }
 
 /** Stores a batch, with as many calls as make progress. */
-export async function store(images: NewImage[], put: Put): Promise<PutResult[]> {
+export async function store(images: NewImage[], put: Put): Promise<WriteResult[]> {
   const requestId = newRequestId();
-  let results: PutResult[];
+  let results: WriteResult[];
   try {
     results = await put(images, requestId);
   } catch (error) {

@@ -446,7 +446,7 @@ export interface paths {
         get: operations["ListImages"];
         put?: never;
         /** @description Stores a few images and answers once for all of them. Each image has its own outcome. Shortly before the deadline (30 s if the call has none), the pictures that are done are stored, and the others get OVERLOADED: send those again, or repeat the request, which goes on with them. If none is done, the call fails with that error. */
-        post: operations["PutImages"];
+        post: operations["UpsertImages"];
         delete?: never;
         options?: never;
         head?: never;
@@ -463,7 +463,7 @@ export interface paths {
         /** @description Returns one image. NOT_FOUND if it does not exist. */
         get: operations["GetImage"];
         /** @description Stores one image, or replaces the one with its id. */
-        put: operations["PutImage"];
+        put: operations["UpsertImage"];
         post?: never;
         /** @description Deletes one image. */
         delete: operations["DeleteImage"];
@@ -968,7 +968,7 @@ export interface components {
              * @description URL of the original pictures, for people: "<https://…/{id}",> where {id} stands for the image's id. May be empty.
              * @default
              */
-            picture_url?: string;
+            image_url?: string;
             /**
              * @description Unspecified: the shard nodes' setting.
              * @default unspecified
@@ -1180,7 +1180,7 @@ export interface components {
             timings?: components["schemas"]["SearchTimings"];
             /** @description The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest. */
             truncated?: boolean;
-            /** @description Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it. */
+            /** @description Attributes that the filter needs and that no image has: they are probably misspelled. Only set if no image satisfies it. */
             unknown_attributes?: string[];
             /** @description Words of the query that the model does not know, and that the texts of no hit match. */
             unknown_words?: string[];
@@ -1302,7 +1302,7 @@ export interface components {
              * Format: uint32
              * @description Requested number of shard groups.
              */
-            wanted_group_count: number;
+            target_group_count: number;
         };
         /** @description A named set of images. */
         Collection: {
@@ -1362,7 +1362,7 @@ export interface components {
              * @description URL of the original pictures, for people: "<https://…/{id}",> where {id} stands for the image's id. May be empty.
              * @default
              */
-            picture_url?: string;
+            image_url?: string;
             /**
              * @description Unspecified: the shard nodes' setting.
              * @default unspecified
@@ -1447,7 +1447,7 @@ export interface components {
             };
             /** @description See SearchResponse.mistyped_attributes. */
             mistyped_attributes?: string[];
-            /** @description Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it. */
+            /** @description Attributes that the filter needs and that no image has: they are probably misspelled. Only set if no image satisfies it. */
             unknown_attributes?: string[];
         };
         /** @description Which shard groups answered a query. */
@@ -1458,12 +1458,12 @@ export interface components {
              * Format: uint32
              * @description Number of shard groups that answered.
              */
-            groups_answered: number;
+            successful_groups: number;
             /**
              * Format: uint32
              * @description Number of shard groups asked.
              */
-            groups_asked: number;
+            total_groups: number;
         };
         /** @description A named set of images. */
         CreateCollectionResponse: {
@@ -1523,7 +1523,7 @@ export interface components {
              * @description URL of the original pictures, for people: "<https://…/{id}",> where {id} stands for the image's id. May be empty.
              * @default
              */
-            picture_url?: string;
+            image_url?: string;
             /**
              * @description Unspecified: the shard nodes' setting.
              * @default unspecified
@@ -1641,7 +1641,7 @@ export interface components {
          *     - "overlay": One has a caption or a watermark.
          * @enum {string}
          */
-        Difference: "unspecified" | "turned" | "mirrored" | "brightness" | "colours" | "content" | "grey" | "sharpness" | "overlay";
+        Difference: "unspecified" | "turned" | "mirrored" | "brightness" | "colors" | "content" | "grey" | "sharpness" | "overlay";
         /**
          * @description Why a copy is not spare.
          *     - "edited": One of the two is cropped, turned or otherwise changed, or has been through an editor.
@@ -1649,10 +1649,10 @@ export interface components {
          *     - "even": Either file may be the original: they are different encodings of one size, or neither is clearly downscaled from the other.
          *     - "fine_detail": It is a page of text or a medical picture, whose small differences thumbnails do not show.
          *     - "same_file": It is a link, or one of several names of one file.
-         *     - "only_one_left": The files of the better copies are missing or damaged, or their images are hidden.
+         *     - "last_copy": The files of the better copies are missing or damaged, or their images are hidden.
          * @enum {string}
          */
-        Doubt: "unspecified" | "edited" | "has_more" | "even" | "fine_detail" | "same_file" | "only_one_left";
+        ReviewReason: "unspecified" | "edited" | "has_more" | "even" | "fine_detail" | "same_file" | "last_copy";
         DrainNodeResponse: {
             node_id: string;
         };
@@ -1714,7 +1714,7 @@ export interface components {
              * @description URL of the original pictures, for people: "<https://…/{id}",> where {id} stands for the image's id. May be empty.
              * @default
              */
-            picture_url?: string;
+            image_url?: string;
             /**
              * @description Unspecified: the shard nodes' setting.
              * @default unspecified
@@ -1782,7 +1782,7 @@ export interface components {
         DuplicateImage: {
             decision: components["schemas"]["Decision"];
             /** @description With LOOK: why it is not spare. */
-            doubt: components["schemas"]["Doubt"];
+            doubt: components["schemas"]["ReviewReason"];
             /** @description With DOUBT_HAS_MORE: what the kept image lacks, such as pixels, pages, taken, keywords, name, lifetime, or an attribute's name. */
             extras: string[];
             /** @description Those of width, height, bytes, format, page, pages, taken, camera, folder and missing that its file knows. */
@@ -1804,19 +1804,19 @@ export interface components {
             /** @description How it relates to the representative. Absent for the representative. */
             relation?: components["schemas"]["Relation"];
             /** @description If it is hidden: the image that stands in for it. */
-            stand_in_id: string;
+            kept_copy_id: string;
             verdict: components["schemas"]["Verdict"];
         };
         /**
          * @description What two pictures are to each other.
          *     - "identical": The same bytes; without pictures, the same embedding.
-         *     - "same_picture": Recompressed, resized, turned, mirrored, grey, or with a caption.
+         *     - "same_image": Recompressed, resized, turned, mirrored, grey, or with a caption.
          *     - "part_of": One is a crop of the other, or was pasted into it.
-         *     - "another_shot": No copy: the same scene a moment later or a step aside, or the same layout with other content.
+         *     - "similar_shot": No copy: the same scene a moment later or a step aside, or the same layout with other content.
          *     - "raw_pair": No copy: a camera's raw file, and a picture that was made of it. They are never in one group.
          * @enum {string}
          */
-        DuplicateKind: "unspecified" | "identical" | "same_picture" | "part_of" | "another_shot" | "raw_pair";
+        DuplicateKind: "unspecified" | "identical" | "same_image" | "part_of" | "similar_shot" | "raw_pair";
         DuplicateKindCount: {
             /**
              * Format: uint64
@@ -1864,7 +1864,7 @@ export interface components {
             results: components["schemas"]["EmbedResult"][];
         };
         EmbedResult: {
-            /** @description Of unit length. Absent if error is set, or if a text names nothing that the model knows. The built-in model leaves colours out. */
+            /** @description Of unit length. Absent if error is set, or if a text names nothing that the model knows. The built-in model leaves colors out. */
             embedding?: number[];
             error?: components["schemas"]["Failure"];
             /** @description See SearchResponse.unknown_words. */
@@ -1951,7 +1951,7 @@ export interface components {
          * @description One kind of value that a collection keeps of each image. Its kind decides its index, and its source who computes it.
          *
          *     Each collection also has built-in fields, whose names begin with "omma.": the attributes, what the file knows, the
-         *     thumbnail, the colours, and the duplicates. They are not listed, and cannot be added or dropped.
+         *     thumbnail, the colors, and the duplicates. They are not listed, and cannot be added or dropped.
          */
         Field: {
             /**
@@ -1989,7 +1989,7 @@ export interface components {
              */
             kind?: components["schemas"]["FieldKind"];
             /**
-             * @description For "mislabelled": the attribute with the labels, as strings, numbers or bools. Of a list, the first string counts.
+             * @description For "mislabeled": the attribute with the labels, as strings, numbers or bools. Of a list, the first string counts.
              * @default
              */
             label_attribute?: string;
@@ -2016,13 +2016,13 @@ export interface components {
              *       - "regions": the model of the input embeds parts of the picture. Searches by the input also compare these, and the best
              *         one counts. They cannot be named in a query, and are dropped with their input.
              *       - "projection": it maps the embeddings of the input. Queries are those of the input, also embeddings, and pass through it.
-             *       - "ocr": the model reads the text in the picture. That needs the picture itself: see Image.needs_picture. A collection
+             *       - "ocr": the model reads the text in the picture. That needs the picture itself: see Image.needs_content. A collection
              *         has at most one such field.
              *       - "tags": the one of the words that fits the input's embedding best, or none.
              *       - "map": a place on a map of the collection, where alike images lie together: NAME.x and NAME.y from 0 to 1, and
              *         NAME.cluster. The call lays out a sample of the images, which may take a minute; all others are put beside these.
-             *       - "outlier": how far an image is from its nearest neighbours, from 0 to 2.
-             *       - "mislabelled": NAME.label is the label that its neighbours suggest, and NAME.score how much they contradict its own, from
+             *       - "outlier": how far an image is from its nearest neighbors, from 0 to 2.
+             *       - "mislabeled": NAME.label is the label that its neighbors suggest, and NAME.score how much they contradict its own, from
              *         0 to 1. This field and the previous one are as of the time when they were computed, and always in the background.
              *       - Another source of the shard nodes, which needs no further settings. The error for an unknown one lists them.
              * @default
@@ -2202,7 +2202,7 @@ export interface components {
              * @description URL of the original pictures, for people: "<https://…/{id}",> where {id} stands for the image's id. May be empty.
              * @default
              */
-            picture_url?: string;
+            image_url?: string;
             /**
              * @description Unspecified: the shard nodes' setting.
              * @default unspecified
@@ -2254,10 +2254,10 @@ export interface components {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
             /**
-             * @description What the image passes on if it is renamed, for NewImage.carry_over. Opaque. Only returned on request, and empty if there
+             * @description What the image passes on if it is renamed, for NewImage.rename_token. Opaque. Only returned on request, and empty if there
              *     is nothing.
              */
-            carry_over?: string;
+            rename_token?: string;
             /** @description BLAKE3-256 of the picture's bytes; empty if the image was stored as an embedding. */
             content_digest: string;
             /**
@@ -2272,8 +2272,8 @@ export interface components {
             /** @description Changes with the attributes, and with the picture or embedding that was put. For NewImage.if_match. */
             etag: string;
             /**
-             * @description The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names, and those of Field.attributes. Its colours are
-             *     among them, as omma.colours.
+             * @description The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names, and those of Field.attributes. Its colors are
+             *     among them, as omma.colors.
              */
             fields?: {
                 [key: string]: components["schemas"]["AttributeValue"];
@@ -2295,7 +2295,7 @@ export interface components {
              * @description The image lacks a field that is computed from its picture, and that needs more than its thumbnail, if it has one: put its
              *     picture again.
              */
-            needs_picture?: boolean;
+            needs_content?: boolean;
             /**
              * @description A small JPEG of the picture, with a shorter side of at most 512 pixels, mostly 256. Only returned on request. Empty
              *     if the image was stored as an embedding, or its collection keeps none.
@@ -2428,8 +2428,8 @@ export interface components {
             /**
              * Format: float
              * @description Cosine similarity to the query: -1 to 1. What is a good score depends on the model and on the kind of query. Where several
-             *     scores are fused, a region counts a little less than its cosine, and so does an image without the colours that the words
-             *     name. If they name nothing but colours, it is 1. Matches raise it, also above 1.
+             *     scores are fused, a region counts a little less than its cosine, and so does an image without the colors that the words
+             *     name. If they name nothing but colors, it is 1. Matches raise it, also above 1.
              */
             score: number;
             /** @description The plain cosine by each field that has scored the image, also by regions. Empty if the search has used only one field. */
@@ -2453,10 +2453,10 @@ export interface components {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
             /**
-             * @description What the image passes on if it is renamed, for NewImage.carry_over. Opaque. Only returned on request, and empty if there
+             * @description What the image passes on if it is renamed, for NewImage.rename_token. Opaque. Only returned on request, and empty if there
              *     is nothing.
              */
-            carry_over?: string;
+            rename_token?: string;
             /** @description BLAKE3-256 of the picture's bytes; empty if the image was stored as an embedding. */
             content_digest: string;
             /**
@@ -2471,8 +2471,8 @@ export interface components {
             /** @description Changes with the attributes, and with the picture or embedding that was put. For NewImage.if_match. */
             etag: string;
             /**
-             * @description The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names, and those of Field.attributes. Its colours are
-             *     among them, as omma.colours.
+             * @description The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names, and those of Field.attributes. Its colors are
+             *     among them, as omma.colors.
              */
             fields?: {
                 [key: string]: components["schemas"]["AttributeValue"];
@@ -2494,7 +2494,7 @@ export interface components {
              * @description The image lacks a field that is computed from its picture, and that needs more than its thumbnail, if it has one: put its
              *     picture again.
              */
-            needs_picture?: boolean;
+            needs_content?: boolean;
             /**
              * @description A small JPEG of the picture, with a shorter side of at most 512 pixels, mostly 256. Only returned on request. Empty
              *     if the image was stored as an embedding, or its collection keeps none.
@@ -2512,7 +2512,7 @@ export interface components {
         IngestResult: {
             /** @description The stored copies, if the line has asked for them and there are some. */
             duplicates?: components["schemas"]["Duplicate"][];
-            effect?: components["schemas"]["PutEffect"];
+            effect?: components["schemas"]["WriteEffect"];
             error?: components["schemas"]["Failure"];
             id?: string;
             /**
@@ -2605,12 +2605,12 @@ export interface components {
          *     - "not_edited": See Relation.is_edited.
          *     - "more_pixels": The other one is a downscaled copy.
          *     - "first_id": They are equally good, and its id is shorter or comes first.
-         *     - "not_enlarged": The other one has more pixels, but seems to be upscaled.
+         *     - "not_upscaled": The other one has more pixels, but seems to be upscaled.
          *     - "not_missing": The other one's file is missing.
-         *     - "more_described": It has metadata, or words in its file name, that the other one lacks.
+         *     - "more_metadata": It has metadata, or words in its file name, that the other one lacks.
          * @enum {string}
          */
-        KeepReason: "unspecified" | "not_cropped" | "not_damaged" | "decided" | "not_edited" | "more_pixels" | "first_id" | "not_enlarged" | "not_missing" | "more_described";
+        KeepReason: "unspecified" | "not_cropped" | "not_damaged" | "decided" | "not_edited" | "more_pixels" | "first_id" | "not_upscaled" | "not_missing" | "more_metadata";
         /** @description The number of requests that took at most some time. */
         LatencyBucket: {
             /** Format: uint64 */
@@ -2691,7 +2691,7 @@ export interface components {
             mistyped_attributes?: string[];
             /** @description Empty after the last page. */
             next_page_token: string;
-            /** @description Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it. */
+            /** @description Attributes that the filter needs and that no image has: they are probably misspelled. Only set if no image satisfies it. */
             unknown_attributes?: string[];
         };
         ListJobsResponse: {
@@ -2811,7 +2811,7 @@ export interface components {
              * Format: double
              * @description The highest rate that it has kept up on this node, without decoding.
              */
-            pictures_per_second: number;
+            images_per_second: number;
             /** @description Why it is not loaded yet. */
             problem: string;
         };
@@ -2870,15 +2870,15 @@ export interface components {
             /** @description Up to 16 things in the picture, which are its regions in place of a grid. */
             boxes?: components["schemas"]["Box"][];
             /**
-             * @description Renames an image: the `carry_over` that it had under its old id.
+             * @description Renames an image: the `rename_token` that it had under its old id.
              * @default
              */
-            carry_over?: string;
+            rename_token?: string;
             /**
              * @description Lets embeddings replace an image that was stored as a picture, which loses its thumbnail.
              * @default false
              */
-            drop_picture?: boolean;
+            drop_content?: boolean;
             /** @description For the field that the collection was created with. */
             embedding?: number[];
             /**
@@ -3019,7 +3019,7 @@ export interface components {
          * @enum {string}
          */
         Period: "unspecified" | "day" | "month" | "year";
-        /** @description A linear map of embeddings: each one less a centre, times a matrix, and scaled to unit length. */
+        /** @description A linear map of embeddings: each one less a center, times a matrix, and scaled to unit length. */
         Projection: {
             /**
              * @description Output only: BLAKE3-256 of the weights, and their size.
@@ -3043,7 +3043,7 @@ export interface components {
              */
             unrelated_score?: number;
             /**
-             * @description Packed little-endian floats: the centre, then a row for each dimension of the result. The input has at most 2048
+             * @description Packed little-endian floats: the center, then a row for each dimension of the result. The input has at most 2048
              *     dimensions, and there are at most as many rows. Tags have a row for each word, whose product is the word's score. A map has 64
              *     rows, and then for each image of its sample the 64 products, x, y, and the position of its cluster among the words.
              */
@@ -3056,9 +3056,9 @@ export interface components {
          *     - "unchanged": The same picture and attributes were already stored.
          * @enum {string}
          */
-        PutEffect: "unspecified" | "created" | "replaced" | "unchanged";
+        WriteEffect: "unspecified" | "created" | "replaced" | "unchanged";
         /** @description The result for one image. */
-        PutImageResponse: {
+        UpsertImageResponse: {
             /**
              * @description The fields in which the replaced image had a value, and in which this one neither has one nor will get one: such as supplied
              *     embeddings of another picture, or omma.thumbnail.
@@ -3068,19 +3068,19 @@ export interface components {
             duplicates?: components["schemas"]["Duplicate"][];
             /** @description With find_duplicates: see SearchDuplicatesResponse.incomplete. */
             duplicates_incomplete?: boolean;
-            effect?: components["schemas"]["PutEffect"];
+            effect?: components["schemas"]["WriteEffect"];
             /** @description Absent or code 0 if the image is stored. */
             error?: components["schemas"]["Failure"];
             id: string;
             session_token?: string;
         };
-        PutImagesResponse: {
+        UpsertImagesResponse: {
             /** @description In the order of the request. */
-            results: components["schemas"]["PutResult"][];
+            results: components["schemas"]["WriteResult"][];
             session_token?: string;
         };
         /** @description The result for one image. */
-        PutResult: {
+        WriteResult: {
             /**
              * @description The fields in which the replaced image had a value, and in which this one neither has one nor will get one: such as supplied
              *     embeddings of another picture, or omma.thumbnail.
@@ -3090,7 +3090,7 @@ export interface components {
             duplicates?: components["schemas"]["Duplicate"][];
             /** @description With find_duplicates: see SearchDuplicatesResponse.incomplete. */
             duplicates_incomplete?: boolean;
-            effect?: components["schemas"]["PutEffect"];
+            effect?: components["schemas"]["WriteEffect"];
             /** @description Absent or code 0 if the image is stored. */
             error?: components["schemas"]["Failure"];
             id: string;
@@ -3111,7 +3111,7 @@ export interface components {
          *     - "unspecified": The shard nodes' setting. Their default is I16.
          *     - "i16": 2 bytes per dimension, as scaled 16-bit integers.
          *     - "i8": 1 byte per dimension: the least memory, but a search reads more embeddings. If hundreds of images are nearly
-         *     equally near to a query, like frames of a film, it finds fewer of the very best than I16.
+         *     equally near to a query, like frames of a video, it finds fewer of the very best than I16.
          * @enum {string}
          */
         Quantization: "unspecified" | "i16" | "i8";
@@ -3242,7 +3242,7 @@ export interface components {
          * @description The values of `reason` in a `Failure`. Later versions may add more.
          * @enum {string}
          */
-        Reason: "INVALID_ARGUMENT" | "INVALID_EMBEDDING" | "INVALID_PICTURE" | "UNSUPPORTED_PICTURE" | "PICTURE_TOO_LARGE" | "COLLECTION_NOT_FOUND" | "COLLECTION_EXISTS" | "COLLECTION_DELETING" | "QUOTA_EXCEEDED" | "COLLECTION_IN_USE" | "ALIAS_NOT_FOUND" | "IMAGE_NOT_FOUND" | "IMAGE_CHANGED" | "CONDITION_NOT_MET" | "IMAGE_HAS_PICTURE" | "FIELD_NOT_FOUND" | "FIELD_EXISTS" | "FIELD_IN_USE" | "SCHEMA_CHANGED" | "MODEL_NOT_FOUND" | "MODEL_EXISTS" | "MODEL_IN_USE" | "MODEL_NOT_READY" | "UNUSABLE_MODEL" | "SUBSCRIPTION_NOT_FOUND" | "SUBSCRIPTION_EXISTS" | "JOB_NOT_FOUND" | "JOB_ENDED" | "VECTOR_SPACE_MISMATCH" | "NOT_CALIBRATED" | "NO_ENCODER" | "NOT_LEADER" | "UNKNOWN_GROUP" | "SLOTS_MOVED" | "GROUP_UNAVAILABLE" | "PARTIAL_ANSWER" | "NODE_UNREACHABLE" | "CLUSTER_FORMING" | "WORKER_KILLED" | "SHUTTING_DOWN" | "UNAUTHENTICATED" | "PERMISSION_DENIED" | "OVERLOADED" | "INDEX_BEHIND" | "DISK_FULL" | "MEMORY_FULL" | "MESSAGE_TOO_LARGE" | "BACKUP_EXPIRED" | "OUTCOME_UNKNOWN" | "DEADLINE_EXCEEDED" | "WRONG_CLUSTER" | "NODE_NOT_FOUND" | "TOO_FEW_NODES" | "NODE_IN_USE" | "NODE_REMOVED" | "ADDRESS_IN_USE" | "MEMBERS_CHANGED" | "DATA_LOSS" | "INTERNAL";
+        Reason: "INVALID_ARGUMENT" | "INVALID_EMBEDDING" | "INVALID_IMAGE" | "UNSUPPORTED_IMAGE" | "IMAGE_TOO_LARGE" | "COLLECTION_NOT_FOUND" | "COLLECTION_EXISTS" | "COLLECTION_DELETING" | "QUOTA_EXCEEDED" | "COLLECTION_IN_USE" | "ALIAS_NOT_FOUND" | "IMAGE_NOT_FOUND" | "IMAGE_CHANGED" | "CONDITION_NOT_MET" | "IMAGE_HAS_CONTENT" | "FIELD_NOT_FOUND" | "FIELD_EXISTS" | "FIELD_IN_USE" | "SCHEMA_CHANGED" | "MODEL_NOT_FOUND" | "MODEL_EXISTS" | "MODEL_IN_USE" | "MODEL_NOT_READY" | "UNUSABLE_MODEL" | "SUBSCRIPTION_NOT_FOUND" | "SUBSCRIPTION_EXISTS" | "JOB_NOT_FOUND" | "JOB_ENDED" | "VECTOR_SPACE_MISMATCH" | "NOT_CALIBRATED" | "NO_ENCODER" | "NOT_LEADER" | "UNKNOWN_GROUP" | "SLOTS_MOVED" | "GROUP_UNAVAILABLE" | "PARTIAL_RESULT" | "NODE_UNREACHABLE" | "CLUSTER_FORMING" | "WORKER_KILLED" | "SHUTTING_DOWN" | "UNAUTHENTICATED" | "PERMISSION_DENIED" | "OVERLOADED" | "INDEX_BEHIND" | "DISK_FULL" | "MEMORY_FULL" | "MESSAGE_TOO_LARGE" | "BACKUP_EXPIRED" | "OUTCOME_UNKNOWN" | "DEADLINE_EXCEEDED" | "WRONG_CLUSTER" | "NODE_NOT_FOUND" | "TOO_FEW_NODES" | "NODE_IN_USE" | "NODE_REMOVED" | "ADDRESS_IN_USE" | "MEMBERS_CHANGED" | "DATA_LOSS" | "INTERNAL";
         RecommendResponse: {
             /** @description Name of the field that was compared. */
             field: string;
@@ -3269,7 +3269,7 @@ export interface components {
             box?: components["schemas"]["BoundingBox"];
             differences: components["schemas"]["Difference"][];
             /**
-             * @description The image shows that it was made of the other picture: it has a caption or a border, or has lost colours, highlights or
+             * @description The image shows that it was made of the other picture: it has a caption or a border, or has lost colors, highlights or
              *     sharpness.
              */
             is_edited: boolean;
@@ -3400,7 +3400,7 @@ export interface components {
              * @description URL of the original pictures, for people: "<https://…/{id}",> where {id} stands for the image's id. May be empty.
              * @default
              */
-            picture_url?: string;
+            image_url?: string;
             /**
              * @description Unspecified: the shard nodes' setting.
              * @default unspecified
@@ -3546,7 +3546,7 @@ export interface components {
             timings?: components["schemas"]["SearchTimings"];
             /** @description The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest. */
             truncated: boolean;
-            /** @description Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it. */
+            /** @description Attributes that the filter needs and that no image has: they are probably misspelled. Only set if no image satisfies it. */
             unknown_attributes?: string[];
             /** @description Words of the query that the model does not know, and that the texts of no hit match. */
             unknown_words: string[];
@@ -3597,10 +3597,10 @@ export interface components {
          *     - "no_thumbnail": Put its picture again. Until then, only identical images are found as its duplicates.
          *     - "no_embedding": It lacks the field whose index names the candidates for duplicates.
          *     - "unusable": The field cannot be computed from what is stored. For duplicates: its thumbnail and that of a candidate cannot be compared.
-         *     - "needs_picture": The field needs more than a thumbnail: put its picture again.
+         *     - "needs_content": The field needs more than a thumbnail: put its picture again.
          * @enum {string}
          */
-        SkipReason: "unspecified" | "no_thumbnail" | "no_embedding" | "unusable" | "needs_picture";
+        SkipReason: "unspecified" | "no_thumbnail" | "no_embedding" | "unusable" | "needs_content";
         /** @description An image that a job cannot deal with. */
         SkippedImage: {
             id: string;
@@ -3687,7 +3687,7 @@ export interface components {
          *     - "typo": One letter is missing, added or wrong, or two are swapped.
          * @enum {string}
          */
-        TextFit: "unspecified" | "exact" | "prefix" | "typo";
+        TextMatchKind: "unspecified" | "exact" | "prefix" | "typo";
         /** @description A line of text in a picture. */
         TextLine: {
             box?: components["schemas"]["BoundingBox"];
@@ -3698,7 +3698,7 @@ export interface components {
             /** @description Name of the attribute or field; "id" for the image's id. */
             attribute: string;
             /** @description That of the word that fits least. */
-            fit: components["schemas"]["TextFit"];
+            fit: components["schemas"]["TextMatchKind"];
             /** @description As they are written there, each up to the next space or slash: at most 8. */
             words: string[];
         };
@@ -3707,7 +3707,7 @@ export interface components {
         };
         UpdateAttributesResponse: {
             /** @description In the order of the request. Each has the effect REPLACED or UNCHANGED, or an error. */
-            results: components["schemas"]["PutResult"][];
+            results: components["schemas"]["WriteResult"][];
             session_token?: string;
         };
         /** @description A named set of images. */
@@ -3768,7 +3768,7 @@ export interface components {
              * @description URL of the original pictures, for people: "<https://…/{id}",> where {id} stands for the image's id. May be empty.
              * @default
              */
-            picture_url?: string;
+            image_url?: string;
             /**
              * @description Unspecified: the shard nodes' setting.
              * @default unspecified
@@ -4379,10 +4379,10 @@ export interface operations {
                      */
                     keep_gps?: boolean;
                     /**
-                     * @description See Collection.picture_url. At most 1024 bytes, beginning with http:// or <https://.>
+                     * @description See Collection.image_url. At most 1024 bytes, beginning with http:// or <https://.>
                      * @default
                      */
-                    picture_url?: string;
+                    image_url?: string;
                     /**
                      * @description Cannot be changed later.
                      * @default unspecified
@@ -4499,8 +4499,8 @@ export interface operations {
                      * @default false
                      */
                     keep_gps?: boolean;
-                    /** @description See CreateCollectionRequest.picture_url. Absent: unchanged. */
-                    picture_url?: string;
+                    /** @description See CreateCollectionRequest.image_url. Absent: unchanged. */
+                    image_url?: string;
                     /**
                      * Format: double
                      * @description See Collection.target_recall. The indexes follow within seconds for each million images. Absent: unchanged.
@@ -4816,7 +4816,7 @@ export interface operations {
                 "application/json": {
                     /**
                      * @description Also delete if the filter negates a condition on an attribute that no image has. Otherwise this is an error:
-                     *     "colour != 'red'" holds for all images if the attribute's name is misspelt.
+                     *     "color != 'red'" holds for all images if the attribute's name is misspelled.
                      * @default false
                      */
                     allow_unknown_attributes?: boolean;
@@ -5228,7 +5228,7 @@ export interface operations {
                      */
                     ids?: string[];
                     /** @default false */
-                    include_carry_over?: boolean;
+                    include_rename_token?: boolean;
                     /** @default false */
                     include_embeddings?: boolean;
                     /** @default false */
@@ -5300,7 +5300,7 @@ export interface operations {
             };
         };
     };
-    PutImages: {
+    UpsertImages: {
         parameters: {
             query?: never;
             header?: {
@@ -5326,7 +5326,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["PutImagesResponse"];
+                    "application/json": components["schemas"]["UpsertImagesResponse"];
                 };
             };
             /** @description Why not. */
@@ -5378,7 +5378,7 @@ export interface operations {
             };
         };
     };
-    PutImage: {
+    UpsertImage: {
         parameters: {
             query?: never;
             header?: {
@@ -5409,7 +5409,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["PutImageResponse"];
+                    "application/json": components["schemas"]["UpsertImageResponse"];
                 };
             };
             /** @description Why not. */
@@ -5483,7 +5483,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["PutImageResponse"];
+                    "application/json": components["schemas"]["UpsertImageResponse"];
                 };
             };
             /** @description Why not. */
@@ -6126,7 +6126,7 @@ export interface operations {
                      */
                     min_score?: number;
                     /**
-                     * @description What to look for: one of these four, or none if the filter alone decides. See Query. Colours among the words are a condition.
+                     * @description What to look for: one of these four, or none if the filter alone decides. See Query. Colors among the words are a condition.
                      * @default
                      */
                     picture?: string;

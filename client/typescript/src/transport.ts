@@ -1,7 +1,7 @@
 import createClient, { type Client } from "openapi-fetch";
 import { clientError, errorOf, invalid, isTemporary, OmmaError } from "./error.js";
 import type { paths } from "./openapi.js";
-import type { PutResult } from "./types.js";
+import type { WriteResult } from "./types.js";
 
 export interface ClientOptions {
   /** An API key or a JWT, or a function that gives the current one. */
@@ -107,7 +107,7 @@ export class Transport {
           retryAfter: 1000 * Number(response.headers.get("Retry-After")),
         };
       }
-      const results: PutResult[] = init.method === "POST" && BATCH.test(url) ? JSON.parse(await body.text()).results : [];
+      const results: WriteResult[] = init.method === "POST" && BATCH.test(url) ? JSON.parse(await body.text()).results : [];
       const failure = results.find((result) => isTemporary(result.error))?.error;
       const answer = new Response(body, response);
       return failure ? { answer, error: new OmmaError(failure) } : { answer };

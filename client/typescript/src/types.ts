@@ -34,4 +34,4 @@ export type EventQuery = Pick<
 export type Image = Schemas["Image"];
 export type Hit = Schemas["Hit"];
 export type Job = Schemas["Job"];
-export type PutResult = Schemas["PutResult"];
+export type WriteResult = Schemas["WriteResult"];

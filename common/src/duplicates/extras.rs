@@ -9,7 +9,7 @@ const STRING_ATTRIBUTES: [&str; 4] = ["title", "caption", "camera", "exposure"];
 const UNCOMPARED_CONTENT: [&str; 6] = [
     "animation",
     "document",
-    "film",
+    "video",
     "attachments",
     "transparency",
     "high_depth",
@@ -117,7 +117,7 @@ mod tests {
     fn only_what_the_kept_file_lacks_is_extra() {
         let attributes = |values: Value| from_json(values.as_object().unwrap());
         let kept = attributes(json!({
-            "taken": "2020-01-01T10:00:00.5Z", "keywords": ["a", "b"], "rating": 3, "traits": ["film"],
+            "taken": "2020-01-01T10:00:00.5Z", "keywords": ["a", "b"], "rating": 3, "traits": ["video"],
             "evidence.sidecar_notes": ["caption=1"],
         }));
 
@@ -140,8 +140,8 @@ mod tests {
                 &["caption", "people"],
             ),
             (
-                json!({ "keywords": ["c"], "rating": 5, "caption": "x", "traits": ["film"] }),
-                &["caption", "film", "keywords", "rating"],
+                json!({ "keywords": ["c"], "rating": 5, "caption": "x", "traits": ["video"] }),
+                &["caption", "video", "keywords", "rating"],
             ),
         ] {
             assert_eq!(extras(File(&attributes(copy)), File(&kept), false), expected);

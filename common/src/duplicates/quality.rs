@@ -98,7 +98,7 @@ impl FileQuality {
         if self.pixels > other.pixels && self.detail.is_source_of(&other.detail, scale) {
             Some(KeepReason::MorePixels)
         } else if self.pixels < other.pixels && other.detail.is_upscaled_from(&self.detail, 1.0 / scale) {
-            Some(KeepReason::NotEnlarged)
+            Some(KeepReason::NotUpscaled)
         } else {
             None
         }

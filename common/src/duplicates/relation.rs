@@ -15,7 +15,7 @@ pub fn identical() -> Relation {
 pub fn is_copy(kind: DuplicateKind) -> bool {
     matches!(
         kind,
-        DuplicateKind::Identical | DuplicateKind::SamePicture | DuplicateKind::PartOf
+        DuplicateKind::Identical | DuplicateKind::SameImage | DuplicateKind::PartOf
     )
 }
 
@@ -31,7 +31,7 @@ pub fn is_plain(relation: &Relation) -> bool {
     let is_unchanged = relation
         .differences()
         .all(|difference| difference == Difference::Sharpness);
-    matches!(relation.kind(), DuplicateKind::Identical | DuplicateKind::SamePicture)
+    matches!(relation.kind(), DuplicateKind::Identical | DuplicateKind::SameImage)
         && is_in_place
         && is_unchanged
         && !(relation.is_edited || relation.other_is_edited)
@@ -45,7 +45,7 @@ pub fn is_close(relation: &Relation) -> bool {
     };
     let moved = ((a + c) / 2.0 + e - 0.5).hypot((b + d) / 2.0 + f - 0.5);
     let is_same_view = (0.5..=2.0).contains(&(a * d - b * c)) && moved < 0.25;
-    is_copy(relation.kind()) || (relation.kind() == DuplicateKind::AnotherShot && is_same_view)
+    is_copy(relation.kind()) || (relation.kind() == DuplicateKind::SimilarShot && is_same_view)
 }
 
 /// The same relation, seen from the other picture.
@@ -96,12 +96,12 @@ mod tests {
         assert!(
             is_close(&part)
                 && !is_close(&Relation {
-                    kind: DuplicateKind::AnotherShot.into(),
+                    kind: DuplicateKind::SimilarShot.into(),
                     ..part
                 })
         );
         assert!(is_close(&Relation {
-            kind: DuplicateKind::AnotherShot.into(),
+            kind: DuplicateKind::SimilarShot.into(),
             ..identical()
         }));
         assert_eq!(inverse([1.0, 2.0, 2.0, 4.0, 0.0, 0.0]), None);

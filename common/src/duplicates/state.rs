@@ -37,7 +37,7 @@ pub fn is_finding(attribute: &str) -> bool {
     attribute.starts_with("omma.duplicates.") && attribute != HIDDEN
 }
 
-/// A kind as an attribute has it, such as `same_picture`.
+/// A kind as an attribute has it, such as `same_image`.
 pub fn name_of(kind: DuplicateKind) -> String {
     kind.as_str_name().trim_start_matches("DUPLICATE_KIND_").to_lowercase()
 }
@@ -53,7 +53,7 @@ pub fn to_value(state: &DuplicateState) -> Bytes {
     let is_hidden = state.decision() == Decision::Hidden;
     let mut add = |name: &str, value: Option<_>| attributes.extend(value.map(|value| (name.to_owned(), value)));
     add(HIDDEN, is_hidden.then(|| boolean(true)));
-    add(STAND_IN, is_hidden.then(|| integer(state.stand_in)));
+    add(STAND_IN, is_hidden.then(|| integer(state.kept_copy)));
     if let Some(membership) = &state.membership {
         let kind = membership.relation.as_ref().map(|own| {
             if membership.is_twin {
@@ -101,7 +101,7 @@ pub fn changed(mut state: DuplicateState, change: &DuplicateChange) -> Duplicate
         .decision
         .filter(|_| state.membership.is_some() || change.decision() == Decision::Unspecified)
     {
-        (state.decision, state.stand_in) = (decision, change.stand_in);
+        (state.decision, state.kept_copy) = (decision, change.kept_copy);
     }
     if !change.separation.is_empty() {
         state.membership.take_if(|membership| membership.relation.is_some());
@@ -117,7 +117,7 @@ pub fn changed(mut state: DuplicateState, change: &DuplicateChange) -> Duplicate
         state.set_decision(Decision::Unspecified);
     }
     if state.decision() != Decision::Hidden {
-        state.stand_in = 0;
+        state.kept_copy = 0;
     }
     state
 }
@@ -145,7 +145,7 @@ mod tests {
     fn hide() -> DuplicateChange {
         DuplicateChange {
             decision: Some(Decision::Hidden.into()),
-            stand_in: 9,
+            kept_copy: 9,
             ..Default::default()
         }
     }

@@ -6,7 +6,7 @@ use super::{Attributes, TAKEN};
 
 /// Where `taken` is from, if it is not the time of taking on the photographer's clock: one of the three below.
 pub const SOURCE: &str = "taken_source";
-/// The time of taking, but in UTC, as films and Google Takeout have it.
+/// The time of taking, but in UTC, as videos and Google Takeout have it.
 pub const UTC: &str = "utc";
 /// The time at which the file was created, or the photo was scanned.
 pub const CREATED: &str = "created";

@@ -5,8 +5,8 @@
 //! use omma_proto::attributes;
 //!
 //! let cheap = filter::less_than("price", attributes::integer(10));
-//! let wanted = filter::all_of([filter::equals("colour", attributes::string("red")), cheap]);
-//! assert_eq!(filter::parse("colour = 'red' and price < 10").unwrap(), wanted);
+//! let wanted = filter::all_of([filter::equals("color", attributes::string("red")), cheap]);
+//! assert_eq!(filter::parse("color = 'red' and price < 10").unwrap(), wanted);
 //! ```
 //!
 //! [`Filter`] says which values compare with each other.

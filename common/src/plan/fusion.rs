@@ -7,8 +7,8 @@ use omma_proto::v1::BoundingBox;
 /// Among an image's many regions, one is often alike by chance: a piece of floor, of cloth, of sky. So only this share counts
 /// of what a region scores above unrelated images. docs/guides/region-search.md has the measurement.
 const REGION_SHARE: f32 = 0.7;
-/// Factor for the scores of images that the boost does not find. Measured with names and colours of clothes: 0.3 to 0.6 are
-/// equally good. With higher values, more of the wanted things in other colours come before other things in this colour.
+/// Factor for the scores of images that the boost does not find. Measured with names and colors of clothes: 0.3 to 0.6 are
+/// equally good. With higher values, more of the wanted things in other colors come before other things in this color.
 const UNBOOSTED_FACTOR: f32 = 0.6;
 /// An image whose texts match counts as hardly worse than unrelated, whatever it shows. This share of the rest keeps the order.
 const SHARE_BELOW_BASELINE: f32 = 0.05;

@@ -13,8 +13,8 @@ pub const ATTRIBUTES: FieldId = 1;
 pub const FILE: FieldId = 2;
 /// A small JPEG of the picture.
 pub const THUMBNAIL: FieldId = 3;
-/// The names of the colours in the middle of the picture.
-pub const COLOURS: FieldId = 4;
+/// The names of the colors in the middle of the picture.
+pub const COLORS: FieldId = 4;
 /// The image's group of duplicates, and what was decided: see [`crate::duplicates::state`].
 pub const DUPLICATES: FieldId = 5;
 /// The copies that a job has found.
@@ -26,15 +26,15 @@ pub const LAST_RESERVED: FieldId = 15;
 pub const PREFIX: &str = "omma.";
 /// The name of [`ATTRIBUTES`].
 pub const ATTRIBUTES_NAME: &str = "omma.attributes";
-/// The name of [`COLOURS`].
-pub const COLOURS_NAME: &str = "omma.colours";
+/// The name of [`COLORS`].
+pub const COLORS_NAME: &str = "omma.colors";
 
 /// Each with its source, after which it is named.
 const ALL: [(FieldId, &str, FieldKind, Origin); 6] = [
     (ATTRIBUTES, "attributes", FieldKind::Attributes, Origin::Caller),
-    (FILE, "file", FieldKind::Attributes, Origin::Picture),
-    (THUMBNAIL, "thumbnail", FieldKind::Bytes, Origin::Picture),
-    (COLOURS, "colours", FieldKind::Keywords, Origin::Picture),
+    (FILE, "file", FieldKind::Attributes, Origin::Content),
+    (THUMBNAIL, "thumbnail", FieldKind::Bytes, Origin::Content),
+    (COLORS, "colors", FieldKind::Keywords, Origin::Content),
     (DUPLICATES, "duplicates", FieldKind::Attributes, Origin::Annotation),
     (MATCHES, "matches", FieldKind::Attributes, Origin::Annotation),
 ];

@@ -167,17 +167,17 @@ impl<'a> FieldView<'a> {
             None if self.has_embeddings() && !self.has_model() => Origin::Caller,
             // After a restore without models.
             None if self.is_text() && self.model.is_empty() => Origin::Caller,
-            None => Origin::Picture,
+            None => Origin::Content,
         }
     }
 
     /// Whether the cluster computes its values from pictures.
-    pub fn needs_pictures(self) -> bool {
-        self.origin() == Origin::Picture
+    pub fn needs_content(self) -> bool {
+        self.origin() == Origin::Content
     }
 
     /// Whether the cluster computes its values, so that a job can backfill them.
     pub fn is_computed(self) -> bool {
-        matches!(self.origin(), Origin::Picture | Origin::Input)
+        matches!(self.origin(), Origin::Content | Origin::Input)
     }
 }

@@ -1,7 +1,7 @@
 //! Turns the values that shard groups return into what callers see.
 
 use bytes::Bytes;
-use omma_proto::internal::v1::{CarryOver, GroupImage, PutRecord};
+use omma_proto::internal::v1::{GroupImage, RenameToken, UpsertRecord};
 use omma_proto::v1::{Collection, Embedding, Image, NewImage};
 use prost::Message;
 use prost_types::Timestamp;
@@ -23,8 +23,8 @@ pub struct Parts {
     pub embeddings: bool,
     /// See `Image.thumbnail`.
     pub thumbnail: bool,
-    /// See `Image.carry_over`.
-    pub carry_over: bool,
+    /// See `Image.rename_token`.
+    pub rename_token: bool,
 }
 
 impl Parts {
@@ -35,7 +35,7 @@ impl Parts {
                 || field.attribute_names().next().is_some()
                 || (self.embeddings && field.is_vector())
                 || (self.thumbnail && field.id == THUMBNAIL)
-                || (self.carry_over && is_carried_over(*field))
+                || (self.rename_token && is_carried_over(*field))
         };
         schema.all().filter(is_needed).map(|field| field.id).collect()
     }
@@ -48,7 +48,7 @@ impl Parts {
             content_digest,
             create_micros,
             etag,
-            needs_picture,
+            needs_content,
             values,
         } = image;
         let (attributes, file_attributes) = values::own_and_file(&values);
@@ -61,14 +61,14 @@ impl Parts {
             ))
         };
         let mut carried = values.clone();
-        carried.retain(|id, _| self.carry_over && schema.get(*id).is_some_and(is_carried_over));
-        if self.carry_over {
+        carried.retain(|id, _| self.rename_token && schema.get(*id).is_some_and(is_carried_over));
+        if self.rename_token {
             let supplied = FileValue::from_values(&values).supplied_for_rename();
             if !supplied.is_empty() {
                 carried.insert(FILE, values::of_attributes(supplied, Bytes::new()));
             }
         }
-        let carry_over = CarryOver {
+        let rename_token = RenameToken {
             collection_uid: collection.uid,
             content_digest: content_digest.clone(),
             values: carried,
@@ -92,20 +92,20 @@ impl Parts {
                 .get(&THUMBNAIL)
                 .map(|thumbnail| thumbnail.to_vec())
                 .unwrap_or_default(),
-            carry_over: if carry_over.values.is_empty() {
+            rename_token: if rename_token.values.is_empty() {
                 Vec::new()
             } else {
-                carry_over.encode_to_vec()
+                rename_token.encode_to_vec()
             },
             content_digest: content_digest.to_vec(),
             create_time: Some(timestamp(create_micros)),
             etag,
-            needs_picture,
+            needs_content,
         }
     }
 }
 
-/// Returns whether `Image.carry_over` has the whole value of the field. It never has the attributes, which each put sends, and
+/// Returns whether `Image.rename_token` has the whole value of the field. It never has the attributes, which each put sends, and
 /// only the supplied part of the file attributes.
 pub fn is_carried_over(field: FieldView) -> bool {
     field.id != ATTRIBUTES && passes_on(field.origin(), Fate::Renamed)
@@ -140,12 +140,12 @@ pub fn micros(time: Timestamp) -> i64 {
 }
 
 /// As much of an image's record as it takes to recognise a retry, and to answer it.
-pub fn outline(image: &NewImage, intent: &[u8]) -> PutRecord {
+pub fn outline(image: &NewImage, intent: &[u8]) -> UpsertRecord {
     let expected_etag = (image.if_absent || !image.if_match.is_empty()).then(String::new);
-    PutRecord {
+    UpsertRecord {
         id: image.id.clone(),
         intent: intent.to_vec().into(),
         expected_etag,
-        ..PutRecord::default()
+        ..UpsertRecord::default()
     }
 }

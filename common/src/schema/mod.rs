@@ -146,7 +146,7 @@ pub fn differences(actual: &Collection, wanted: &Collection) -> Vec<String> {
             quantization: _,
             without_thumbnails,
             keep_gps,
-            picture_url,
+            image_url,
             expiry_attribute,
             embedding_field,
             fields: _,
@@ -191,7 +191,7 @@ pub fn differences(actual: &Collection, wanted: &Collection) -> Vec<String> {
             ("quantization", collection.quantization().as_str_name().to_owned()),
             ("without_thumbnails", without_thumbnails.to_string()),
             ("keep_gps", keep_gps.to_string()),
-            ("picture_url", format!("{picture_url:?}")),
+            ("image_url", format!("{image_url:?}")),
             ("text_attributes", format!("{text_attributes:?}")),
             ("expiry_attribute", format!("{expiry_attribute:?}")),
         ]

@@ -74,7 +74,7 @@ pub fn follows_from_thumbnail(field: &StoredField) -> bool {
 pub fn is_sent(field: &StoredField, content_digest: &[u8]) -> bool {
     match field.origin() {
         Origin::Caller => true,
-        Origin::Picture => content_digest.is_empty() && has_embeddings(field),
+        Origin::Content => content_digest.is_empty() && has_embeddings(field),
         Origin::Input | Origin::Annotation | Origin::Unspecified => false,
     }
 }

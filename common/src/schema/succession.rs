@@ -1,8 +1,8 @@
 //! What an image passes on to the one that takes its place. Applying a write, comparing it with subscriptions, and renaming all
 //! follow [`passes_on`]. File attributes are partly extracted and partly supplied: see [`super::file_value`].
 
-use omma_proto::internal::v1::{Origin, PutMode, PutRecord, StoredRecord, StoredSchema};
-use omma_proto::v1::PutEffect;
+use omma_proto::internal::v1::{Origin, StoredRecord, StoredSchema, UpsertMode, UpsertRecord};
+use omma_proto::v1::WriteEffect;
 
 use super::built_in::THUMBNAIL;
 use super::stored::{has_embeddings, is_sent};
@@ -55,11 +55,11 @@ pub struct Successor {
     /// It is the same document, in which at most some values change.
     pub is_same_document: bool,
     /// `UNCHANGED` if it only gains values that the cluster has computed.
-    pub effect: PutEffect,
+    pub effect: WriteEffect,
 }
 
 /// The image that a write makes of the `old` one. `None` if it is an update, and there is no image.
-pub fn successor(schema: &StoredSchema, old: Option<Predecessor>, write: &PutRecord) -> Option<Successor> {
+pub fn successor(schema: &StoredSchema, old: Option<Predecessor>, write: &UpsertRecord) -> Option<Successor> {
     let given = |id: &FieldId| write.values.get(id).filter(|value| !value.is_empty());
     let only_given = || {
         schema
@@ -72,11 +72,11 @@ pub fn successor(schema: &StoredSchema, old: Option<Predecessor>, write: &PutRec
         let created = Successor {
             values: only_given(),
             is_same_document: false,
-            effect: PutEffect::Created,
+            effect: WriteEffect::Created,
         };
-        return (write.mode() != PutMode::Update).then_some(created);
+        return (write.mode() != UpsertMode::Update).then_some(created);
     };
-    if write.mode() == PutMode::Restore {
+    if write.mode() == UpsertMode::Restore {
         let values = only_given();
         let has_same_time = [0, old.record.create_micros].contains(&write.create_micros);
         let is_same = has_same_time && write.content_digest == old.record.content_digest && values == *old.values;
@@ -110,8 +110,8 @@ pub fn successor(schema: &StoredSchema, old: Option<Predecessor>, write: &PutRec
 }
 
 /// The fields whose `old` values a write ends without naming them, and which no job will compute from the `new` ones.
-pub fn dropped(schema: &StoredSchema, old: &Values, write: &PutRecord, new: &Values) -> Vec<FieldId> {
-    let is_lost = |origin| origin == Origin::Caller || (origin == Origin::Picture && !new.contains_key(&THUMBNAIL));
+pub fn dropped(schema: &StoredSchema, old: &Values, write: &UpsertRecord, new: &Values) -> Vec<FieldId> {
+    let is_lost = |origin| origin == Origin::Caller || (origin == Origin::Content && !new.contains_key(&THUMBNAIL));
     let ended = old
         .keys()
         .filter(|id| !new.contains_key(id) && !write.values.contains_key(id));
@@ -121,18 +121,18 @@ pub fn dropped(schema: &StoredSchema, old: &Values, write: &PutRecord, new: &Val
         .collect()
 }
 
-fn effect(is_unchanged: bool) -> PutEffect {
+fn effect(is_unchanged: bool) -> WriteEffect {
     if is_unchanged {
-        PutEffect::Unchanged
+        WriteEffect::Unchanged
     } else {
-        PutEffect::Replaced
+        WriteEffect::Updated
     }
 }
 
-fn fate(schema: &StoredSchema, old: Predecessor, write: &PutRecord) -> Fate {
+fn fate(schema: &StoredSchema, old: Predecessor, write: &UpsertRecord) -> Fate {
     let had_picture = !old.record.content_digest.is_empty();
-    let has_picture = !write.content_digest.is_empty();
-    let is_update = write.mode() == PutMode::Update;
+    let has_content = !write.content_digest.is_empty();
+    let is_update = write.mode() == UpsertMode::Update;
     let changes = |id: &FieldId| {
         old.values
             .get(id)
@@ -140,7 +140,7 @@ fn fate(schema: &StoredSchema, old: Predecessor, write: &PutRecord) -> Fate {
     };
     let drops = |id: &FieldId| !is_update && old.values.contains_key(id) && !write.values.contains_key(id);
     let fields = || schema.fields.iter();
-    if !had_picture && !has_picture {
+    if !had_picture && !has_content {
         let mut sent = fields().filter(|(_, field)| has_embeddings(field) && is_sent(field, &[]));
         return match sent.any(|(id, _)| changes(id) || drops(id)) {
             false => Fate::Stays,
@@ -148,18 +148,18 @@ fn fate(schema: &StoredSchema, old: Predecessor, write: &PutRecord) -> Fate {
             true => Fate::Ends,
         };
     }
-    let mut computed = fields().filter(|(_, field)| field.origin() == Origin::Picture);
+    let mut computed = fields().filter(|(_, field)| field.origin() == Origin::Content);
     match write.mode() {
-        PutMode::Update => Fate::Stays,
+        UpsertMode::Update => Fate::Stays,
         _ if !had_picture => Fate::Pictured,
         _ if write.content_digest != old.record.content_digest => Fate::Ends,
-        PutMode::Reencode if computed.any(|(id, _)| changes(id)) => Fate::Reencoded,
+        UpsertMode::Reencode if computed.any(|(id, _)| changes(id)) => Fate::Reencoded,
         _ => Fate::Stays,
     }
 }
 
 /// Whether a write of an image that stays has nothing new but computed values.
-fn says_the_same(schema: &StoredSchema, old: Predecessor, write: &PutRecord) -> bool {
+fn says_the_same(schema: &StoredSchema, old: Predecessor, write: &UpsertRecord) -> bool {
     write.values.iter().all(|(id, new)| {
         let Some(field) = schema.fields.get(id) else {
             return true;

@@ -77,7 +77,7 @@ fn the_kind_decides_how_a_field_is_searched() {
         those(|f| f.has_embeddings()),
         those(|f| f.dimension() == 4 && !f.space_id().is_empty())
     );
-    assert_eq!(those(|f| f.is_scalar()), "omma.colours number keywords");
+    assert_eq!(those(|f| f.is_scalar()), "omma.colors number keywords");
     assert_eq!(those(|f| f.is_regions()), "regions supplied-regions");
     assert_eq!(those(|f| f.has_parts()), "regions supplied-regions");
 }
@@ -87,13 +87,13 @@ fn the_source_decides_where_values_come_from() {
     let from = |origin| those(|f| f.origin() == origin);
     assert_eq!(from(Origin::Caller), "omma.attributes supplied supplied-regions");
     assert_eq!(
-        from(Origin::Picture),
-        "omma.file omma.thumbnail omma.colours model regions slow number keywords"
+        from(Origin::Content),
+        "omma.file omma.thumbnail omma.colors model regions slow number keywords"
     );
     assert_eq!(from(Origin::Input), "projection supplied-projection slow-projection");
     assert_eq!(from(Origin::Annotation), "omma.duplicates omma.matches");
-    assert_eq!(those(|f| f.needs_pictures()), from(Origin::Picture));
-    assert_eq!(those(|f| f.is_computed() && !f.needs_pictures()), from(Origin::Input));
+    assert_eq!(those(|f| f.needs_content()), from(Origin::Content));
+    assert_eq!(those(|f| f.is_computed() && !f.needs_content()), from(Origin::Input));
     assert_eq!(those(|f| f.has_model()), "model regions slow");
     assert_eq!(those(|f| f.follows_writes()), "slow slow-projection");
 }
@@ -160,13 +160,13 @@ fn replicas_know_names_of_scalars_and_inputs_of_projections() {
     let stored = stored::of(&header(&collection, 30));
     assert_eq!(
         those(|f| stored.fields[&f.id].name == f.name),
-        "omma.colours number keywords"
+        "omma.colors number keywords"
     );
     assert_eq!(
         those(|f| stored.fields[&f.id].input_id == collection.fields[0].id),
         "projection"
     );
-    let filterable = "omma.attributes omma.file omma.colours omma.duplicates omma.matches number keywords";
+    let filterable = "omma.attributes omma.file omma.colors omma.duplicates omma.matches number keywords";
     assert_eq!(those(|f| stored::filterable(&stored).any(|id| id == f.id)), filterable);
     let sent = |digest: &[u8]| those(|f| stored::is_sent(&stored.fields[&f.id], digest));
     assert_eq!(sent(b"a picture"), "omma.attributes supplied supplied-regions");

@@ -55,7 +55,7 @@ pub fn updated(old: Predecessor, update: &AttributeUpdate, limits: AttributeLimi
     new.insert(ATTRIBUTES, values::of_attributes(own, Bytes::new()));
     if !update.file_attributes.is_empty() {
         if old.record.content_digest.is_empty() {
-            return Err(RecordProblem::NoPicture);
+            return Err(RecordProblem::NoContent);
         }
         let mut file = FileValue::from_values(old.values);
         file.merge(update.file_attributes.clone());

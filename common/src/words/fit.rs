@@ -1,7 +1,7 @@
 //! Compares a word of a query with one of a text.
 
 use omma_proto::internal::v1::Word;
-use omma_proto::v1::TextFit;
+use omma_proto::v1::TextMatchKind;
 
 use super::is_unspaced;
 
@@ -11,17 +11,17 @@ const LEAST_OF_PREFIX: usize = 3;
 const LEAST_OF_TYPO: usize = 4;
 
 /// How well `written` fits the word of a query, if at all.
-pub fn fit(asked: &Word, written: &str) -> Option<TextFit> {
+pub fn fit(asked: &Word, written: &str) -> Option<TextMatchKind> {
     match asked.text.as_str() {
-        text if text == written || asked.compounds.iter().any(|own| own == written) => Some(TextFit::Exact),
+        text if text == written || asked.compounds.iter().any(|own| own == written) => Some(TextMatchKind::Exact),
         text if (is_prefix(asked) && written.starts_with(text)) || singular(asked) == Some(written) => {
-            Some(TextFit::Prefix)
+            Some(TextMatchKind::Prefix)
         }
-        text => (may_be_mistyped(asked) && is_one_error(text, written)).then_some(TextFit::Typo),
+        text => (may_be_mistyped(asked) && is_one_error(text, written)).then_some(TextMatchKind::Typo),
     }
 }
 
-/// Lets neighbours among the words of a query also match as one word. OCR often misses a space, and many names of files have none.
+/// Lets neighbors among the words of a query also match as one word. OCR often misses a space, and many names of files have none.
 pub fn add_compounds(words: &mut [Word]) {
     for second in 1..words.len() {
         let pair = &mut words[second - 1..=second];
@@ -84,13 +84,13 @@ mod tests {
             text: text.to_owned(),
             ..Word::default()
         };
-        assert_eq!(fit(&word("felix"), "felix"), Some(TextFit::Exact));
+        assert_eq!(fit(&word("felix"), "felix"), Some(TextMatchKind::Exact));
         for longer in ["felixs", "felixstowe"] {
-            assert_eq!(fit(&word("felix"), longer), Some(TextFit::Prefix));
+            assert_eq!(fit(&word("felix"), longer), Some(TextMatchKind::Prefix));
         }
-        assert_eq!(fit(&word("dogs"), "dog"), Some(TextFit::Prefix));
+        assert_eq!(fit(&word("dogs"), "dog"), Some(TextMatchKind::Prefix));
         for wrong in ["elix", "feli", "felxi", "eflix", "helix", "fellix", "felıx", "afelix"] {
-            assert_eq!(fit(&word("felix"), wrong), Some(TextFit::Typo), "{wrong}");
+            assert_eq!(fit(&word("felix"), wrong), Some(TextMatchKind::Typo), "{wrong}");
             assert_eq!(
                 fit(
                     &Word {

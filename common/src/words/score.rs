@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 
 use omma_proto::internal::v1::{Word, Words};
 use omma_proto::v1::attribute_value::Kind;
-use omma_proto::v1::{AttributeValue, TextFit, TextMatch};
+use omma_proto::v1::{AttributeValue, TextMatch, TextMatchKind};
 
 use super::{FOLDER, ID, fit, integer, is_unspaced, strings, written};
 use crate::file_attributes::Attributes;
@@ -47,16 +47,16 @@ fn weight(word: &Word) -> u32 {
 }
 
 /// What a match of one word brings. `is_casual`: it is in a path, or in a long text.
-pub fn points(word: &Word, fit: TextFit, is_casual: bool) -> u32 {
+pub fn points(word: &Word, fit: TextMatchKind, is_casual: bool) -> u32 {
     let share = match (fit, word.is_common, is_casual) {
-        (TextFit::Exact, _, false) => FULL,
-        (TextFit::Exact, false, true) => 19,
-        (TextFit::Exact, true, true) => 13,
-        (TextFit::Prefix, false, _) => 16,
-        (TextFit::Prefix, true, false) => 11,
-        (TextFit::Prefix, true, true) => 8,
-        (TextFit::Typo, ..) => 14,
-        (TextFit::Unspecified, ..) => 0,
+        (TextMatchKind::Exact, _, false) => FULL,
+        (TextMatchKind::Exact, false, true) => 19,
+        (TextMatchKind::Exact, true, true) => 13,
+        (TextMatchKind::Prefix, false, _) => 16,
+        (TextMatchKind::Prefix, true, false) => 11,
+        (TextMatchKind::Prefix, true, true) => 8,
+        (TextMatchKind::Typo, ..) => 14,
+        (TextMatchKind::Unspecified, ..) => 0,
     };
     share * weight(word)
 }
@@ -73,10 +73,11 @@ pub fn of_points(points: u32, most: u32) -> Option<f32> {
 }
 
 /// For each of the `words`, its best fit in a value, and the part that has it. Of equal parts, that with the most of the words wins.
-fn best_parts<'a>(words: &'a [Word], value: &'a AttributeValue) -> Vec<Option<(TextFit, &'a str)>> {
+fn best_parts<'a>(words: &'a [Word], value: &'a AttributeValue) -> Vec<Option<(TextMatchKind, &'a str)>> {
     if let Some(Kind::IntegerValue(own)) = value.kind {
-        let equal =
-            |asked: &'a Word| (integer(&asked.text) == Some(own)).then_some((TextFit::Exact, asked.text.as_str()));
+        let equal = |asked: &'a Word| {
+            (integer(&asked.text) == Some(own)).then_some((TextMatchKind::Exact, asked.text.as_str()))
+        };
         return words.iter().map(equal).collect();
     }
     let mut best = vec![None; words.len()];
@@ -122,7 +123,7 @@ pub fn of_image(query: &Words, id: &str, attributes: &Attributes) -> Option<(f32
         for ((asked, best), found) in query.words.iter().zip(&mut best).zip(best_parts(&query.words, value)) {
             let Some((fit, part)) = found else { continue };
             *best = points(asked, fit, is_casual).max(*best);
-            own.fit = own.fit.max(fit.into());
+            own.kind = own.kind.max(fit.into());
             let part = part[..part.floor_char_boundary(MOST_SHOWN.1)].to_owned();
             if !own.words.contains(&part) && own.words.len() < MOST_SHOWN.0 {
                 own.words.push(part);
@@ -188,7 +189,7 @@ mod tests {
         }));
         assert_eq!(
             best_parts(&words, &string("11.20 47.11")),
-            [Some((TextFit::Exact, "47.11")); 3]
+            [Some((TextMatchKind::Exact, "47.11")); 3]
         );
     }
 }

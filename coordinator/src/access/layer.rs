@@ -82,7 +82,7 @@ impl AdmissionLayer {
         let caller = self.authenticate(request)?;
         let address = request.extensions().get::<ConnectInfo>().map(|info| info.address);
         let client = ClientId::of(&caller, address);
-        let count = |refusal: &ApiError| count_request(caller.tenant.as_deref(), refusal.reason.name());
+        let count = |rejection: &ApiError| count_request(caller.tenant.as_deref(), rejection.reason.name());
         let permit = Arc::new(self.limits.admit(client).await.inspect_err(count)?);
         let memory = RequestMemory::new(&self.limits, client);
         request.extensions_mut().insert(Admitted {

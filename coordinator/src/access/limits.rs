@@ -11,7 +11,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 
 use super::caller::ClientId;
-use super::refusals::{RefusalCost, RefusalThrottle};
+use super::rejections::{RejectionCost, RejectionThrottle};
 use super::turns::Turns;
 use crate::config::Limits;
 use crate::metrics::REFUSED;
@@ -20,7 +20,7 @@ use crate::metrics::REFUSED;
 pub(super) const MIN_COUNTED_BYTES: usize = 16 << 10;
 /// Fields of a client's decoded reads, and of its other requests. A larger request runs alone.
 const FIELDS_AT_ONCE: u32 = 1 << 17;
-/// Calls that wait for their refusal. Further ones are refused at once, because each takes memory.
+/// Calls that wait for their rejection. Further ones are refused at once, because each takes memory.
 const MAX_DELAYED: usize = 8_192;
 
 /// The limits that all clients share.
@@ -28,7 +28,7 @@ const MAX_DELAYED: usize = 8_192;
 pub(crate) struct ClientLimits {
     pub(crate) requests: Arc<FairQuota>,
     pub(crate) memory: Arc<FairQuota>,
-    pub(crate) refusals: RefusalThrottle,
+    pub(crate) rejections: RejectionThrottle,
     pub(crate) turns: Turns,
     /// See [`super::messages`]. Reads have their own, so that they do not wait for writes.
     fields: [ClientSemaphores; 2],
@@ -44,7 +44,7 @@ impl ClientLimits {
         Arc::new(Self {
             requests: FairQuota::new(limits.max_requests),
             memory: FairQuota::new(limits.request_memory_mib << 20),
-            refusals: RefusalThrottle::default(),
+            rejections: RejectionThrottle::default(),
             turns: Turns::default(),
             fields: [FIELDS_AT_ONCE; 2].map(ClientSemaphores::new),
             computations: Arc::new(ClientSemaphores::new(
@@ -103,8 +103,8 @@ impl ClientLimits {
         let total = self.requests.total();
         if let Ok(_delayed) = self.delayed.try_acquire() {
             tokio::time::sleep(
-                self.refusals
-                    .delay(client, RefusalCost::UNREAD, tokio::time::Instant::now()),
+                self.rejections
+                    .delay(client, RejectionCost::UNREAD, tokio::time::Instant::now()),
             )
             .await;
         }
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn one_client_cannot_use_all_permits_and_its_refusals_are_paced() {
+    async fn one_client_cannot_use_all_permits_and_its_rejections_are_paced() {
         let limits = ClientLimits::new(&Limits {
             max_requests: 4,
             ..Limits::default()

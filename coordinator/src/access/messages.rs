@@ -201,7 +201,10 @@ mod tests {
     }
 
     async fn passed_on(sent: Vec<u8>) -> Result<Bytes, Option<Reason>> {
-        let collected = request(&limits(), 1, "PutImagesRequest", vec![sent]).0.collect().await;
+        let collected = request(&limits(), 1, "UpsertImagesRequest", vec![sent])
+            .0
+            .collect()
+            .await;
         collected
             .map(|body| body.to_bytes())
             .map_err(|status| omma_common::error::reason_of(&status))
@@ -232,7 +235,7 @@ mod tests {
         let empty_images = [0x12, 0].repeat(8192);
         let sent = [&message(empty_images.len())[..HEADER_BYTES], &empty_images].concat();
         let admit = |client| {
-            let (body, memory) = request(&limits, client, "PutImagesRequest", vec![sent.clone()]);
+            let (body, memory) = request(&limits, client, "UpsertImagesRequest", vec![sent.clone()]);
             body.collect().now_or_never().map(|_| memory)
         };
         let mut running = Vec::from_iter((0..99).map_while(|_| admit(1)));

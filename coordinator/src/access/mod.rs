@@ -12,7 +12,7 @@ pub mod keys;
 mod layer;
 mod limits;
 mod messages;
-mod refusals;
+mod rejections;
 mod scope;
 mod turns;
 
@@ -30,7 +30,7 @@ pub(crate) use caller::{Caller, ClientId};
 pub use jwt::JwtConfig;
 pub(crate) use layer::{AdmissionLayer, Admitted};
 pub(crate) use limits::{ClientLimits, RequestMemory, out_of_memory};
-pub(crate) use refusals::RefusalCost;
+pub(crate) use rejections::RejectionCost;
 pub(crate) use scope::Scope;
 pub(crate) use turns::Work;
 

@@ -52,7 +52,7 @@ fn of_images(t: &mut Table) {
     );
     t.in_collection(Read, search::search_many, |m| CollectionOrAlias(&m.collection))
         .route(POST, "/v1/collections/{collection}/search/batch", http::search::batch());
-    t.in_collection(Write, put::put_images, |m| CollectionOrAlias(&m.collection))
+    t.in_collection(Write, put::upsert_images, |m| CollectionOrAlias(&m.collection))
         .route(POST, "/v1/collections/{collection}/images", http::images::put_many())
         .route(PUT, "/v1/collections/{collection}/images/{id}", http::images::put());
     ingest::row::add_stream(t, Write).route(POST, "/v1/collections/{collection}/ingest", http::ingest::ingest());

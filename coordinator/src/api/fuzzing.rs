@@ -16,7 +16,7 @@ pub fn requests(bytes: &[u8]) {
         assert!(!error.fields.is_empty(), "{error:?} names no field");
         // An error is sent in headers, so its size must not depend on the request.
         let largest = error.to_rpc_status().encoded_len();
-        assert!(largest < 64 << 10, "{largest} bytes of refusal");
+        assert!(largest < 64 << 10, "{largest} bytes of rejection");
     }
 }
 
@@ -111,7 +111,7 @@ mod tests {
             queries: vec![query],
             ..Default::default()
         });
-        seed!(PutImagesRequest {
+        seed!(UpsertImagesRequest {
             collection: collection.clone(),
             images: vec![image.clone()],
             request_id: request_id.clone(),
@@ -221,7 +221,7 @@ mod tests {
         seed!(UpdateCollectionRequest {
             collection: "c".into(),
             expiry_attribute,
-            picture_url: None,
+            image_url: None,
             text_attributes: vec!["name".into()],
             clear_text_attributes: false,
             target_recall: Some(0.9),
@@ -287,10 +287,10 @@ mod tests {
     }
 
     fn image() -> pb::NewImage {
-        let content = Some(pb::new_image::Content::Picture(vec![0xFF, 0xD8].into()));
+        let content = Some(pb::new_image::Data::Content(vec![0xFF, 0xD8].into()));
         pb::NewImage {
             id: "a".into(),
-            content,
+            data: content,
             attributes: [("size".to_owned(), number())].into(),
             reencode: true,
             ..Default::default()

@@ -10,12 +10,12 @@ use omma_common::session::Session;
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{
-    GroupImage, JobEntry, JobPart, ListGroupRequest, MetadataRefusal, RequestIdentity, SetJobState, SkippedBy,
+    GroupImage, JobEntry, JobPart, ListGroupRequest, MetadataRejection, RequestIdentity, SetJobState, SkippedBy,
 };
 use omma_proto::v1::{self as pb, JobKind, JobState, SkipReason};
 
 use super::call::propose::propose;
-use super::call::refusals::other_refusal;
+use super::call::rejections::other_rejection;
 use crate::access::{Role, Scope};
 use crate::api::call::request_id::identity;
 use crate::context::Context;
@@ -96,14 +96,14 @@ pub(super) async fn list_skipped(
     let skipped = |GroupImage {
                        id,
                        values,
-                       needs_picture,
+                       needs_content,
                        ..
                    }| {
         let reason = match (field_id, read_matches(&values).skip_reason()) {
             (MATCHES, SkipReason::Unspecified) => SkipReason::NoThumbnail,
             (MATCHES, marked) => marked,
-            _ if collection.schema().get(field_id).is_some_and(|field| field.is_text()) => SkipReason::NeedsPicture,
-            _ if needs_picture => SkipReason::NoThumbnail,
+            _ if collection.schema().get(field_id).is_some_and(|field| field.is_text()) => SkipReason::NeedsContent,
+            _ if needs_content => SkipReason::NoThumbnail,
             _ => SkipReason::Unusable,
         };
         pb::SkippedImage {
@@ -175,9 +175,9 @@ async fn set_state(
     };
     match propose(context, Some(identity), Command::SetJobState(set)).await? {
         Ok(_) => read(context, job_id).await,
-        Err(MetadataRefusal::JobNotFound) => Err(not_found(job_id)),
-        Err(MetadataRefusal::JobEnded) => Err(ApiError::new(Reason::JobEnded, format!("job {job_id} has ended"))),
-        Err(other) => Err(other_refusal(other)),
+        Err(MetadataRejection::JobNotFound) => Err(not_found(job_id)),
+        Err(MetadataRejection::JobEnded) => Err(ApiError::new(Reason::JobEnded, format!("job {job_id} has ended"))),
+        Err(other) => Err(other_rejection(other)),
     }
 }
 

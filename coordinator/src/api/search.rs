@@ -111,10 +111,10 @@ pub(super) async fn search_many(
             && let Some(found) = found.next()
         {
             // A text that no model encodes and no image matches fails only its own query.
-            if let Some(refusal) = &found.refusal {
+            if let Some(rejection) = &found.rejection {
                 results.push(pb::BatchSearchResult {
                     response: None,
-                    error: Some(refusal.to_rpc_status()),
+                    error: Some(rejection.to_rpc_status()),
                 });
                 continue;
             }

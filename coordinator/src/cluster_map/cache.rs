@@ -107,12 +107,15 @@ impl ClusterCache {
         if let Some(projection) = &field.projection {
             let scale = ScoreScale {
                 unrelated: projection.unrelated_score,
-                alike: projection.match_threshold,
+                match_threshold: projection.match_threshold,
             };
-            let pictures = Some(scale).filter(|scale| scale.alike - scale.unrelated >= MIN_SCALE_SPAN);
+            let pictures = Some(scale).filter(|scale| scale.match_threshold - scale.unrelated >= MIN_SCALE_SPAN);
             return Some(ModelTraits {
-                calibration: Some(Calibration { pictures, texts: None }),
-                takes_words: false,
+                calibration: Some(Calibration {
+                    images: pictures,
+                    texts: None,
+                }),
+                supports_text: false,
             });
         }
         self.traits

@@ -37,7 +37,7 @@ pub(crate) struct ClusterMap {
     /// Id of the latest slot move.
     pub(crate) last_move_id: u64,
     /// The number of shard groups that the cluster is to have.
-    pub(crate) wanted_groups: u32,
+    pub(crate) target_groups: u32,
     by_uid: BTreeMap<u64, Arc<Collection>>,
     slots: Box<[GroupId]>,
     all_nodes: Vec<NodeId>,
@@ -144,7 +144,7 @@ impl ClusterMap {
             moves_paused: metadata.moves_paused,
             slot_moves: metadata.slot_moves,
             last_move_id: metadata.last_move_id,
-            wanted_groups: match metadata.wanted_groups {
+            target_groups: match metadata.target_groups {
                 0 => groups.len() as u32,
                 wanted => wanted,
             },

@@ -72,7 +72,7 @@ const OTHER_FILES: &[(&str, &str)] = embed![
     "map_callouts.js",
     "map_camera.js",
     "map_canvas.js",
-    "map_colours.js",
+    "map_colors.js",
     "map_gestures.js",
     "map_lasso.js",
     "map_making.js",

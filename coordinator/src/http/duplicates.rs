@@ -24,7 +24,7 @@ struct DuplicateQuery {
 /// The body is the picture, a form with it, or JSON.
 fn message(rest_request: &RestRequest) -> Result<pb::SearchDuplicatesRequest, ApiError> {
     let mut request: pb::SearchDuplicatesRequest = rest_request.parameters()?;
-    request.picture = match &rest_request.form {
+    request.image = match &rest_request.form {
         Some(form) => form.only_picture()?,
         None if rest_request.is_json() => {
             let DuplicateQuery { picture, image_id } = rest_request.json()?;

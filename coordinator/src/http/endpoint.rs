@@ -202,7 +202,7 @@ impl Route {
                 .flat_map(|more| properties(more(generator))),
         );
         if let Some(filter) = all.get_mut("filter") {
-            let description = "A filter: its text, such as `colour = 'red' and price < 10`, or its object as JSON.";
+            let description = "A filter: its text, such as `color = 'red' and price < 10`, or its object as JSON.";
             *filter = json!({ "type": "string", "description": description });
         }
         // Pictures, embeddings and lists of objects need a body.

@@ -87,7 +87,7 @@ impl RestError {
     pub(super) fn answer(&self, within: &str) -> Response<Body> {
         let error = self.failure(within);
         let code = Code::from(self.rpc_status.code);
-        let is_too_large = [Reason::MessageTooLarge, Reason::PictureTooLarge]
+        let is_too_large = [Reason::MessageTooLarge, Reason::ImageTooLarge]
             .map(Reason::name)
             .contains(&&*error.reason);
         let mut response = json_response(&Error { error });
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn a_failure_says_what_is_wrong_and_when_to_come_back() {
-        let bad = ApiError::bad_field(Reason::InvalidPicture, "images[0].picture", "is damaged");
+        let bad = ApiError::bad_field(Reason::InvalidImage, "images[0].picture", "is damaged");
         let failure = RestError::from(bad.to_rpc_status());
         let error = json!(failure.failure("images[0]."));
         assert_eq!(
@@ -165,7 +165,7 @@ mod tests {
         );
         assert_eq!(
             (&error["reason"], &error["message"]),
-            (&json!("INVALID_PICTURE"), &json!("picture is damaged"))
+            (&json!("INVALID_IMAGE"), &json!("picture is damaged"))
         );
         assert_eq!(
             error["fields"],
@@ -174,7 +174,7 @@ mod tests {
         for (reason, status, retry) in [
             (Reason::Overloaded, 429, Some("1")),
             (Reason::DiskFull, 429, Some("5")),
-            (Reason::PictureTooLarge, 413, None),
+            (Reason::ImageTooLarge, 413, None),
             (Reason::CollectionExists, 409, None),
             (Reason::VectorSpaceMismatch, 412, None),
             (Reason::GroupUnavailable, 503, Some("1")),

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use futures::{FutureExt, stream};
 use multer::{Field, Multipart};
 use omma_common::error::ApiError;
-use omma_common::limits::{MAX_ATTRIBUTES, MAX_PUT_IMAGES};
+use omma_common::limits::{MAX_ATTRIBUTES, MAX_UPSERT_IMAGES};
 
 /// Most fields of a form: the images of one request, and their attributes.
-const MAX_FIELDS: usize = MAX_PUT_IMAGES + MAX_ATTRIBUTES;
+const MAX_FIELDS: usize = MAX_UPSERT_IMAGES + MAX_ATTRIBUTES;
 
 /// A file of a form.
 #[derive(Debug, Clone)]

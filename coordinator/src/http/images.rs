@@ -7,11 +7,11 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_BOXES, MAX_FIELDS, MAX_LIST_STRINGS, MAX_PUT_IMAGES};
+use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_BOXES, MAX_FIELDS, MAX_LIST_STRINGS, MAX_UPSERT_IMAGES};
 use omma_common::words::is_one_error;
 use omma_proto::attributes::{parse_timestamp, string, strings, timestamp};
 use omma_proto::v1::attribute_value::Kind;
-use omma_proto::v1::new_image::Content;
+use omma_proto::v1::new_image::Data;
 use omma_proto::{json, v1 as pb};
 use prost::Message;
 use schemars::{JsonSchema, SchemaGenerator};
@@ -43,10 +43,10 @@ pub(super) struct NewImage {
     #[serde(deserialize_with = "json::list_of::<_, _, MAX_FIELDS>")]
     update_mask: Vec<String>,
     /// Lets embeddings replace an image that was stored as a picture, which loses its thumbnail.
-    drop_picture: bool,
-    /// Renames an image: the `carry_over` that it had under its old id.
+    drop_content: bool,
+    /// Renames an image: the `rename_token` that it had under its old id.
     #[schemars(with = "json::Base64")]
-    carry_over: String,
+    rename_token: String,
     /// They replace all previous ones.
     #[serde(deserialize_with = "json::attributes")]
     attributes: BTreeMap<String, pb::AttributeValue>,
@@ -78,8 +78,8 @@ impl NewImage {
     /// `path` is the image's field, followed by a dot.
     pub(super) fn message(self, path: &str) -> Result<pb::NewImage, ApiError> {
         let content = match (self.picture, self.embedding) {
-            (Some(picture), None) => Some(Content::Picture(decoded(&picture, &format!("{path}picture"))?)),
-            (None, Some(values)) => Some(Content::Embedding(pb::Embedding { values })),
+            (Some(picture), None) => Some(Data::Content(decoded(&picture, &format!("{path}picture"))?)),
+            (None, Some(values)) => Some(Data::Embedding(pb::Embedding { values })),
             (None, None) => None,
             _ => {
                 return Err(ApiError::field(
@@ -106,7 +106,7 @@ impl NewImage {
         let embeddings = named(self.embeddings);
         Ok(pb::NewImage {
             id,
-            content,
+            data: content,
             attributes,
             file_attributes,
             reencode,
@@ -115,8 +115,8 @@ impl NewImage {
             embeddings,
             update_mask,
             find_duplicates,
-            drop_picture: self.drop_picture,
-            carry_over: decoded(&self.carry_over, &format!("{path}carry_over"))?.into(),
+            drop_content: self.drop_content,
+            rename_token: decoded(&self.rename_token, &format!("{path}rename_token"))?.into(),
             boxes: self.boxes.into_iter().map(|given| given.0).collect(),
         })
     }
@@ -132,7 +132,7 @@ fn named(embeddings: BTreeMap<String, Vec<f32>>) -> BTreeMap<String, pb::Embeddi
 fn picture(id: &str, data: Bytes) -> pb::NewImage {
     pb::NewImage {
         id: id.to_owned(),
-        content: Some(Content::Picture(data)),
+        data: Some(Data::Content(data)),
         ..Default::default()
     }
 }
@@ -152,9 +152,9 @@ fn attribute(text: &str) -> pb::AttributeValue {
 const WRITE_OPTIONS: [&str; 15] = [
     "attributes",
     "boxes",
-    "carry_over",
+    "rename_token",
     "condition",
-    "drop_picture",
+    "drop_content",
     "embeddings",
     "file_attributes",
     "find_duplicates",
@@ -287,14 +287,14 @@ fn of_form(form: &Form) -> Result<Vec<pb::NewImage>, ApiError> {
 }
 
 #[derive(Serialize, JsonSchema)]
-pub(super) struct PutImageResponse {
+pub(super) struct UpsertImageResponse {
     #[serde(flatten)]
-    result: pb::PutResult,
+    result: pb::WriteResult,
     session_token: Option<pb::SessionToken>,
 }
 
 pub(crate) fn put() -> Endpoint {
-    let endpoint = Endpoint::new::<PutImageResponse>("PutImage", |call| Box::pin(serve_put(call)))
+    let endpoint = Endpoint::new::<UpsertImageResponse>("UpsertImage", |call| Box::pin(serve_put(call)))
         .described("Stores one image, or replaces the one with its id.");
     Endpoint {
         takes_attributes: true,
@@ -305,21 +305,21 @@ pub(crate) fn put() -> Endpoint {
 
 async fn serve_put(call: Call) -> Answer {
     let make = |request: &RestRequest| {
-        Ok(pb::PutImagesRequest {
+        Ok(pb::UpsertImagesRequest {
             images: vec![one(request)?],
             ..request.parameters()?
         })
     };
     let answer = call.call_rpc(make).await;
     answer_of_one(
-        answer.map(|all: pb::PutImagesResponse| (all.results, all.session_token)),
+        answer.map(|all: pb::UpsertImagesResponse| (all.results, all.session_token)),
         "images[0].",
     )
 }
 
 /// Answers a write of one image, whose error becomes that of the request. `path` is the image's in the RPC.
 pub(super) fn answer_of_one(
-    answer: Result<(Vec<pb::PutResult>, Option<pb::SessionToken>), RestError>,
+    answer: Result<(Vec<pb::WriteResult>, Option<pb::SessionToken>), RestError>,
     path: &str,
 ) -> Answer {
     let stored = answer.and_then(|(mut results, session_token)| {
@@ -328,7 +328,7 @@ pub(super) fn answer_of_one(
             .ok_or_else(|| ApiError::new(Reason::Internal, "the image has no result"))?;
         match result.error {
             Some(error) => Err(RestError::from(error)),
-            None => Ok(PutImageResponse { result, session_token }),
+            None => Ok(UpsertImageResponse { result, session_token }),
         }
     });
     Ok(stored.map_or_else(|failure| failure.answer(path), |stored| json_response(&stored)))
@@ -337,12 +337,12 @@ pub(super) fn answer_of_one(
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct NewImages {
-    #[serde(deserialize_with = "json::list_of::<_, _, MAX_PUT_IMAGES>")]
+    #[serde(deserialize_with = "json::list_of::<_, _, MAX_UPSERT_IMAGES>")]
     images: Vec<NewImage>,
 }
 
 pub(crate) fn put_many() -> Endpoint {
-    let endpoint = Endpoint::new::<pb::PutImagesResponse>("", |call| Box::pin(serve_put_many(call)));
+    let endpoint = Endpoint::new::<pb::UpsertImagesResponse>("", |call| Box::pin(serve_put_many(call)));
     Endpoint {
         body: BodyKind::Pictures(SchemaGenerator::subschema_for::<NewImages>),
         ..endpoint
@@ -360,12 +360,12 @@ async fn serve_put_many(call: Call) -> Answer {
                     .collect::<Result<_, _>>()?
             }
         };
-        Ok(pb::PutImagesRequest {
+        Ok(pb::UpsertImagesRequest {
             images,
             ..request.parameters()?
         })
     };
-    call.answer_json::<_, pb::PutImagesResponse>(make).await
+    call.answer_json::<_, pb::UpsertImagesResponse>(make).await
 }
 
 pub(crate) fn thumbnail() -> Endpoint {

@@ -51,7 +51,7 @@ struct IngestResult {
     #[serde(skip_serializing_if = "Option::is_none")]
     id: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    effect: Option<pb::PutEffect>,
+    effect: Option<pb::WriteEffect>,
     /// The stored copies, if the line has asked for them and there are some.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     duplicates: Vec<pb::Duplicate>,

@@ -50,7 +50,7 @@ impl PageConfig {
         let image_sources: BTreeSet<String> = map
             .iter()
             .flat_map(|map| map.collections.values())
-            .filter_map(|collection| policy_source(&collection.entry.picture_url))
+            .filter_map(|collection| policy_source(&collection.entry.image_url))
             .collect();
         let mut policy = POLICY.to_owned();
         for source in image_sources.iter().take(MAX_IMAGE_SOURCES) {

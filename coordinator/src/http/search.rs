@@ -129,15 +129,15 @@ struct JsonTerm {
 
 impl JsonTerm {
     /// `path` is the term's field, followed by a dot.
-    fn message(self, path: &str) -> Result<pb::Term, ApiError> {
-        use pb::term::Target;
+    fn message(self, path: &str) -> Result<pb::WeightedTarget, ApiError> {
+        use pb::weighted_target::Target;
         let picture = self
             .picture
             .map(|text| decoded(&text, &format!("{path}picture")))
             .transpose()?;
         let embedding = self.embedding.map(|values| Target::Embedding(pb::Embedding { values }));
         let all = [
-            picture.map(Target::Picture),
+            picture.map(Target::Image),
             embedding,
             self.image_id.map(Target::ImageId),
             self.text.map(Target::Text),
@@ -148,7 +148,7 @@ impl JsonTerm {
             let problem = "is an alternative to picture, embedding and text: give only one of these four";
             return Err(ApiError::field(format!("{path}image_id"), problem));
         }
-        Ok(pb::Term {
+        Ok(pb::WeightedTarget {
             target,
             weight: self.weight,
             r#box: self.r#box.map(|given| given.0),
@@ -235,7 +235,7 @@ impl JsonQuery {
             .map(|WeightedField { name, weight }| pb::WeightedField { name, weight });
         Ok(pb::Query {
             target,
-            terms,
+            targets: terms,
             fields: fields.collect(),
             k: self.k,
             min_score: self.min_score,
@@ -250,7 +250,7 @@ impl JsonQuery {
             include_hidden: self.include_hidden,
             r#box: self.r#box.map(|given| given.0),
             without_regions: self.without_regions,
-            leave_one_out: self.leave_one_out,
+            treat_as_unseen: self.leave_one_out,
         })
     }
 }
@@ -287,13 +287,13 @@ fn one(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiError> {
         _ => None,
     };
     if let Some(picture) = picture {
-        if query.target.is_some() || !query.terms.is_empty() {
+        if query.target.is_some() || !query.targets.is_empty() {
             let problem = "cannot be combined with text or image_id here: send them as \"terms\" in JSON";
             return Err(ApiError::field("picture", problem));
         }
-        query.target = Some(Target::Picture(picture));
+        query.target = Some(Target::Image(picture));
     }
-    if query.target.is_none() && query.terms.is_empty() {
+    if query.target.is_none() && query.targets.is_empty() {
         return Err(ApiError::field(
             "picture",
             "is missing, and so are text, embedding, image_id and terms: give one",

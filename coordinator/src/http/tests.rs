@@ -238,7 +238,7 @@ async fn fields_and_jobs_can_be_named_in_addresses() {
         assert_eq!(request.query.unwrap().fields, expected);
     }
     let put = "/v1/collections/photos/images/a?embeddings=%7B%22mine%22:[0.5]%7D";
-    let image = message::<pb::PutImagesRequest>("PUT", put, "a picture")
+    let image = message::<pb::UpsertImagesRequest>("PUT", put, "a picture")
         .await
         .unwrap()
         .images

@@ -7,12 +7,12 @@ use schemars::SchemaGenerator;
 use super::call::Call;
 use super::conditions;
 use super::endpoint::{BodyKind, Endpoint};
-use super::images::{PutImageResponse, answer_of_one};
+use super::images::{UpsertImageResponse, answer_of_one};
 use super::request::RestRequest;
 use super::response::Answer;
 
 pub(crate) fn one() -> Endpoint {
-    let endpoint = Endpoint::new::<PutImageResponse>("UpdateImage", |call| Box::pin(serve(call)))
+    let endpoint = Endpoint::new::<UpsertImageResponse>("UpdateImage", |call| Box::pin(serve(call)))
         .described("Sets and removes attributes of one image.");
     Endpoint {
         body: BodyKind::Json(SchemaGenerator::subschema_for::<pb::AttributeUpdate>),

@@ -1,4 +1,4 @@
-//! Says why nothing satisfies a filter: it needs an attribute that no image has, which is probably misspelt, or it has a number
+//! Says why nothing satisfies a filter: it needs an attribute that no image has, which is probably misspelled, or it has a number
 //! in quotes.
 
 use std::collections::BTreeSet;

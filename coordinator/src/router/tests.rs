@@ -66,10 +66,10 @@ async fn an_unknown_outcome_is_not_forgotten() {
     let mut attempts = Attempts::default();
     attempts.failed(1, error(RetryAction::Unknown, Reason::NodeUnreachable), &cluster, 1);
     assert_eq!(
-        attempts.failed(2, error(RetryAction::Stop, Reason::InvalidPicture), &cluster, 1),
+        attempts.failed(2, error(RetryAction::Stop, Reason::InvalidImage), &cluster, 1),
         Step::End
     );
-    assert_eq!(attempts.outcome(1, CallKind::Write).reason, Reason::InvalidPicture);
+    assert_eq!(attempts.outcome(1, CallKind::Write).reason, Reason::InvalidImage);
 
     let mut attempts = Attempts::default();
     assert_eq!(

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use futures::future::select_all;
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1::{AskedGroup, Group, SearchGroupRequest, SearchGroupResponse, SearchGroupsRequest};
+use omma_proto::internal::v1::{Group, RequestedGroup, SearchGroupRequest, SearchGroupResponse, SearchGroupsRequest};
 
 use super::{GroupReader, client_of, other_leader_elected};
 use crate::cluster_map::ClusterMap;
@@ -57,7 +57,7 @@ pub(super) async fn search(
         collection,
         freshness,
     } = reader;
-    let asked = |group: &&Group| AskedGroup {
+    let asked = |group: &&Group| RequestedGroup {
         group_id: group.group_id,
         slots_index: group.slots_index,
         slots: group.slots.clone(),
@@ -84,7 +84,7 @@ pub(super) async fn search(
     }
     let answer = answer?;
     context.reserve(&answer).ok()?;
-    Some(answer.answers.into_iter().collect())
+    Some(answer.responses.into_iter().collect())
 }
 
 /// Waits until other nodes could answer in place of a silent one: after a `delay`, or once they lead.

@@ -20,8 +20,8 @@ pub(crate) fn time_for_groups(left: Duration, allow_partial: bool) -> Duration {
 /// The coverage of an answer from `asked` groups, of which `failures` did not answer.
 pub(crate) fn coverage(asked: usize, failures: &[(GroupId, ApiError)]) -> Coverage {
     Coverage {
-        groups_asked: asked as u32,
-        groups_answered: (asked - failures.len()) as u32,
+        total_groups: asked as u32,
+        successful_groups: (asked - failures.len()) as u32,
         failures: failures
             .iter()
             .map(|(group, error)| GroupFailure {
@@ -80,7 +80,7 @@ pub(crate) fn accept(asked: usize, failures: &[(GroupId, ApiError)], allow_parti
             "; allow_partial accepts an answer without them"
         }
     );
-    Err(ApiError::new(Reason::PartialAnswer, text)
+    Err(ApiError::new(Reason::PartialResult, text)
         .with("group_id", groups[..groups.len().min(MAX_NAMED_GROUPS)].join(",")))
 }
 
@@ -95,7 +95,7 @@ mod tests {
     #[test]
     fn coverage_names_the_groups_without_an_answer() {
         let c = coverage(3, &failed(&[2], Reason::GroupUnavailable));
-        assert_eq!((c.groups_asked, c.groups_answered), (3, 2));
+        assert_eq!((c.total_groups, c.successful_groups), (3, 2));
         assert_eq!(
             (c.failures[0].group_id, c.failures[0].code),
             (2, tonic::Code::Unavailable as i32)
@@ -103,21 +103,21 @@ mod tests {
     }
 
     #[test]
-    fn partial_answer_needs_allow_partial_and_one_group() {
+    fn partial_result_needs_allow_partial_and_one_group() {
         let one = failed(&[2], Reason::GroupUnavailable);
         let all = failed(&[1, 2, 3], Reason::GroupUnavailable);
         assert!(accept(3, &[], false).is_ok());
         assert!(accept(3, &one, true).is_ok());
         for (failures, allow) in [(&one, false), (&all, true), (&all, false)] {
             let error = accept(3, failures, allow).unwrap_err();
-            assert_eq!(error.reason, Reason::PartialAnswer);
+            assert_eq!(error.reason, Reason::PartialResult);
             assert!(error.message.contains("group 2: down"), "{error}");
         }
         for reason in [Reason::CollectionNotFound, Reason::MessageTooLarge, Reason::Overloaded] {
             assert_eq!(accept(3, &failed(&[1], reason), false).unwrap_err().reason, reason);
         }
         let mixed = [failed(&[1], Reason::Overloaded), one].concat();
-        assert_eq!(accept(3, &mixed, false).unwrap_err().reason, Reason::PartialAnswer);
+        assert_eq!(accept(3, &mixed, false).unwrap_err().reason, Reason::PartialResult);
     }
 
     #[test]

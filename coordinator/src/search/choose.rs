@@ -6,7 +6,7 @@ use omma_common::error::ApiError;
 use omma_common::limits::MAX_VECTOR_FIELDS;
 use omma_common::schema::FieldView;
 use omma_proto::v1::WeightedField;
-use omma_proto::v1::term::Target;
+use omma_proto::v1::weighted_target::Target;
 
 use crate::cluster_map::Collection;
 use crate::validate::{self, QueryTerm};
@@ -27,7 +27,7 @@ pub(super) fn choose<'a>(
             Target::Text(_) => field.has_model() && takes_words(field),
             // A part of a picture is looked for among regions, which a projection does not have.
             _ if term.crop.is_some() => field.has_model(),
-            Target::Picture(_) => field.base().has_model(),
+            Target::Image(_) => field.base().has_model(),
             Target::Embedding(_) | Target::ImageId(_) => true,
         })
     };
@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn each_target_goes_to_the_fields_that_can_take_it() {
         let text = || Target::Text("cat".into());
-        let picture = || Target::Picture(Default::default());
+        let picture = || Target::Image(Default::default());
         let embedding = || Target::Embedding(Embedding::default());
         assert_eq!(chosen(&[], picture()).unwrap(), "pictures");
         assert_eq!(chosen(&[], text()).unwrap(), "words");

@@ -33,7 +33,7 @@ pub(crate) async fn embed(
                 .context
                 .cluster()
                 .traits(field)
-                .is_none_or(|traits| traits.takes_words)
+                .is_none_or(|traits| traits.supports_text)
         };
         let all = Vec::from_iter(inputs.iter().flatten().flatten().cloned());
         // Queries and puts take the embeddings of a projection's input.
@@ -58,11 +58,11 @@ pub(crate) async fn embed(
 /// An input as the only term of a query.
 fn terms(
     path: &str,
-    pb::EmbedInput { picture, text }: &pb::EmbedInput,
+    pb::EmbedInput { image: picture, text }: &pb::EmbedInput,
     limits: &Limits,
 ) -> Result<Vec<QueryTerm>, ApiError> {
     let target = match (picture.is_empty(), text.is_empty()) {
-        (false, true) => Target::Picture(picture.clone()),
+        (false, true) => Target::Image(picture.clone()),
         (true, false) => Target::Text(text.clone()),
         _ => return Err(ApiError::field(path, "must have either a picture or a text")),
     };
@@ -82,7 +82,7 @@ async fn one(encoder: &TermEncoder<'_>, terms: Result<Vec<QueryTerm>, ApiError>)
     if let [
         QueryTerm {
             path,
-            target: pb::term::Target::Text(_),
+            target: pb::weighted_target::Target::Text(_),
             ..
         },
     ] = &terms[..]

@@ -11,7 +11,7 @@ use omma_common::schema::{FieldView, values};
 use omma_common::vector;
 use omma_proto::internal::v1::encode_text_response::Subject;
 use omma_proto::internal::v1::{self as node, ScoreScale};
-use omma_proto::v1::term::Target;
+use omma_proto::v1::weighted_target::Target;
 use omma_proto::v1::{self as pb, Filter, SearchTimings};
 
 use super::terms::{self, Term};
@@ -27,7 +27,7 @@ pub(super) struct Encoded<'a> {
     pub(super) field: FieldView<'a>,
     /// See `WeightedField.weight`.
     pub(super) weight: f32,
-    /// Packed. `None` if the query names nothing but colours and unknown words.
+    /// Packed. `None` if the query names nothing but colors and unknown words.
     pub(super) embedding: Option<Bytes>,
     /// What its scores mean, if that is known.
     pub(super) scale: Option<ScoreScale>,
@@ -98,7 +98,7 @@ impl<'a> TermEncoder<'a> {
                 let scale = if is_text(term) {
                     calibration.texts
                 } else {
-                    calibration.pictures
+                    calibration.images
                 };
                 (self.projected(embedding).await?, scale, picture, notes)
             }
@@ -216,7 +216,7 @@ impl<'a> TermEncoder<'a> {
                 };
                 self.ask(path, "encode the text", request).await
             }
-            Target::Picture(picture) => self.picture(path, picture.clone(), *crop).await,
+            Target::Image(picture) => self.picture(path, picture.clone(), *crop).await,
         }
     }
 
@@ -226,8 +226,8 @@ impl<'a> TermEncoder<'a> {
         let base = self.field.base();
         let vector_space_id = base.space_id().to_owned();
         let thumbnail = crop.is_some() || (self.with_regions && base.regions_field().is_some());
-        let request = node::EncodePictureRequest {
-            picture,
+        let request = node::EncodeImageRequest {
+            content: picture,
             vector_space_id,
             client,
             crop,
@@ -303,8 +303,8 @@ fn is_text(term: &QueryTerm) -> bool {
     matches!(term.target, Target::Text(_))
 }
 
-impl From<node::EncodePictureResponse> for Part {
-    fn from(encoded: node::EncodePictureResponse) -> Self {
+impl From<node::EncodeImageResponse> for Part {
+    fn from(encoded: node::EncodeImageResponse) -> Self {
         let [decode, encode_queue, inference] = [encoded.decode_micros, encoded.queue_micros, encoded.inference_micros]
             .map(|micros| Duration::from_micros(micros).try_into().ok());
         let notes = Notes {
@@ -335,7 +335,7 @@ impl From<node::EncodeTextResponse> for Part {
     ) -> Self {
         let embedding = match subject {
             Some(Subject::Embedding(embedding)) => Some(embedding),
-            Some(Subject::OnlyColours(_)) => None,
+            Some(Subject::OnlyColors(_)) => None,
             // It is refused like any embedding of the wrong dimension.
             None => Some(Bytes::new()),
         };

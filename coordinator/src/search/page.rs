@@ -29,8 +29,8 @@ pub(crate) struct Found {
     pub(super) hits: Vec<PageHit>,
     /// There are as many hits as were wanted, so more may follow.
     pub(super) is_full: bool,
-    /// See [`super::Plan::refusal`].
-    pub(crate) refusal: Option<ApiError>,
+    /// See [`super::Plan::rejection`].
+    pub(crate) rejection: Option<ApiError>,
     /// All else.
     pub(super) response: pb::SearchResponse,
 }
@@ -47,12 +47,12 @@ impl Found {
         let Self {
             mut hits,
             is_full,
-            refusal,
+            rejection,
             response,
         } = self;
         let mut bytes = 0;
         let mut fitting = 0;
-        refusal.map_or(Ok(()), Err)?;
+        rejection.map_or(Ok(()), Err)?;
         for some in hits.chunks_mut(get::LARGE_AT_ONCE) {
             // Read only now: each group has sent many candidates that are no hits.
             if options.include_thumbnail && bytes < *room {

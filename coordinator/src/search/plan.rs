@@ -7,7 +7,7 @@ use omma_common::error::ApiError;
 use omma_common::ids::FieldId;
 use omma_proto::internal::v1::retriever::Kind;
 use omma_proto::internal::v1::{GetKeptCopiesRequest, GroupHit, GroupQuery, Knn, ScoreScale, Signal};
-use omma_proto::v1::{Filter, Reading, SearchTimings};
+use omma_proto::v1::{Filter, ParsedQuery, SearchTimings};
 
 use super::report::Report;
 use super::{Options, words};
@@ -27,9 +27,9 @@ pub(crate) struct Plan {
     /// The words of the query that the model does not know.
     pub(crate) unknown_words: Vec<String>,
     /// The date and the negation that were parsed from the query text.
-    pub(super) reading: Option<Reading>,
+    pub(super) reading: Option<ParsedQuery>,
     /// Why no model could encode the query text. The search fails with this error unless keyword search finds something.
-    pub(super) refusal: Option<ApiError>,
+    pub(super) rejection: Option<ApiError>,
     /// The timings of the term that took longest to encode.
     pub(super) timings: SearchTimings,
 }

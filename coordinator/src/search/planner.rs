@@ -7,7 +7,7 @@ use omma_common::schema::FieldView;
 use omma_common::{duplicates, plan};
 use omma_proto::internal::v1::{Collapse, GroupQuery, ScoreScale};
 use omma_proto::v1 as pb;
-use omma_proto::v1::term::Target;
+use omma_proto::v1::weighted_target::Target;
 use prost::Message;
 
 use super::choose::choose;
@@ -23,7 +23,7 @@ use crate::validate::{self, QueryTerm, filter};
 /// The scale on which the score 1, which all images of a period have, is certain.
 const ALL_MATCH: ScoreScale = ScoreScale {
     unrelated: 0.0,
-    alike: 0.1,
+    match_threshold: 0.1,
 };
 
 /// Checks a query and encodes its terms. `path` is its place in the request.
@@ -106,7 +106,7 @@ async fn of_terms(
             .context
             .cluster()
             .traits(field)
-            .is_none_or(|traits| traits.takes_words)
+            .is_none_or(|traits| traits.supports_text)
     };
     let fields = choose(path, reader.collection, &query.fields, &terms, takes_words)?;
     let encoded = encode(reader, path, &fields, &terms, with_regions).await;
@@ -134,7 +134,7 @@ async fn of_terms(
         collapse,
         accuracy,
         excluded_ids: terms.iter().filter_map(own_image).collect(),
-        leave_one_out: query.leave_one_out,
+        treat_as_unseen: query.treat_as_unseen,
         ..plan.query
     };
     let has_box = terms.iter().any(|term| term.crop.is_some());
@@ -184,16 +184,16 @@ fn with_words<'a>(
     const WORDS_NOT_TAKEN: [Reason; 3] = [Reason::NoEncoder, Reason::VectorSpaceMismatch, Reason::InvalidArgument];
     let encoded = match encoded {
         Ok(encoded) => encoded,
-        Err(refusal) => {
+        Err(rejection) => {
             let are_texts = terms
                 .iter()
                 .all(|term| matches!(term.target, Target::Text(_)) && term.weight > 0.0);
-            let Some(words) = words.filter(|_| are_texts && WORDS_NOT_TAKEN.contains(&refusal.reason)) else {
-                return Err(refusal);
+            let Some(words) = words.filter(|_| are_texts && WORDS_NOT_TAKEN.contains(&rejection.reason)) else {
+                return Err(rejection);
             };
             return Ok((
                 Plan {
-                    refusal: Some(refusal),
+                    rejection: Some(rejection),
                     ..words.alone()
                 },
                 Vec::new(),

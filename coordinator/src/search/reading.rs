@@ -3,8 +3,8 @@
 mod period;
 
 use omma_common::filter::parse;
-use omma_proto::v1::term::Target;
-use omma_proto::v1::{Filter, Reading};
+use omma_proto::v1::weighted_target::Target;
+use omma_proto::v1::{Filter, ParsedQuery};
 
 use self::period::{Period, WITHIN};
 use crate::validate::QueryTerm;
@@ -39,7 +39,7 @@ impl Word<'_> {
 /// Parses the first text term that has a negation or, with `parse_dates`, a date.
 ///
 /// Returns what was found, and the filter for the date. The date is removed from its term, and so is a term without other words.
-pub(super) fn parse_terms(terms: &mut Vec<QueryTerm>, parse_dates: bool) -> (Option<Reading>, Option<Filter>) {
+pub(super) fn parse_terms(terms: &mut Vec<QueryTerm>, parse_dates: bool) -> (Option<ParsedQuery>, Option<Filter>) {
     let parse_term = |(position, term): (usize, &QueryTerm)| {
         let Target::Text(text) = &term.target else {
             return None;
@@ -49,7 +49,7 @@ pub(super) fn parse_terms(terms: &mut Vec<QueryTerm>, parse_dates: bool) -> (Opt
         } else {
             parse_negation(text)
         };
-        (term.weight > 0.0 && reading != Reading::default()).then_some((position, reading))
+        (term.weight > 0.0 && reading != ParsedQuery::default()).then_some((position, reading))
     };
     let Some((position, reading)) = terms.iter().enumerate().find_map(parse_term) else {
         return (None, None);
@@ -68,7 +68,7 @@ pub(super) fn parse_terms(terms: &mut Vec<QueryTerm>, parse_dates: bool) -> (Opt
 
 /// The words of a date as a name or a receipt may have them. Their order does not count, so there are none for a month in numbers that
 /// is asked for alone: 2019-07 would list 2019-03-07.
-pub(super) fn as_written(Reading { date, text, .. }: &Reading) -> Option<&str> {
+pub(super) fn as_written(ParsedQuery { date, text, .. }: &ParsedQuery) -> Option<&str> {
     let rest = date
         .split_once(' ')
         .filter(|(first, _)| WITHIN.contains(&first.to_lowercase().as_str()));
@@ -82,15 +82,15 @@ pub(super) fn quoted_parts(text: &str) -> impl Iterator<Item = (&str, bool)> {
     text.split(QUOTES).zip([false, true].into_iter().cycle())
 }
 
-fn parse_negation(text: &str) -> Reading {
-    Reading {
+fn parse_negation(text: &str) -> ParsedQuery {
+    ParsedQuery {
         negated: negated(&words(text)),
-        ..Reading::default()
+        ..ParsedQuery::default()
     }
 }
 
 /// Finds the first date in `text`, and a negation in the remaining words.
-fn parse_text(text: &str) -> Reading {
+fn parse_text(text: &str) -> ParsedQuery {
     let mut words = words(text);
     let period = Period::among(&Vec::from_iter(words.iter().map(|word| word.plain())));
     let Some(Period { place, filter }) = period else {
@@ -100,7 +100,7 @@ fn parse_text(text: &str) -> Reading {
     if words.iter().all(|word| FILLERS.contains(&word.plain().as_str())) {
         words.clear();
     }
-    Reading {
+    ParsedQuery {
         date,
         filter,
         text: joined(&words),
@@ -158,7 +158,7 @@ mod tests {
             ("a “no smoking 2019” sign", ["", "", ""]),
             ("say no", ["", "", ""]),
         ] {
-            let Reading {
+            let ParsedQuery {
                 date,
                 text: rest,
                 negated,
@@ -182,7 +182,7 @@ mod tests {
     proptest! {
         #[test]
         fn every_filter_can_be_parsed(text in "((in|before|to|may|no|-|é|\"|[0-9]{1,2}|(19|20)[0-9]{2}(-[0-9]{2}){0,2})[ ,]? ?){0,6}") {
-            let Reading { date, filter, .. } = parse_text(&text);
+            let ParsedQuery { date, filter, .. } = parse_text(&text);
             prop_assert!(date.is_empty() == filter.is_empty() && (filter.is_empty() || parse(&filter).is_ok()), "{filter}");
         }
     }

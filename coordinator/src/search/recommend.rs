@@ -86,7 +86,7 @@ pub(crate) async fn recommend(
         let (k, stage) = match Diversify::new(field, k, diversity) {
             Some(stage) => (k, boxed(stage)),
             None => (
-                k.max(HubsLast::NEIGHBOURHOOD),
+                k.max(HubsLast::NEIGHBORHOOD),
                 boxed(HubsLast {
                     field: field.name.clone(),
                 }),
@@ -180,10 +180,10 @@ type Aim = (Vec<f32>, Option<ScoreScale>);
 
 /// Up to `k` interests, and the aim of each. Pure.
 fn interests(likes: &Embedded, dislikes: &Embedded, k: usize, calibration: Calibration) -> (Vec<Interest>, Vec<Aim>) {
-    let scale = calibration.pictures;
+    let scale = calibration.images;
     let dimension = likes.embeddings[0].len();
     // Two kinds of fruit are alike, too, and still two interests.
-    let same = scale.map(|scale| 1.0 - (1.0 - scale.alike) / 4.0);
+    let same = scale.map(|scale| 1.0 - (1.0 - scale.match_threshold) / 4.0);
     let interests = omma_learn::cluster_interests(&likes.embeddings, MAX_INTERESTS.min(k), same);
     let term = |mut embedding: Vec<f32>, weight| {
         normalise(&mut embedding, dimension).ok().map(|()| Term {
@@ -193,7 +193,8 @@ fn interests(likes: &Embedded, dislikes: &Embedded, k: usize, calibration: Calib
         })
     };
     // A dislike that resembles no like says nothing about them.
-    let is_related = |(_, score): &(usize, f32)| scale.is_none_or(|scale| 2.0 * score > scale.unrelated + scale.alike);
+    let is_related =
+        |(_, score): &(usize, f32)| scale.is_none_or(|scale| 2.0 * score > scale.unrelated + scale.match_threshold);
     let nearest_like =
         |dislike: &Vec<f32>| nearest_neighbor(likes.embeddings.iter().map(Vec::as_slice), dislike).filter(is_related);
     let nearest_likes: Vec<_> = dislikes.embeddings.iter().map(nearest_like).collect();

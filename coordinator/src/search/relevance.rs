@@ -9,14 +9,14 @@ const STEEPNESS: f32 = 3.0;
 
 /// The relevance of a score: 0 to 1, and 0.5 for `scale.alike`.
 pub(crate) fn relevance(scale: ScoreScale, score: f32) -> f32 {
-    let logit = STEEPNESS * (score - scale.alike) / (scale.alike - scale.unrelated);
+    let logit = STEEPNESS * (score - scale.match_threshold) / (scale.match_threshold - scale.unrelated);
     1.0 / (1.0 + (-logit).exp())
 }
 
 /// The score with this relevance; infinite for 0 and 1.
 pub(super) fn lowest_score(scale: ScoreScale, relevance: f32) -> f32 {
     let logit = (relevance / (1.0 - relevance)).ln();
-    scale.alike + logit / STEEPNESS * (scale.alike - scale.unrelated)
+    scale.match_threshold + logit / STEEPNESS * (scale.match_threshold - scale.unrelated)
 }
 
 #[cfg(test)]
@@ -28,8 +28,8 @@ mod tests {
     proptest! {
         #[test]
         fn relevance_means_the_same_on_every_scale(unrelated in -0.5f32..0.5, span in 0.01f32..0.5, asked in 0.01f32..0.99) {
-            let scale = ScoreScale { unrelated, alike: unrelated + span };
-            prop_assert_eq!((relevance(scale, scale.alike), lowest_score(scale, 0.5)), (0.5, scale.alike));
+            let scale = ScoreScale { unrelated, match_threshold: unrelated + span };
+            prop_assert_eq!((relevance(scale, scale.match_threshold), lowest_score(scale, 0.5)), (0.5, scale.match_threshold));
             prop_assert!((relevance(scale, unrelated) - 0.05).abs() < 0.005);
             prop_assert!((relevance(scale, lowest_score(scale, asked)) - asked).abs() < 1e-4);
             prop_assert!(lowest_score(scale, 0.0) < -1.0 && lowest_score(scale, 1.0) > 1.0);

@@ -25,7 +25,7 @@ pub(super) fn build(schema: Schema, plan: &Plan, ranking: Ranking, report: &Repo
         coverage: Some(report.coverage()),
         timings: Some(timings(plan, &ranking, report, options)),
         unknown_words: words::unknown(plan, &ranking.hits),
-        reading: plan.reading.clone(),
+        parsed_query: plan.reading.clone(),
         fields: compared_fields.map(|field| field.name.clone()).collect(),
         missing_counts: report
             .missing_counts
@@ -35,7 +35,7 @@ pub(super) fn build(schema: Schema, plan: &Plan, ranking: Ranking, report: &Repo
 
     let is_full = plan.k > 0 && ranking.hits.len() == plan.k;
     let found_nothing = ranking.hits.is_empty() && plan.query.shown.is_none();
-    let refusal = plan.refusal.clone().filter(|_| found_nothing);
+    let rejection = plan.rejection.clone().filter(|_| found_nothing);
     let to_page_hit = |hit: GroupHit| {
         let is_verified = ranking.verified.contains(&hit.id);
         page_hit(plan, &vector_fields, hit, is_verified)
@@ -43,7 +43,7 @@ pub(super) fn build(schema: Schema, plan: &Plan, ranking: Ranking, report: &Repo
     Found {
         hits: ranking.hits.into_iter().map(to_page_hit).collect(),
         is_full,
-        refusal,
+        rejection,
         response,
     }
 }
@@ -123,7 +123,7 @@ pub(super) async fn explain_empty(reader: GroupReader<'_>, plans: &[Plan], resul
         let mut required = filter::attributes(filter, false);
         // A parsed date adds conditions on all text attributes, which the caller did not name.
         if response
-            .reading
+            .parsed_query
             .as_ref()
             .is_some_and(|reading| !reading.filter.is_empty())
         {

@@ -24,8 +24,8 @@ pub(super) fn of(encoded: &[Encoded], with_regions: bool) -> Plan {
     let boost = notes().find_map(|notes| notes.boost.clone());
 
     let embedded = Vec::from_iter(encoded.iter().filter_map(|one| Some((one, one.embedding.as_ref()?))));
-    if let ([], Some(colours)) = (&embedded[..], &boost) {
-        let query = plan::single(plan::condition(colours.clone()), 0);
+    if let ([], Some(colors)) = (&embedded[..], &boost) {
+        let query = plan::single(plan::condition(colors.clone()), 0);
         let scale = encoded.iter().find_map(|one| one.scale);
         return Plan {
             query,
@@ -77,7 +77,7 @@ fn shares(fields: &[(f32, Option<ScoreScale>)]) -> (Vec<f32>, Option<ScoreScale>
     let span = |at: usize| {
         scales
             .as_ref()
-            .map_or(1.0, |scales| scales[at].alike - scales[at].unrelated)
+            .map_or(1.0, |scales| scales[at].match_threshold - scales[at].unrelated)
     };
     let factors = Vec::from_iter(fields.iter().enumerate().map(|(at, (weight, _))| weight / span(at)));
     let sum: f32 = factors.iter().sum();
@@ -87,7 +87,7 @@ fn shares(fields: &[(f32, Option<ScoreScale>)]) -> (Vec<f32>, Option<ScoreScale>
     };
     let scale = scales.map(|all| ScoreScale {
         unrelated: mean(&all, |own| own.unrelated),
-        alike: mean(&all, |own| own.alike),
+        match_threshold: mean(&all, |own| own.match_threshold),
     });
     (shares, scale)
 }
@@ -100,11 +100,11 @@ mod tests {
     fn equal_weights_count_equally_whatever_the_range_of_the_scores() {
         let wide = ScoreScale {
             unrelated: 0.0,
-            alike: 0.75,
+            match_threshold: 0.75,
         };
         let narrow = ScoreScale {
             unrelated: 0.5,
-            alike: 0.75,
+            match_threshold: 0.75,
         };
         let (calibrated, scale) = shares(&[(1.0, Some(wide)), (1.0, Some(narrow))]);
         assert_eq!(

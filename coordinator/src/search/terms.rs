@@ -19,7 +19,7 @@ pub(super) struct Term {
 /// The sum, of unit length, and its scale. Unless all terms are calibrated, it is a plain weighted sum without a scale.
 /// `None` if the terms cancel each other out.
 pub(super) fn sum(terms: &[Term], model: Calibration, dimension: usize) -> Option<(Vec<f32>, Option<ScoreScale>)> {
-    let scale_of = |term: &Term| if term.is_text { model.texts } else { model.pictures };
+    let scale_of = |term: &Term| if term.is_text { model.texts } else { model.images };
     let scales: Option<Vec<ScoreScale>> = terms.iter().map(scale_of).collect();
     let share = if scales.is_some() { share_of_avoided(terms) } else { 1.0 };
     let weight = |term: &Term| {
@@ -47,7 +47,7 @@ pub(super) fn sum(terms: &[Term], model: Calibration, dimension: usize) -> Optio
         }
         ScoreScale {
             unrelated: (alike - weights) / length,
-            alike: alike / length,
+            match_threshold: alike / length,
         }
     });
     // Tiny weights may round to no length.
@@ -71,7 +71,7 @@ fn expected_level(term: &Term, all: &[Term], model: Calibration) -> f32 {
     }
     let level = |wanted: &Term| {
         let scale = match (term.is_text, wanted.is_text) {
-            (false, false) => model.pictures?,
+            (false, false) => model.images?,
             // Scores between two texts are not calibrated. People only name what they would get otherwise.
             (true, true) => return Some(1.0),
             _ => model.texts?,
@@ -87,7 +87,7 @@ fn expected_level(term: &Term, all: &[Term], model: Calibration) -> f32 {
 }
 
 fn span(scale: ScoreScale) -> f32 {
-    scale.alike - scale.unrelated
+    scale.match_threshold - scale.unrelated
 }
 
 fn dot(a: &[f32], b: &[f32]) -> f32 {
@@ -100,14 +100,14 @@ mod tests {
 
     const PICTURES: ScoreScale = ScoreScale {
         unrelated: 0.4,
-        alike: 0.7,
+        match_threshold: 0.7,
     };
     const TEXTS: ScoreScale = ScoreScale {
         unrelated: 0.0,
-        alike: 0.1,
+        match_threshold: 0.1,
     };
     const MODEL: Calibration = Calibration {
-        pictures: Some(PICTURES),
+        images: Some(PICTURES),
         texts: Some(TEXTS),
     };
 
@@ -129,7 +129,7 @@ mod tests {
     /// By how many spans the score of `image` is above the lowest that matches.
     fn margin(terms: &[Term], image: [f32; 2]) -> f32 {
         let (sum, scale) = sum(terms, MODEL, 2).unwrap();
-        (dot(&sum, &image) - scale.unwrap().alike) / span(scale.unwrap())
+        (dot(&sum, &image) - scale.unwrap().match_threshold) / span(scale.unwrap())
     }
 
     #[track_caller]

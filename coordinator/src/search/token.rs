@@ -59,11 +59,11 @@ impl PageToken {
             accuracy: None,
             ..query.clone()
         };
-        if let Some(pb::query::Target::Picture(picture)) = &mut query.target {
+        if let Some(pb::query::Target::Image(picture)) = &mut query.target {
             picture.truncate(HASHED_PICTURE_BYTES);
         }
-        for term in &mut query.terms {
-            if let Some(pb::term::Target::Picture(picture)) = &mut term.target {
+        for term in &mut query.targets {
+            if let Some(pb::weighted_target::Target::Image(picture)) = &mut term.target {
                 picture.truncate(HASHED_PICTURE_BYTES);
             }
         }

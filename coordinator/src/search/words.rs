@@ -5,7 +5,7 @@ use omma_common::plan;
 use omma_common::words::{self, SEARCHED, asked};
 use omma_proto::internal::v1::{Bonus, GroupHit, ScoreScale, Word, Words};
 use omma_proto::v1::TextMatch;
-use omma_proto::v1::term::Target;
+use omma_proto::v1::weighted_target::Target;
 
 use super::{Plan, reading};
 use crate::cluster_map::Collection;
@@ -17,8 +17,8 @@ const SPANS: f32 = 3.0;
 /// That distance for a model without a calibration.
 const USUAL_SPAN: f32 = 0.1;
 
-/// That for words that only name colours, which an image has or lacks.
-const SPAN_OF_COLOURS: f32 = 0.5;
+/// That for words that only name colors, which an image has or lacks.
+const SPAN_OF_COLORS: f32 = 0.5;
 
 /// The words of a query, and how much they count.
 pub(super) struct TextQuery {
@@ -61,11 +61,13 @@ impl TextQuery {
 
     /// Adds the words to the `plan` of what pictures show.
     pub(super) fn add_to(self, plan: &mut Plan) {
-        let span = plan.scale.map_or(USUAL_SPAN, |scale| scale.alike - scale.unrelated);
+        let span = plan
+            .scale
+            .map_or(USUAL_SPAN, |scale| scale.match_threshold - scale.unrelated);
         let span = if plan.compared().next().is_some() {
             span
         } else {
-            SPAN_OF_COLOURS
+            SPAN_OF_COLORS
         };
         let bonus = Bonus {
             retriever: plan.query.retrievers.len() as u32,
@@ -79,7 +81,7 @@ impl TextQuery {
     pub(super) fn alone(self) -> Plan {
         let scale = Some(ScoreScale {
             unrelated: 0.0,
-            alike: 1.0 / SPANS,
+            match_threshold: 1.0 / SPANS,
         });
         Plan {
             query: plan::single(plan::words(self.words), 0),

@@ -169,7 +169,7 @@ pub(super) fn attribute(value: &AttributeValue) -> Result<(), &'static str> {
 #[cfg(test)]
 mod tests {
     use omma_proto::attributes::{boolean, float, integer, string, strings, timestamp};
-    use omma_proto::v1::new_image::Content;
+    use omma_proto::v1::new_image::Data;
     use omma_proto::v1::{AttributeUpdate, BackupImage, BackupValue, NewImage};
 
     use super::*;
@@ -181,7 +181,7 @@ mod tests {
         let attributes = BTreeMap::from([(name.to_owned(), value.clone())]);
         let mut image = NewImage {
             id: "a".into(),
-            content: Some(Content::Picture(vec![1].into())),
+            data: Some(Data::Content(vec![1].into())),
             attributes: attributes.clone(),
             ..NewImage::default()
         };

@@ -18,7 +18,7 @@ pub(super) fn complete(
     known: &FieldSource,
     schema: Schema,
 ) -> Result<Field, ApiError> {
-    (plain.input, plain.background) = (input(path, &new, schema)?.name.clone(), known.has_neighbours);
+    (plain.input, plain.background) = (input(path, &new, schema)?.name.clone(), known.has_neighbors);
     if known.has_labels {
         attribute_name(&format!("{path}label_attribute"), &new.label_attribute)?;
         plain.label_attribute.clone_from(&new.label_attribute);

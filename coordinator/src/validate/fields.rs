@@ -84,7 +84,7 @@ pub(crate) fn new_field(path: &str, new: Field, within: Surroundings) -> Result<
             "background",
             given.background
                 && !new.background
-                && (schema.view(&new).origin() != Origin::Picture || schema.view(&new).is_text()),
+                && (schema.view(&new).origin() != Origin::Content || schema.view(&new).is_text()),
         ),
         ("gated", given.gated && !new.gated),
         ("words", given.words != new.words),

@@ -8,10 +8,10 @@ use omma_common::limits::{MAX_BOXES, MAX_FIELDS};
 use omma_common::schema::FieldView;
 use omma_common::{boxes, vector};
 use omma_proto::v1::NewImage;
-use omma_proto::v1::new_image::Content;
+use omma_proto::v1::new_image::Data;
 
 use super::attributes::{of_caller, of_file};
-use super::values::carry_over;
+use super::values::rename_token;
 use super::{all, at_most, bytes_at_most, collection_name, count, encodable, image_id, named};
 use crate::cluster_map::Collection;
 use crate::config::Limits;
@@ -35,7 +35,7 @@ pub(crate) fn images(images: &mut [NewImage], collection: &Collection, limits: &
 
 /// Checks the number of images in a put.
 pub(crate) fn image_count(images: &[NewImage], limits: &Limits) -> Result<(), ApiError> {
-    count("images", images.len(), "max-put-images", limits.max_put_images)
+    count("images", images.len(), "max-upsert-images", limits.max_upsert_images)
 }
 
 /// Checks one image; `path` is its field in the request. Normalises its embedding.
@@ -48,7 +48,7 @@ pub(crate) fn image(
     new_id(&format!("{path}.id"), &image.id, limits)?;
     of_caller(&format!("{path}.attributes"), &image.attributes, collection, limits)?;
     of_file(&format!("{path}.file_attributes"), &image.file_attributes)?;
-    if !image.file_attributes.is_empty() && !matches!(image.content, Some(Content::Picture(_))) {
+    if !image.file_attributes.is_empty() && !matches!(image.data, Some(Data::Content(_))) {
         return Err(ApiError::field(format!("{path}.file_attributes"), "need a picture"));
     }
     named_boxes(&format!("{path}.boxes"), image, collection)?;
@@ -66,18 +66,18 @@ pub(crate) fn image(
     }
     named_embeddings(&format!("{path}.embeddings"), image, collection)?;
     update_mask(&format!("{path}.update_mask"), image, collection)?;
-    carry_over(&format!("{path}.carry_over"), image, collection, limits)?;
-    match &mut image.content {
+    rename_token(&format!("{path}.rename_token"), image, collection, limits)?;
+    match &mut image.data {
         None if image.embeddings.is_empty() && image.update_mask.is_empty() => Err(ApiError::field(
             path,
             "has neither a picture nor an embedding; UpdateAttributes changes attributes alone",
         )),
         None => Ok(()),
-        Some(Content::Picture(bytes)) => {
+        Some(Data::Content(bytes)) => {
             let field = format!("{path}.picture");
             picture(&field, bytes, limits).and_then(|()| encodable(&field, collection.schema().added()))
         }
-        Some(Content::Embedding(e)) => {
+        Some(Data::Embedding(e)) => {
             let field = format!("{path}.embedding");
             embedding(&field, &mut e.values, collection.embedding_field(&field)?)
         }
@@ -89,10 +89,10 @@ fn named_boxes(field: &str, image: &NewImage, collection: &Collection) -> Result
     for (i, named) in image.boxes.iter().enumerate() {
         boxes::check(*named).map_err(|problem| ApiError::field(format!("{field}[{i}]"), problem))?;
     }
-    match image.content {
+    match image.data {
         _ if image.boxes.is_empty() => Ok(()),
-        Some(Content::Picture(_)) if collection.schema().added().any(FieldView::is_regions) => Ok(()),
-        Some(Content::Picture(_)) => {
+        Some(Data::Content(_)) if collection.schema().added().any(FieldView::is_regions) => Ok(()),
+        Some(Data::Content(_)) => {
             let name = &collection.entry.name;
             Err(ApiError::field(
                 field,
@@ -116,14 +116,14 @@ fn named_embeddings(path: &str, image: &mut NewImage, collection: &Collection) -
                 format!("is computed from the field {:?}: leave it out", input.name),
             ));
         }
-        if field.has_model() && matches!(image.content, Some(Content::Picture(_))) {
+        if field.has_model() && matches!(image.data, Some(Data::Content(_))) {
             return Err(ApiError::field(
                 path,
                 "is computed from the picture by the field's model: leave it out",
             ));
         }
         embedding(&path, &mut sent.values, field)?;
-        if *name == collection.entry.embedding_field && matches!(image.content, Some(Content::Embedding(_))) {
+        if *name == collection.entry.embedding_field && matches!(image.data, Some(Data::Embedding(_))) {
             return Err(ApiError::field(
                 path,
                 "is given twice: the embedding without a name is for this field",
@@ -140,7 +140,7 @@ fn update_mask(path: &str, image: &NewImage, collection: &Collection) -> Result<
         return Ok(());
     }
     at_most(path, ["has", "entries"], mask.len(), "fields", MAX_FIELDS)?;
-    if image.if_absent || matches!(image.content, Some(Content::Picture(_))) {
+    if image.if_absent || matches!(image.data, Some(Data::Content(_))) {
         return Err(ApiError::field(path, "cannot be combined with a picture or if_absent"));
     }
     if !image.attributes.is_empty() {
@@ -158,10 +158,7 @@ fn update_mask(path: &str, image: &NewImage, collection: &Collection) -> Result<
             ));
         }
     }
-    let unnamed = image
-        .content
-        .as_ref()
-        .map(|_| collection.entry.embedding_field.as_str());
+    let unnamed = image.data.as_ref().map(|_| collection.entry.embedding_field.as_str());
     let mut given = image.embeddings.keys().map(String::as_str).chain(unnamed);
     match given.find(|name| !mask.iter().any(|named| named == name)) {
         Some(name) => Err(ApiError::field(path, format!("lacks {name:?}, which would be ignored"))),
@@ -197,13 +194,13 @@ pub(crate) fn new_id(field: &str, id: &str, limits: &Limits) -> Result<(), ApiEr
 
 /// Checks the size of an encoded picture.
 pub(crate) fn picture(field: &str, bytes: &[u8], limits: &Limits) -> Result<(), ApiError> {
-    let most = limits.max_picture_bytes;
+    let most = limits.max_image_bytes;
     match bytes.len() {
-        0 => Err(ApiError::bad_field(Reason::InvalidPicture, field, "must not be empty")),
+        0 => Err(ApiError::bad_field(Reason::InvalidImage, field, "must not be empty")),
         n if n > most => {
             let problem = format!("is {n} bytes large; at most {most} are allowed");
-            let error = ApiError::bad_field(Reason::PictureTooLarge, field, problem);
-            Err(error.with_limit("max-picture-bytes", most).with("actual", n))
+            let error = ApiError::bad_field(Reason::ImageTooLarge, field, problem);
+            Err(error.with_limit("max-image-bytes", most).with("actual", n))
         }
         _ => Ok(()),
     }
@@ -233,10 +230,7 @@ mod tests {
     fn embeddings_are_normalised_or_refused() {
         let mut good = with_embedding("a", &[3.0, 4.0]);
         check(&mut good).unwrap();
-        assert_eq!(
-            good.content,
-            Some(Content::Embedding(Embedding { values: vec![0.6, 0.8] }))
-        );
+        assert_eq!(good.data, Some(Data::Embedding(Embedding { values: vec![0.6, 0.8] })));
         for bad in [
             &[0.0, 0.0][..],
             &[f32::NAN, 1.0],
@@ -268,17 +262,17 @@ mod tests {
     #[test]
     fn pictures_have_a_size() {
         let sized = |n| {
-            let content = Some(Content::Picture(Bytes::from(vec![0; n])));
+            let content = Some(Data::Content(Bytes::from(vec![0; n])));
             check(&mut NewImage {
                 id: "a".into(),
-                content,
+                data: content,
                 ..Default::default()
             })
             .map_err(|e| e.reason)
         };
         assert_eq!(sized(10), Ok(()));
-        assert_eq!(sized(11), Err(Reason::PictureTooLarge));
-        assert_eq!(sized(0), Err(Reason::InvalidPicture));
+        assert_eq!(sized(11), Err(Reason::ImageTooLarge));
+        assert_eq!(sized(0), Err(Reason::InvalidImage));
         let nothing = check(&mut NewImage {
             id: "a".into(),
             ..Default::default()

@@ -16,7 +16,7 @@ use std::any::Any;
 
 use omma_common::error::ApiError;
 use omma_common::ids::{InvalidName, check_attribute_name, check_collection_name, check_image_id, check_request_id};
-use omma_common::limits::{MAX_IDS, MAX_PICTURE_URL_BYTES, MAX_TEXT_ATTRIBUTES};
+use omma_common::limits::{MAX_IDS, MAX_IMAGE_URL_BYTES, MAX_TEXT_ATTRIBUTES};
 use omma_proto::v1 as pb;
 
 pub(crate) use self::derived::weighed_input;
@@ -56,8 +56,8 @@ pub(crate) fn request_id(id: &str) -> Result<(), ApiError> {
 }
 
 /// Checks the URL of pictures, which may be empty. Web pages link to it, so it must not be a script.
-pub(crate) fn picture_url(field: &str, url: &str) -> Result<(), ApiError> {
-    bytes_at_most(field, url.len(), "picture url bytes", MAX_PICTURE_URL_BYTES)?;
+pub(crate) fn image_url(field: &str, url: &str) -> Result<(), ApiError> {
+    bytes_at_most(field, url.len(), "picture url bytes", MAX_IMAGE_URL_BYTES)?;
     let is_web = ["http://", "https://"].iter().any(|scheme| url.starts_with(scheme));
     let names_image = url.contains("{id}") && !url.contains(char::is_control);
     match url.is_empty() || (is_web && names_image) {
@@ -166,7 +166,7 @@ pub(crate) fn part_count(request: &dyn Any, limits: &Limits) -> Result<(), ApiEr
     if let Some(embed) = request.downcast_ref::<pb::EmbedRequest>() {
         return count("inputs", embed.inputs.len(), "max-queries", limits.max_queries);
     }
-    if let Some(put) = request.downcast_ref::<pb::PutImagesRequest>() {
+    if let Some(put) = request.downcast_ref::<pb::UpsertImagesRequest>() {
         return image_count(&put.images, limits);
     }
     Ok(())
@@ -198,7 +198,7 @@ pub(crate) mod tests {
     use std::collections::BTreeMap;
 
     use omma_proto::v1::attribute_value::Kind;
-    use omma_proto::v1::new_image::Content;
+    use omma_proto::v1::new_image::Data;
     use omma_proto::v1::{AttributeValue, Embedding, NewImage, StringList, VectorSpace};
 
     use super::images::new_id;
@@ -236,18 +236,18 @@ pub(crate) mod tests {
 
     pub(crate) fn limits() -> Limits {
         Limits {
-            max_picture_bytes: 10,
+            max_image_bytes: 10,
             ..Limits::default()
         }
     }
 
     pub(crate) fn with_embedding(id: &str, values: &[f32]) -> NewImage {
-        let content = Some(Content::Embedding(Embedding {
+        let content = Some(Data::Embedding(Embedding {
             values: values.to_vec(),
         }));
         NewImage {
             id: id.into(),
-            content,
+            data: content,
             ..Default::default()
         }
     }
@@ -257,7 +257,7 @@ pub(crate) mod tests {
         let limits = Limits {
             max_k: 5,
             max_queries: 2,
-            max_put_images: 1,
+            max_upsert_images: 1,
             max_id_bytes: 3,
             ..limits()
         };
@@ -287,7 +287,7 @@ pub(crate) mod tests {
             (query_count(3, &limits), "max-queries", "2"),
             (
                 image_count(&[good.clone(), good.clone()], &limits),
-                "max-put-images",
+                "max-upsert-images",
                 "1",
             ),
             (image_ids(&ids), "ids", "1000"),
@@ -299,7 +299,7 @@ pub(crate) mod tests {
             (attributes(&["a", "b"]), "max-attributes", "1"),
             (attributes(&["a name of some length"]), "max-attribute-bytes", "20"),
             (strings, "max-list-strings", "2"),
-            (picture("picture", &[0; 11], &limits), "max-picture-bytes", "10"),
+            (picture("picture", &[0; 11], &limits), "max-image-bytes", "10"),
         ] {
             let told = outcome.unwrap_err().metadata;
             assert_eq!(

@@ -28,7 +28,7 @@ pub(super) fn complete(path: &str, new: Field, schema: Schema) -> Result<Field, 
     )?;
     let (rows, form) = (
         (given.weights.len() / size_of::<f32>() / from).saturating_sub(1),
-        format!("be a centre and 1 to {from} rows of {from} floats each"),
+        format!("be a center and 1 to {from} rows of {from} floats each"),
     );
     let mut has_only_zeros = false;
     let projection = checked(path, given, &form, |weights| {

@@ -4,7 +4,7 @@ use omma_common::boxes;
 use omma_common::error::ApiError;
 use omma_common::limits::MAX_TERMS;
 use omma_proto::v1 as pb;
-use omma_proto::v1::term::Target;
+use omma_proto::v1::weighted_target::Target;
 
 use super::{at_most, count, image_id, picture};
 use crate::config::Limits;
@@ -28,7 +28,7 @@ pub(crate) struct QueryTerm {
 pub(crate) fn terms(path: &str, query: &pb::Query, limits: &Limits) -> Result<Vec<QueryTerm>, ApiError> {
     const ONE_OF: &str = "has neither a picture nor a text nor an embedding nor a stored image";
     let field = format!("{path}.terms");
-    let terms = match (&query.target, query.terms.len()) {
+    let terms = match (&query.target, query.targets.len()) {
         (target, 0) => vec![(path.to_owned(), 1.0, target.clone().map(Target::from), query.r#box)],
         (Some(_), _) => {
             return Err(ApiError::field(
@@ -44,7 +44,7 @@ pub(crate) fn terms(path: &str, query: &pb::Query, limits: &Limits) -> Result<Ve
         }
         (None, number) => {
             count(&field, number, "terms", MAX_TERMS)?;
-            let term = |(i, term): (usize, &pb::Term)| {
+            let term = |(i, term): (usize, &pb::WeightedTarget)| {
                 (
                     format!("{field}[{i}]"),
                     term.weight.unwrap_or(1.0),
@@ -52,7 +52,7 @@ pub(crate) fn terms(path: &str, query: &pb::Query, limits: &Limits) -> Result<Ve
                     term.r#box,
                 )
             };
-            query.terms.iter().enumerate().map(term).collect()
+            query.targets.iter().enumerate().map(term).collect()
         }
     };
     let check = |(path, weight, target, crop): (String, f32, Option<Target>, Option<pb::BoundingBox>)| {
@@ -62,21 +62,21 @@ pub(crate) fn terms(path: &str, query: &pb::Query, limits: &Limits) -> Result<Ve
         }
         let target = target.ok_or_else(|| ApiError::field(&path, ONE_OF))?;
         let name = match &target {
-            Target::Picture(_) => "picture",
+            Target::Image(_) => "picture",
             Target::Embedding(_) => "embedding",
             Target::ImageId(_) => "image_id",
             Target::Text(_) => "text",
         };
         let field = format!("{path}.{name}");
         match &target {
-            Target::Picture(bytes) => picture(&field, bytes, limits)?,
+            Target::Image(bytes) => picture(&field, bytes, limits)?,
             Target::ImageId(id) => image_id(&field, id)?,
             Target::Text(text) => at_most(&field, ["has", "bytes"], text.len(), "text bytes", MAX_TEXT_BYTES)?,
             // It needs its field's dimension.
             Target::Embedding(_) => {}
         }
         let checked = |crop| match target {
-            Target::Picture(_) | Target::ImageId(_) => boxes::check(crop),
+            Target::Image(_) | Target::ImageId(_) => boxes::check(crop),
             Target::Text(_) | Target::Embedding(_) => Err("needs a picture or a stored image".to_owned()),
         };
         let crop = crop
@@ -97,8 +97,8 @@ pub(crate) fn terms(path: &str, query: &pb::Query, limits: &Limits) -> Result<Ve
 mod tests {
     use super::*;
 
-    fn part(target: Option<Target>, weight: Option<f32>) -> pb::Term {
-        pb::Term {
+    fn part(target: Option<Target>, weight: Option<f32>) -> pb::WeightedTarget {
+        pb::WeightedTarget {
             target,
             weight,
             r#box: None,
@@ -113,7 +113,7 @@ mod tests {
             ..Default::default()
         };
         let several = |terms| pb::Query {
-            terms,
+            targets: terms,
             ..Default::default()
         };
         for (query, path) in [
@@ -122,7 +122,7 @@ mod tests {
             (only(Target::Text("x".repeat(1001))), "query.text"),
             (
                 pb::Query {
-                    terms: vec![part(id(), None)],
+                    targets: vec![part(id(), None)],
                     ..only(Target::Text("x".into()))
                 },
                 "query.terms",

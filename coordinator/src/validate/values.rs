@@ -8,8 +8,8 @@ use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_FIELDS};
 use omma_common::schema::image::micros;
 use omma_common::schema::values::{self, Values};
 use omma_common::schema::{FieldView, built_in};
-use omma_proto::internal::v1::{CarryOver, PutRecord, StoredField};
-use omma_proto::v1::new_image::Content;
+use omma_proto::internal::v1::{RenameToken, StoredField, UpsertRecord};
+use omma_proto::v1::new_image::Data;
 use omma_proto::v1::{AttributesValue, BackupImage, BackupValue, FieldKind, NewImage};
 use prost::Message;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
@@ -28,8 +28,8 @@ const MAX_ANNOTATION_BYTES: usize = 256 << 10;
 const MAX_SCALAR_BYTES: usize = 1 << 10;
 /// Most bytes of a text with its boxes.
 const MAX_TEXT_VALUE_BYTES: usize = 32 << 10;
-/// Largest `NewImage.carry_over`: it has embeddings, and two values with such attributes.
-const MAX_CARRY_OVER_BYTES: usize = 2 << 20;
+/// Largest `NewImage.rename_token`: it has embeddings, and two values with such attributes.
+const MAX_RENAME_TOKEN_BYTES: usize = 2 << 20;
 /// The end of the year 9999, and of the range of a `Timestamp`.
 const LAST_SECOND: i64 = 253_402_300_799;
 /// Tolerated deviation of a stored embedding's length from 1.
@@ -41,7 +41,7 @@ pub(crate) fn backup_image(
     image: &BackupImage,
     collection: &Collection,
     limits: &Limits,
-) -> Result<PutRecord, ApiError> {
+) -> Result<UpsertRecord, ApiError> {
     image_id(&format!("{path}.id"), &image.id)?;
     let digest = image.content_digest.len();
     let field = format!("{path}.content_digest");
@@ -80,7 +80,7 @@ pub(crate) fn backup_image(
             return Err(ApiError::field(format!("{path}.field"), "is there twice"));
         }
     }
-    Ok(PutRecord {
+    Ok(UpsertRecord {
         id: image.id.clone(),
         values,
         content_digest: Bytes::copy_from_slice(&image.content_digest),
@@ -90,20 +90,25 @@ pub(crate) fn backup_image(
 }
 
 /// Checks what a renamed image brings along. Values of fields that were dropped since are ignored.
-pub(super) fn carry_over(
+pub(super) fn rename_token(
     path: &str,
     image: &NewImage,
     collection: &Collection,
     limits: &Limits,
 ) -> Result<(), ApiError> {
-    if image.carry_over.is_empty() {
+    if image.rename_token.is_empty() {
         return Ok(());
     }
-    bytes_at_most(path, image.carry_over.len(), "carry-over bytes", MAX_CARRY_OVER_BYTES)?;
-    let carried =
-        decode_short::<CarryOver>(&image.carry_over).filter(|carried| carried.collection_uid == collection.entry.uid);
+    bytes_at_most(
+        path,
+        image.rename_token.len(),
+        "rename-token bytes",
+        MAX_RENAME_TOKEN_BYTES,
+    )?;
+    let carried = decode_short::<RenameToken>(&image.rename_token)
+        .filter(|carried| carried.collection_uid == collection.entry.uid);
     let carried = carried.ok_or_else(|| ApiError::field(path, "is not that of an image of this collection"))?;
-    if !matches!(image.content, Some(Content::Picture(_))) {
+    if !matches!(image.data, Some(Data::Content(_))) {
         return Err(ApiError::field(path, "needs a picture"));
     }
     let known = carried
@@ -239,7 +244,7 @@ mod tests {
         }
     }
 
-    fn read(image: &BackupImage) -> Result<PutRecord, ApiError> {
+    fn read(image: &BackupImage) -> Result<UpsertRecord, ApiError> {
         backup_image("images[0]", image, &collection(2), &Limits::default())
     }
 
@@ -326,7 +331,7 @@ mod tests {
                 ..good
             },
             image("other", Bytes::new()),
-            image("omma.colours", values::of_scalar(&boolean(true))),
+            image("omma.colors", values::of_scalar(&boolean(true))),
             image("omma.attributes", values::of_attributes(many, Bytes::new())),
             with("omma.attributes", "omma.duplicates.hidden", boolean(true)),
             with("omma.duplicates", "price", boolean(true)),

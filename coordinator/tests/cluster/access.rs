@@ -342,12 +342,15 @@ async fn health_is_open_and_reflection_is_not() {
         let mut grpc = tonic::client::Grpc::new(with(header).link());
         grpc.ready().await.unwrap();
         let codec = tonic_prost::ProstCodec::<(), ()>::default();
-        let refusal = grpc
+        let rejection = grpc
             .unary(Request::new(()), path.parse().unwrap(), codec)
             .await
             .unwrap_err();
-        assert_eq!(refusal.code(), Code::PermissionDenied, "{refusal:?}");
-        assert!(refusal.message().len() + refusal.details().len() < 500, "{refusal:?}");
+        assert_eq!(rejection.code(), Code::PermissionDenied, "{rejection:?}");
+        assert!(
+            rejection.message().len() + rejection.details().len() < 500,
+            "{rejection:?}"
+        );
     }
 }
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use omma_common::error::{Reason, metadata_of, reason_of};
 use omma_proto::codec::MAX_FIELDS;
 use omma_proto::v1 as pb;
-use omma_proto::v1::new_image::Content;
+use omma_proto::v1::new_image::Data;
 use prost::Message;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -60,15 +60,18 @@ async fn send(channel: &Channel, path: &'static str, message: Vec<u8>) -> Status
 async fn a_message_of_millions_of_parts_is_refused() {
     let (_cluster, mut clients) = ready().await;
     let part = [0x12, 0].repeat(10 << 20);
-    for path in ["/omma.v1.SearchService/BatchSearch", "/omma.v1.ImageService/PutImages"] {
-        let refusal = send(&clients.channel, path, part.clone()).await;
+    for path in [
+        "/omma.v1.SearchService/BatchSearch",
+        "/omma.v1.ImageService/UpsertImages",
+    ] {
+        let rejection = send(&clients.channel, path, part.clone()).await;
         assert_eq!(
-            (refusal.code(), reason_of(&refusal)),
+            (rejection.code(), reason_of(&rejection)),
             (Code::InvalidArgument, Some(Reason::MessageTooLarge))
         );
-        assert_eq!(metadata_of(&refusal, "limit_name").as_deref(), Some("message fields"));
+        assert_eq!(metadata_of(&rejection, "limit_name").as_deref(), Some("message fields"));
         assert_eq!(
-            metadata_of(&refusal, "limit").as_deref(),
+            metadata_of(&rejection, "limit").as_deref(),
             Some(MAX_FIELDS.to_string().as_str())
         );
     }
@@ -84,8 +87,8 @@ async fn a_message_of_millions_of_parts_is_refused() {
         .await
         .unwrap()
         .into_inner();
-    let refusal = answers.message().await.unwrap_err();
-    assert_eq!(reason_of(&refusal), Some(Reason::MessageTooLarge), "{refusal:?}");
+    let rejection = answers.message().await.unwrap_err();
+    assert_eq!(reason_of(&rejection), Some(Reason::MessageTooLarge), "{rejection:?}");
     assert!(
         clients.find(direction([1.0; 4]), |_| {}).await.is_ok(),
         "the connection goes on"
@@ -99,10 +102,10 @@ async fn requests_use_memory_until_they_end_and_one_client_cannot_use_all() {
     clients.create("c").await;
     *cluster.control(1).delay.lock() = Duration::from_secs(1);
     let put = |mut clients: Clients, n: usize| {
-        let content = Some(Content::Picture(Bytes::from(vec![200; 300 << 10])));
+        let content = Some(Data::Content(Bytes::from(vec![200; 300 << 10])));
         let image = pb::NewImage {
             id: cluster.id_in(1, n),
-            content,
+            data: content,
             ..Default::default()
         };
         async move { clients.put(vec![image]).await }
@@ -116,13 +119,13 @@ async fn requests_use_memory_until_they_end_and_one_client_cannot_use_all() {
     put(other_client(&cluster), 20).await.unwrap();
     let (taken, refused): (Vec<_>, Vec<_>) = greedy.await.unwrap().into_iter().partition(Result::is_ok);
     assert!((3..=5).contains(&taken.len()), "{} of 12 at once", taken.len());
-    for refusal in refused.into_iter().filter_map(Result::err) {
-        assert_eq!(reason_of(&refusal), Some(Reason::Overloaded), "{refusal:?}");
+    for rejection in refused.into_iter().filter_map(Result::err) {
+        assert_eq!(reason_of(&rejection), Some(Reason::Overloaded), "{rejection:?}");
         assert_eq!(
-            metadata_of(&refusal, "limit_name").as_deref(),
+            metadata_of(&rejection, "limit_name").as_deref(),
             Some("request-memory-mib")
         );
-        assert!(tonic_types::StatusExt::get_details_retry_info(&refusal).is_some());
+        assert!(tonic_types::StatusExt::get_details_retry_info(&rejection).is_some());
     }
     *cluster.control(1).delay.lock() = Duration::ZERO;
     for n in 0..12 {
@@ -183,9 +186,9 @@ async fn a_stream_whose_answers_are_not_read_ends() {
         .await
         .unwrap()
         .into_inner();
-    let refusal = clients.find(direction([1.0; 4]), |_| {}).await.unwrap_err();
+    let rejection = clients.find(direction([1.0; 4]), |_| {}).await.unwrap_err();
     assert_eq!(
-        reason_of(&refusal),
+        reason_of(&rejection),
         Some(Reason::Overloaded),
         "the stream has the only place"
     );
@@ -214,15 +217,15 @@ async fn streams_of_one_client_cannot_use_all_permits() {
     let mut clients = Clients::of(&cluster);
     clients.create("c").await;
     let mut open = vec![];
-    let refusal = loop {
+    let rejection = loop {
         let (requests, silent) = mpsc::channel(1);
         match clients.images.ingest_images(ReceiverStream::new(silent)).await {
             Ok(stream) => open.push((requests, stream.into_inner())),
-            Err(refusal) => break refusal,
+            Err(rejection) => break rejection,
         }
     };
     assert_eq!(
-        (open.len(), reason_of(&refusal)),
+        (open.len(), reason_of(&rejection)),
         (5, Some(Reason::Overloaded)),
         "until fewer are left than it has"
     );
@@ -276,10 +279,10 @@ async fn unread_answers_use_their_clients_memory() {
             .map(tonic::Response::into_inner)
     };
     let mut unread = get().await.unwrap();
-    let refusal = get().await.unwrap_err();
-    assert_eq!(reason_of(&refusal), Some(Reason::Overloaded), "{refusal:?}");
+    let rejection = get().await.unwrap_err();
+    assert_eq!(reason_of(&rejection), Some(Reason::Overloaded), "{rejection:?}");
     assert_eq!(
-        metadata_of(&refusal, "limit_name").as_deref(),
+        metadata_of(&rejection, "limit_name").as_deref(),
         Some("request-memory-mib")
     );
     other_client(&cluster).find(direction([1.0; 4]), |_| {}).await.unwrap();

@@ -5,7 +5,7 @@ use omma_proto::v1 as pb;
 use omma_proto::v1::cluster_service_client::ClusterServiceClient;
 use omma_proto::v1::collection_service_client::CollectionServiceClient;
 use omma_proto::v1::image_service_client::ImageServiceClient;
-use omma_proto::v1::new_image::Content;
+use omma_proto::v1::new_image::Data;
 use omma_proto::v1::query::Target;
 use omma_proto::v1::search_service_client::SearchServiceClient;
 use tonic::Status;
@@ -51,13 +51,13 @@ impl Clients {
             .unwrap()
     }
 
-    pub async fn put(&mut self, images: Vec<pb::NewImage>) -> Result<pb::PutImagesResponse, Status> {
-        let request = pb::PutImagesRequest {
+    pub async fn put(&mut self, images: Vec<pb::NewImage>) -> Result<pb::UpsertImagesResponse, Status> {
+        let request = pb::UpsertImagesRequest {
             collection: "c".into(),
             images,
             ..Default::default()
         };
-        Ok(self.images.put_images(request).await?.into_inner())
+        Ok(self.images.upsert_images(request).await?.into_inner())
     }
 
     pub async fn find(
@@ -88,12 +88,12 @@ pub async fn ready() -> (Cluster, Clients) {
 }
 
 pub fn vector(id: &str, values: [f32; 4]) -> pb::NewImage {
-    let content = Some(Content::Embedding(pb::Embedding {
+    let content = Some(Data::Embedding(pb::Embedding {
         values: values.to_vec(),
     }));
     pb::NewImage {
         id: id.into(),
-        content,
+        data: content,
         ..Default::default()
     }
 }
@@ -101,7 +101,7 @@ pub fn vector(id: &str, values: [f32; 4]) -> pb::NewImage {
 pub fn picture(id: &str, bytes: &'static [u8]) -> pb::NewImage {
     pb::NewImage {
         id: id.into(),
-        content: Some(Content::Picture(Bytes::from_static(bytes))),
+        data: Some(Data::Content(Bytes::from_static(bytes))),
         ..Default::default()
     }
 }

@@ -95,12 +95,12 @@ async fn an_alias_stands_for_its_collection() {
         Some(Reason::InvalidArgument)
     );
     let images = vec![vector("a", [1.0; 4])];
-    let put = pb::PutImagesRequest {
+    let put = pb::UpsertImagesRequest {
         collection: "live".into(),
         images,
         ..Default::default()
     };
-    clients.images.put_images(put).await.unwrap();
+    clients.images.upsert_images(put).await.unwrap();
     let found = clients
         .find(direction([1.0; 4]), |r| r.collection = "live".into())
         .await

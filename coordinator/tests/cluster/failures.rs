@@ -36,7 +36,7 @@ async fn a_lost_answer_is_asked_for_again_with_the_same_request_id() {
     cluster.control(2).lose_next_answer.store(true, Ordering::SeqCst);
     let put = clients.put(vec![vector(&id, [1.0; 4])]).await.unwrap();
     // Created, not replaced: the second try got the first answer.
-    assert_eq!(put.results[0].effect, pb::PutEffect::Created as i32);
+    assert_eq!(put.results[0].effect, pb::WriteEffect::Created as i32);
     let tried = cluster.state.lock().request_ids.clone();
     assert_eq!(tried.len(), 2);
     assert_eq!(tried[0], tried[1]);
@@ -92,7 +92,7 @@ async fn a_write_without_a_leader_ends_at_the_deadline_with_a_typed_error() {
     let alive = cluster.id_in(1, 0);
     cluster.state.lock().dead_groups.push(2);
     let put = |images| {
-        let mut request = Request::new(pb::PutImagesRequest {
+        let mut request = Request::new(pb::UpsertImagesRequest {
             collection: "c".into(),
             images,
             ..Default::default()
@@ -101,13 +101,13 @@ async fn a_write_without_a_leader_ends_at_the_deadline_with_a_typed_error() {
         request
     };
     let alone = || put(vec![vector(&dead, [1.0; 4])]);
-    let error = answered(async || clients.images.put_images(alone()).await)
+    let error = answered(async || clients.images.upsert_images(alone()).await)
         .await
         .unwrap_err();
     assert!(matches!(reason_of(&error), Some(Reason::GroupUnavailable)), "{error:?}");
     // With a working group in the same put, each image has its own outcome.
     let both = || put(vec![vector(&dead, [1.0; 4]), vector(&alive, [1.0; 4])]);
-    let put = answered(async || clients.images.put_images(both()).await)
+    let put = answered(async || clients.images.upsert_images(both()).await)
         .await
         .unwrap();
     assert_eq!(put.results[0].error.as_ref().unwrap().code, Code::Unavailable as i32);
@@ -170,14 +170,14 @@ fn searches_received(cluster: &Cluster) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_partial_answer_needs_allow_partial() {
+async fn a_partial_result_needs_allow_partial() {
     let (cluster, mut clients) = ready().await;
     let alive = cluster.id_in(1, 0);
     clients.put(vec![vector(&alive, [1.0; 4])]).await.unwrap();
     cluster.state.lock().dead_groups.push(2);
     let any = |r: &mut pb::SearchRequest| r.consistency = pb::Consistency::Any as i32;
     let error = clients.find(direction([1.0; 4]), any).await.unwrap_err();
-    assert_eq!(reason_of(&error), Some(Reason::PartialAnswer));
+    assert_eq!(reason_of(&error), Some(Reason::PartialResult));
     assert!(error.message().contains("group 2"), "{error}");
     for consistency in [pb::Consistency::Any, pb::Consistency::Linearizable] {
         let allow = |r: &mut pb::SearchRequest| {
@@ -198,8 +198,8 @@ async fn a_partial_answer_needs_allow_partial() {
         let coverage = found.coverage.unwrap();
         assert_eq!(
             (
-                coverage.groups_asked,
-                coverage.groups_answered,
+                coverage.total_groups,
+                coverage.successful_groups,
                 coverage.failures[0].group_id
             ),
             (3, 2, 2)
@@ -213,7 +213,7 @@ async fn a_partial_answer_needs_allow_partial() {
     let error = clients.find(direction([1.0; 4]), allow).await.unwrap_err();
     assert_eq!(
         reason_of(&error),
-        Some(Reason::PartialAnswer),
+        Some(Reason::PartialResult),
         "nothing at all is no answer"
     );
 }
@@ -261,16 +261,16 @@ async fn pictures_are_encoded_by_any_working_node() {
     let any = |r: &mut pb::SearchRequest| r.consistency = pb::Consistency::Any as i32;
     for _ in 0..5 {
         clients
-            .find(Target::Picture(Bytes::from_static(&[1, 2, 3, 4])), any)
+            .find(Target::Image(Bytes::from_static(&[1, 2, 3, 4])), any)
             .await
             .unwrap();
     }
     assert_eq!(cluster.control(3).encodes.load(Ordering::SeqCst), 5);
     let error = clients
-        .find(Target::Picture(Bytes::from_static(b"x")), any)
+        .find(Target::Image(Bytes::from_static(b"x")), any)
         .await
         .unwrap_err();
-    assert_eq!(reason_of(&error), Some(Reason::InvalidPicture));
+    assert_eq!(reason_of(&error), Some(Reason::InvalidImage));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -287,7 +287,7 @@ async fn a_search_by_picture_outlasts_connections_that_fail_several_times() {
     };
     let any = |r: &mut pb::SearchRequest| r.consistency = pb::Consistency::Any as i32;
     tokio::join!(
-        clients.find(Target::Picture(Bytes::from_static(&[1, 2, 3, 4])), any),
+        clients.find(Target::Image(Bytes::from_static(&[1, 2, 3, 4])), any),
         recover
     )
     .0
@@ -301,7 +301,7 @@ async fn a_search_by_picture_does_not_wait_for_a_frozen_node() {
     let any = |r: &mut pb::SearchRequest| r.consistency = pb::Consistency::Any as i32;
     until("the frozen node was asked to encode", async || {
         clients
-            .find(Target::Picture(Bytes::from_static(&[1, 2, 3, 4])), any)
+            .find(Target::Image(Bytes::from_static(&[1, 2, 3, 4])), any)
             .await
             .unwrap();
         cluster.control(1).encodes.load(Ordering::SeqCst) > 0
@@ -315,7 +315,7 @@ async fn a_missed_deadline_has_its_own_reason() {
     *cluster.control(1).delay.lock() = Duration::from_secs(20);
     let images = vec![vector(&cluster.id_in(1, 0), [1.0; 4])];
     let put = || {
-        let message = pb::PutImagesRequest {
+        let message = pb::UpsertImagesRequest {
             collection: "c".into(),
             images: images.clone(),
             ..Default::default()
@@ -325,7 +325,7 @@ async fn a_missed_deadline_has_its_own_reason() {
         request
     };
     // It comes in time: after the deadline, the error would be tonic's.
-    let error = answered(async || clients.images.put_images(put()).await)
+    let error = answered(async || clients.images.upsert_images(put()).await)
         .await
         .unwrap_err();
     assert_eq!(

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use omma_common::error::{Reason, reason_of};
 use omma_proto::v1 as pb;
-use omma_proto::v1::new_image::Content;
+use omma_proto::v1::new_image::Data;
 use omma_proto::v1::query::Target;
 use tonic::Code;
 
@@ -21,7 +21,7 @@ async fn stored_images_can_be_searched_read_and_deleted() {
         .collect();
     images.push(picture("pic", &[150, 100, 100, 200]));
     images[3].attributes.insert(
-        "colour".into(),
+        "color".into(),
         pb::AttributeValue {
             kind: Some(pb::attribute_value::Kind::StringValue("red".into())),
         },
@@ -37,7 +37,7 @@ async fn stored_images_can_be_searched_read_and_deleted() {
     assert!(
         put.results
             .iter()
-            .all(|r| r.error.is_none() && r.effect == pb::PutEffect::Created as i32)
+            .all(|r| r.error.is_none() && r.effect == pb::WriteEffect::Created as i32)
     );
     let groups: BTreeSet<u32> = put.results.iter().map(|r| group_of(&r.id)).collect();
     assert_eq!(groups.len(), 3, "the test is about several groups");
@@ -47,14 +47,14 @@ async fn stored_images_can_be_searched_read_and_deleted() {
         .await
         .unwrap();
     assert_eq!(ids(&found)[0], "v3");
-    assert!(found.hits[0].attributes.contains_key("colour"));
+    assert!(found.hits[0].attributes.contains_key("color"));
     assert!(found.hits.windows(2).all(|h| h[0].score >= h[1].score));
     let coverage = found.coverage.unwrap();
-    assert_eq!((coverage.groups_asked, coverage.groups_answered), (3, 3));
+    assert_eq!((coverage.total_groups, coverage.successful_groups), (3, 3));
 
     // By picture: encoded once, and the picture itself is the best hit.
     let found = clients
-        .find(Target::Picture(Bytes::from_static(&[150, 100, 100, 200])), |_| {})
+        .find(Target::Image(Bytes::from_static(&[150, 100, 100, 200])), |_| {})
         .await
         .unwrap();
     assert_eq!(ids(&found)[0], "pic");
@@ -172,7 +172,7 @@ async fn a_batch_answers_each_query_by_itself() {
         query(direction([0.0; 4])),
         query(Target::ImageId("nobody".into())),
         query(direction([0.1, 1.0, 0.0, 0.0])),
-        query(Target::Picture(Bytes::from_static(b"x"))),
+        query(Target::Image(Bytes::from_static(b"x"))),
     ];
     let request = pb::BatchSearchRequest {
         collection: "c".into(),
@@ -227,7 +227,7 @@ async fn invalid_requests_are_refused_and_store_nothing() {
         }]),
         (vec![ok(), vector("b", [f32::NAN; 4])], Reason::InvalidEmbedding),
         (vec![vector("b", [0.0; 4])], Reason::InvalidEmbedding),
-        (vec![picture("b", &[])], Reason::InvalidPicture),
+        (vec![picture("b", &[])], Reason::InvalidImage),
     ];
     for (images, reason) in cases {
         let error = clients.put(images.clone()).await.unwrap_err();
@@ -259,7 +259,7 @@ async fn invalid_requests_are_refused_and_store_nothing() {
 
     // Larger than a message.
     let huge = pb::NewImage {
-        content: Some(Content::Picture(Bytes::from(vec![1; 33 << 20]))),
+        data: Some(Data::Content(Bytes::from(vec![1; 33 << 20]))),
         ..ok()
     };
     let error = clients.put(vec![huge]).await.unwrap_err();
@@ -269,12 +269,12 @@ async fn invalid_requests_are_refused_and_store_nothing() {
     );
     // Larger than a picture.
     let large = pb::NewImage {
-        content: Some(Content::Picture(Bytes::from(vec![1; 17 << 20]))),
+        data: Some(Data::Content(Bytes::from(vec![1; 17 << 20]))),
         ..ok()
     };
     assert_eq!(
         reason_of(&clients.put(vec![large]).await.unwrap_err()),
-        Some(Reason::PictureTooLarge)
+        Some(Reason::ImageTooLarge)
     );
 }
 
@@ -291,24 +291,24 @@ async fn a_picture_needs_the_encoders_space() {
         ..Default::default()
     };
     clients.collections.create_collection(create).await.unwrap();
-    let request = pb::PutImagesRequest {
+    let request = pb::UpsertImagesRequest {
         collection: "own".into(),
         images: vec![picture("a", &[1, 2, 3, 4])],
         ..Default::default()
     };
-    let error = clients.images.put_images(request).await.unwrap_err();
+    let error = clients.images.upsert_images(request).await.unwrap_err();
     assert_eq!(reason_of(&error), Some(Reason::VectorSpaceMismatch));
     let error = clients
-        .find(Target::Picture(Bytes::from_static(&[1, 2, 3, 4])), |r| {
+        .find(Target::Image(Bytes::from_static(&[1, 2, 3, 4])), |r| {
             r.collection = "own".into()
         })
         .await
         .unwrap_err();
     assert_eq!(reason_of(&error), Some(Reason::VectorSpaceMismatch));
-    let request = pb::PutImagesRequest {
+    let request = pb::UpsertImagesRequest {
         collection: "own".into(),
         images: vec![vector("a", [1.0; 4])],
         ..Default::default()
     };
-    clients.images.put_images(request).await.unwrap();
+    clients.images.upsert_images(request).await.unwrap();
 }

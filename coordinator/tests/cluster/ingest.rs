@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use omma_common::error::{Reason, reason_of};
 use omma_proto::v1 as pb;
-use omma_proto::v1::new_image::Content;
+use omma_proto::v1::new_image::Data;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
@@ -140,13 +140,13 @@ async fn large_images_fill_the_window_by_their_bytes() {
     let large = Bytes::from(vec![200; 100 << 10]);
     let requests: Vec<_> = (0..20)
         .map(|i| {
-            let content = Some(Content::Picture(large.clone()));
+            let content = Some(Data::Content(large.clone()));
             ingest(
                 "c",
                 i,
                 pb::NewImage {
                     id: cluster.id_in(1, i as usize),
-                    content,
+                    data: content,
                     ..Default::default()
                 },
             )

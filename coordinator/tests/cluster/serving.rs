@@ -35,7 +35,12 @@ async fn the_status_lists_all_nodes_and_groups() {
             .collect::<Vec<_>>(),
         [(0, 1), (1, 1), (2, 2), (3, 3)]
     );
-    assert!(status.groups.iter().all(|g| g.agreement == pb::Agreement::Equal as i32));
+    assert!(
+        status
+            .groups
+            .iter()
+            .all(|g| g.sync_state == pb::SyncState::InSync as i32)
+    );
     assert_eq!(status.groups[1].replicas.iter().filter(|r| r.reachable).count(), 2);
     assert_eq!(status.vector_space.unwrap().id, "omma-enc-test");
 }

@@ -7,7 +7,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::vector;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
-use omma_proto::v1::new_image::Content;
+use omma_proto::v1::new_image::Data;
 use parking_lot::Mutex;
 use tonic::Status;
 
@@ -28,7 +28,7 @@ pub fn embed(picture: &[u8]) -> Option<Vec<f32>> {
 }
 
 pub fn bad_picture() -> ApiError {
-    ApiError::bad_field(Reason::InvalidPicture, "picture", "is damaged")
+    ApiError::bad_field(Reason::InvalidImage, "picture", "is damaged")
 }
 
 impl FakeNode {
@@ -78,26 +78,30 @@ impl FakeNode {
         Ok(header)
     }
 
-    pub fn put(&self, header: &node::GroupRequestHeader, request: &node::PutImagesRequest) -> node::PutImagesResponse {
+    pub fn put(
+        &self,
+        header: &node::GroupRequestHeader,
+        request: &node::UpsertImagesRequest,
+    ) -> node::UpsertImagesResponse {
         let mut state = self.state.lock();
         let group = header.group_id;
         state.request_ids.push((group, request.request_id.clone()));
         let key = (group, request.request_id.clone());
         if let Some(results) = state.answers.get(&key) {
-            return node::PutImagesResponse {
+            return node::UpsertImagesResponse {
                 results: results.clone(),
                 applied_index: state.applied[&group],
             };
         }
         let mut results = vec![];
         for image in &request.images {
-            let embedding = match image.content.as_ref().unwrap() {
-                Content::Picture(p) => embed(p),
-                Content::Embedding(e) => Some(e.values.clone()),
+            let embedding = match image.data.as_ref().unwrap() {
+                Data::Content(p) => embed(p),
+                Data::Embedding(e) => Some(e.values.clone()),
             };
             let records = state.records.entry(group).or_default();
             let result = match embedding {
-                None => pb::PutResult {
+                None => pb::WriteResult {
                     error: Some(bad_picture().to_rpc_status()),
                     ..Default::default()
                 },
@@ -105,17 +109,17 @@ impl FakeNode {
                     let key = (header.collection_uid, image.id.clone());
                     let old = records.insert(key, (v, image.attributes.clone()));
                     let effect = if old.is_some() {
-                        pb::PutEffect::Replaced
+                        pb::WriteEffect::Updated
                     } else {
-                        pb::PutEffect::Created
+                        pb::WriteEffect::Created
                     };
-                    pb::PutResult {
+                    pb::WriteResult {
                         effect: effect as i32,
                         ..Default::default()
                     }
                 }
             };
-            results.push(pb::PutResult {
+            results.push(pb::WriteResult {
                 id: image.id.clone(),
                 ..result
             });
@@ -124,6 +128,6 @@ impl FakeNode {
         *applied += 1;
         let applied_index = *applied;
         state.answers.insert(key, results.clone());
-        node::PutImagesResponse { results, applied_index }
+        node::UpsertImagesResponse { results, applied_index }
     }
 }

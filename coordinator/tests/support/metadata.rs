@@ -84,8 +84,8 @@ impl MetadataService for FakeNode {
     }
 }
 
-fn refusal(reason: node::MetadataRefusal) -> Outcome {
-    Outcome::Refusal(reason as i32)
+fn rejection(reason: node::MetadataRejection) -> Outcome {
+    Outcome::Rejection(reason as i32)
 }
 
 /// Position of a collection in the metadata.
@@ -101,18 +101,18 @@ fn apply(metadata: &mut node::Metadata, command: Command) -> Outcome {
     match command {
         Command::CreateCollection(c) => create_collection(metadata, c.collection.unwrap()),
         Command::MarkCollectionDeleting(m) if metadata.aliases.iter().any(|alias| alias.collection == m.name) => {
-            refusal(node::MetadataRefusal::HasAlias)
+            rejection(node::MetadataRejection::HasAlias)
         }
         Command::MarkCollectionDeleting(m) => match position(metadata, &m.name) {
-            None => refusal(node::MetadataRefusal::CollectionNotFound),
-            Some(i) if metadata.collections[i].deleting => refusal(node::MetadataRefusal::CollectionDeleting),
+            None => rejection(node::MetadataRejection::CollectionNotFound),
+            Some(i) if metadata.collections[i].deleting => rejection(node::MetadataRejection::CollectionDeleting),
             Some(i) => {
                 metadata.collections[i].deleting = true;
                 Outcome::Done(metadata.collections[i].collection.clone().unwrap())
             }
         },
         Command::SetAlias(s) => match position(metadata, &s.collection) {
-            None => refusal(node::MetadataRefusal::CollectionNotFound),
+            None => rejection(node::MetadataRejection::CollectionNotFound),
             Some(i) => {
                 metadata.aliases.retain(|alias| alias.name != s.name);
                 metadata.aliases.push(pb::Alias {
@@ -123,18 +123,18 @@ fn apply(metadata: &mut node::Metadata, command: Command) -> Outcome {
             }
         },
         Command::DeleteAlias(d) => match metadata.aliases.iter().position(|alias| alias.name == d.name) {
-            None => refusal(node::MetadataRefusal::AliasNotFound),
+            None => rejection(node::MetadataRejection::AliasNotFound),
             Some(i) => {
                 metadata.aliases.remove(i);
                 Outcome::Done(pb::Collection::default())
             }
         },
         Command::UpdateCollection(u) => match position(metadata, &u.name) {
-            None => refusal(node::MetadataRefusal::CollectionNotFound),
+            None => rejection(node::MetadataRejection::CollectionNotFound),
             Some(i) => Outcome::Done(metadata.collections[i].collection.clone().unwrap()),
         },
         Command::RemoveCollection(r) if metadata.groups.iter().any(|g| g.group_id > r.last_group_id) => {
-            refusal(node::MetadataRefusal::StaleEpoch)
+            rejection(node::MetadataRejection::StaleEpoch)
         }
         Command::RemoveCollection(r) => {
             metadata
@@ -143,14 +143,14 @@ fn apply(metadata: &mut node::Metadata, command: Command) -> Outcome {
             Outcome::Done(pb::Collection::default())
         }
         Command::RememberRequest(_) => Outcome::Done(pb::Collection::default()),
-        _ => refusal(node::MetadataRefusal::Invalid),
+        _ => rejection(node::MetadataRejection::Invalid),
     }
 }
 
 fn create_collection(metadata: &mut node::Metadata, mut collection: pb::Collection) -> Outcome {
     match position(metadata, &collection.name) {
-        Some(i) if metadata.collections[i].deleting => refusal(node::MetadataRefusal::CollectionDeleting),
-        Some(_) => refusal(node::MetadataRefusal::CollectionExists),
+        Some(i) if metadata.collections[i].deleting => rejection(node::MetadataRejection::CollectionDeleting),
+        Some(_) => rejection(node::MetadataRejection::CollectionExists),
         None => {
             (collection.uid, collection.fields[0].id) = (metadata.next_collection_uid, FIELD);
             collection.vector_space = collection.fields[0].vector_space.clone();

@@ -65,7 +65,7 @@ pub struct State {
     pub applied: HashMap<u32, u64>,
     /// Request ids of puts, by group, in the order of the calls.
     pub request_ids: Vec<(u32, String)>,
-    pub answers: HashMap<(u32, String), Vec<pb::PutResult>>,
+    pub answers: HashMap<(u32, String), Vec<pb::WriteResult>>,
     pub dropped: Vec<(u32, u64)>,
     /// Adds a group when a collection is dropped in one.
     pub grows_on_drop: bool,

@@ -30,10 +30,10 @@ fn values_of(wanted: &[u32], embedding: &[f32], attributes: &Attributes) -> Valu
 
 #[tonic::async_trait]
 impl ShardService for FakeNode {
-    async fn put_images(
+    async fn upsert_images(
         &self,
-        request: Request<node::PutImagesRequest>,
-    ) -> Result<Response<node::PutImagesResponse>, Status> {
+        request: Request<node::UpsertImagesRequest>,
+    ) -> Result<Response<node::UpsertImagesResponse>, Status> {
         self.control.puts.fetch_add(1, Ordering::SeqCst);
         let now = self.control.in_flight.fetch_add(1, Ordering::SeqCst) + 1;
         self.control.most_in_flight.fetch_max(now, Ordering::SeqCst);
@@ -218,11 +218,11 @@ impl ShardService for FakeNode {
         Err(Status::unimplemented("tried with real shard nodes"))
     }
 
-    async fn recall_put(
+    async fn replay_upsert(
         &self,
-        _: Request<node::RecallPutRequest>,
-    ) -> Result<Response<node::RecallPutResponse>, Status> {
-        Ok(Response::new(node::RecallPutResponse::default()))
+        _: Request<node::ReplayUpsertRequest>,
+    ) -> Result<Response<node::ReplayUpsertResponse>, Status> {
+        Ok(Response::new(node::ReplayUpsertResponse::default()))
     }
 
     async fn read_model_file(
@@ -232,11 +232,11 @@ impl ShardService for FakeNode {
         Err(Status::unimplemented("tried with real shard nodes"))
     }
 
-    async fn locate_picture(
+    async fn locate_image(
         &self,
-        _: Request<node::LocatePictureRequest>,
-    ) -> Result<Response<node::LocatePictureResponse>, Status> {
-        Ok(Response::new(node::LocatePictureResponse::default()))
+        _: Request<node::LocateImageRequest>,
+    ) -> Result<Response<node::LocateImageResponse>, Status> {
+        Ok(Response::new(node::LocateImageResponse::default()))
     }
 
     async fn change_duplicates(
@@ -253,10 +253,10 @@ impl ShardService for FakeNode {
         Err(Status::unimplemented("tried with real shard nodes"))
     }
 
-    async fn match_pictures(
+    async fn match_images(
         &self,
-        _: Request<node::MatchPicturesRequest>,
-    ) -> Result<Response<node::MatchPicturesResponse>, Status> {
+        _: Request<node::MatchImagesRequest>,
+    ) -> Result<Response<node::MatchImagesResponse>, Status> {
         Err(Status::unimplemented("tried with real shard nodes"))
     }
 
@@ -267,14 +267,14 @@ impl ShardService for FakeNode {
         Err(Status::unimplemented("tried with real shard nodes"))
     }
 
-    async fn encode_picture(
+    async fn encode_image(
         &self,
-        request: Request<node::EncodePictureRequest>,
-    ) -> Result<Response<node::EncodePictureResponse>, Status> {
+        request: Request<node::EncodeImageRequest>,
+    ) -> Result<Response<node::EncodeImageResponse>, Status> {
         self.control.encodes.fetch_add(1, Ordering::SeqCst);
         self.inject_faults().await?;
-        let embedding = embed(&request.into_inner().picture).ok_or_else(bad_picture)?;
-        Ok(Response::new(node::EncodePictureResponse {
+        let embedding = embed(&request.into_inner().content).ok_or_else(bad_picture)?;
+        Ok(Response::new(node::EncodeImageResponse {
             embeddings: Some(Embeddings::from(embedding).to_message(false)),
             decode_micros: 5,
             queue_micros: 6,

@@ -28,7 +28,7 @@ spec:
       metadata:
         serverAddress: {{ .prometheus | quote }}
         query: {{ printf "sum(avg_over_time(omma_queue_length{%s,queue=\"encoder\"}[2m]))" $of | quote }}
-        threshold: {{ int .picturesPerPod | quote }}
-        activationThreshold: {{ div .picturesPerPod 10 | quote }}
+        threshold: {{ int .imagesPerPod | quote }}
+        activationThreshold: {{ div .imagesPerPod 10 | quote }}
 {{- end }}
 {{- end }}

@@ -127,7 +127,7 @@ async fn titled(client: &Client, collection: &str, value: u64) -> Result<Vec<Str
         async move {
             match client.search(request).await {
                 // No text matches, and the collection has no model for words.
-                Err(refusal) if refusal.message().contains("has no model") => Ok(Default::default()),
+                Err(rejection) if rejection.message().contains("has no model") => Ok(Default::default()),
                 answer => answer.map(tonic::Response::into_inner),
             }
         }
@@ -141,7 +141,7 @@ async fn titled(client: &Client, collection: &str, value: u64) -> Result<Vec<Str
         .collect())
 }
 
-/// Images that a storm does not change, and queries with known nearest neighbours.
+/// Images that a storm does not change, and queries with known nearest neighbors.
 #[derive(Debug)]
 pub struct Recall {
     client: Client,
@@ -153,7 +153,7 @@ pub struct Recall {
 impl Recall {
     /// Number of images.
     pub const IMAGES: usize = 1500;
-    /// Codes miss about 5 of 1,000 neighbours, others on each replica. With fewer queries, chance alone could look like a loss.
+    /// Codes miss about 5 of 1,000 neighbors, others on each replica. With fewer queries, chance alone could look like a loss.
     const QUERIES: u64 = 400;
 
     /// Stores the images.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use omma_common::error::{Reason, reason_of};
 use omma_proto::RpcStatus;
-use omma_proto::v1::{PutImagesResponse, UpdateAttributesRequest, UpdateAttributesResponse};
+use omma_proto::v1::{UpdateAttributesRequest, UpdateAttributesResponse, UpsertImagesResponse};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep, timeout};
@@ -38,7 +38,7 @@ fn had_no_effect(reason: Reason) -> bool {
             | Reason::UnknownGroup
             | Reason::SlotsMoved
             | Reason::GroupUnavailable
-            | Reason::PartialAnswer
+            | Reason::PartialResult
             | Reason::ClusterForming
             | Reason::ShuttingDown
             | Reason::Overloaded
@@ -88,7 +88,7 @@ pub(super) fn request<M>(message: M) -> Request<M> {
 }
 
 /// The answer to a request with one image. The error of the image becomes that of the call.
-pub(super) fn of_one(answer: Response<PutImagesResponse>) -> Result<PutImagesResponse, Status> {
+pub(super) fn of_one(answer: Response<UpsertImagesResponse>) -> Result<UpsertImagesResponse, Status> {
     let answer = answer.into_inner();
     match answer
         .results

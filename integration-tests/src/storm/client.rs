@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use omma_proto::v1::{
-    Consistency, DeleteImagesRequest, DeleteImagesResponse, GetImageRequest, Image, PutEffect, PutImagesRequest,
-    PutImagesResponse, SessionToken, UpdateAttributesRequest, UpdateAttributesResponse,
+    Consistency, DeleteImagesRequest, DeleteImagesResponse, GetImageRequest, Image, SessionToken,
+    UpdateAttributesRequest, UpdateAttributesResponse, UpsertImagesRequest, UpsertImagesResponse, WriteEffect,
 };
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -90,16 +90,16 @@ pub(super) async fn read_after_writes(number: usize, coordinator: Client, seen: 
     }
 }
 
-fn effect(effect: PutEffect) -> Option<Effect> {
+fn effect(effect: WriteEffect) -> Option<Effect> {
     match effect {
-        PutEffect::Created => Some(Effect::Created),
-        PutEffect::Replaced => Some(Effect::Replaced),
-        PutEffect::Unchanged => Some(Effect::Unchanged),
-        PutEffect::Unspecified => None,
+        WriteEffect::Created => Some(Effect::Created),
+        WriteEffect::Updated => Some(Effect::Replaced),
+        WriteEffect::Unchanged => Some(Effect::Unchanged),
+        WriteEffect::Unspecified => None,
     }
 }
 
-fn put_answer(answer: &PutImagesResponse) -> Option<Answer> {
+fn put_answer(answer: &UpsertImagesResponse) -> Option<Answer> {
     Some(Answer::Put(effect(answer.results.first()?.effect())?))
 }
 
@@ -186,14 +186,14 @@ impl Worker {
     async fn put(&mut self, id: &str) -> (u64, Written) {
         let value = self.new_value();
         self.seen.put(id, value);
-        let message = PutImagesRequest {
+        let message = UpsertImagesRequest {
             collection: self.seen.collection.clone(),
             images: vec![values::image(self.seen.seed, id, value)],
             request_id: request_id(),
         };
         let call = move |client: Client| {
             let message = message.clone();
-            async move { client.images().put_images(request(message)).await.and_then(of_one) }
+            async move { client.images().upsert_images(request(message)).await.and_then(of_one) }
         };
         let written = self
             .write(id, Call::Put(value), call, put_answer, |a| a.session_token)

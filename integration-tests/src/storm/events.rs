@@ -95,7 +95,7 @@ fn has_shrunk(cluster: &Cluster, status: &GetClusterStatusResponse) -> Result<()
 
 fn agree(status: &GetClusterStatusResponse) -> Result<()> {
     ensure!(
-        status.groups.iter().all(|group| group.agreement() == Agreement::Equal),
+        status.groups.iter().all(|group| group.agreement() == SyncState::InSync),
         "{:?}",
         status.groups
     );
@@ -152,13 +152,18 @@ impl World {
             image
                 .attributes
                 .extend(is_marked.then(|| (MARK.to_owned(), omma_client::attributes::integer(1))));
-            let put = &PutImagesRequest {
+            let put = &UpsertImagesRequest {
                 collection: COLLECTION.into(),
                 images: vec![image],
                 request_id: request_id(),
             };
-            let send =
-                |client: Client| async move { client.images().put_images(request(put.clone())).await.and_then(of_one) };
+            let send = |client: Client| async move {
+                client
+                    .images()
+                    .upsert_images(request(put.clone()))
+                    .await
+                    .and_then(of_one)
+            };
             let is_acknowledged = match retry(&self.clients, &mut rng, send).await {
                 RequestOutcome::Answered(_) => true,
                 RequestOutcome::Unknown => false,

@@ -18,7 +18,7 @@ use rand::RngExt;
 
 use super::schedule::draw;
 use super::{StormOptions, encoder_faults, inject, values};
-use crate::client::{Client, picture_image, request_id, retrying};
+use crate::client::{Client, image_with_content, request_id, retrying};
 use crate::cluster::{Cluster, ClusterOptions};
 use crate::vectors::{SEED_VARIABLE, generator};
 use crate::{models, pictures};
@@ -131,14 +131,14 @@ impl World {
         let references = pictures
             .iter()
             .enumerate()
-            .map(|(n, picture)| picture_image(&n.to_string(), picture.clone()));
+            .map(|(n, picture)| image_with_content(&n.to_string(), picture.clone()));
         client.store(REFERENCE, references.collect(), PATIENCE).await?;
         client.create(COLLECTION, None).await?;
         let image = |n: usize| {
             let attributes = (n >= images).then(|| ("doomed".to_owned(), omma_client::attributes::integer(1)));
             NewImage {
                 attributes: attributes.into_iter().collect(),
-                ..picture_image(&format!("i{n}"), pictures[n % PICTURES].clone())
+                ..image_with_content(&format!("i{n}"), pictures[n % PICTURES].clone())
             }
         };
         for some in (0..images + DOOMED).map(image).collect::<Vec<_>>().chunks(100) {
@@ -186,7 +186,7 @@ impl World {
                     client
                         .store(
                             COLLECTION,
-                            vec![picture_image(&id, self.pictures[picture].clone())],
+                            vec![image_with_content(&id, self.pictures[picture].clone())],
                             PATIENCE,
                         )
                         .await?;

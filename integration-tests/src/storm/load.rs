@@ -264,7 +264,7 @@ async fn search_pictures(coordinators: Vec<Client>, collection: String, seen: Ar
             return;
         }
         let query = Query {
-            target: Some(Target::Picture(picture.clone())),
+            target: Some(Target::Image(picture.clone())),
             k: 3,
             ..Default::default()
         };

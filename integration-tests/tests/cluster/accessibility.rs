@@ -37,17 +37,17 @@ async fn script() -> Result<Option<String>> {
         .with_context(|| file.display().to_string())
 }
 
-/// Fails if axe-core finds a serious problem in the current view of the page, with light or dark colours.
+/// Fails if axe-core finds a serious problem in the current view of the page, with light or dark colors.
 pub(crate) async fn check(browser: &mut Browser, view: &str) -> Result<()> {
     let Some(script) = script().await? else {
         skip("npm");
         return Ok(());
     };
     browser.evaluate(&format!("{script}; true")).await?;
-    for colours in ["dark", "light"] {
-        browser.prefer(colours).await?;
+    for colors in ["dark", "light"] {
+        browser.prefer(colors).await?;
         let found = browser.evaluate(RUN).await?;
-        ensure!(found == "", "{view}, {colours}: {found}");
+        ensure!(found == "", "{view}, {colors}: {found}");
     }
     Ok(())
 }

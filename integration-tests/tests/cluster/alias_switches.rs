@@ -16,7 +16,8 @@ async fn prepare(name: &str) -> Result<(Omma, [pb::Collection; 2])> {
     let omma = Omma::connect(cluster.address()?).await?;
     let create = async |number: u8| {
         let collection = cluster.client()?.create(&format!("{name}-{number}"), Some(2)).await?;
-        omma.put_images(&collection.name, vec![image("a"), image("b")]).await?;
+        omma.upsert_images(&collection.name, vec![image("a"), image("b")])
+            .await?;
         anyhow::Ok(collection)
     };
     let collections = [create(1).await?, create(2).await?];
@@ -200,7 +201,7 @@ async fn the_pages_of_a_comparison_keep_both_collections() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_keeps_its_collection() -> Result<()> {
     let (omma, [_, second]) = prepare("switch-backup").await?;
-    omma.put_images(&second.name, vec![image("c")]).await?;
+    omma.upsert_images(&second.name, vec![image("c")]).await?;
     let begun = omma.begin_backup("switch-backup", &[]).await?;
     let mut count = 0;
     omma.set_alias("switch-backup", &second.name).await?;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use omma_client::Omma;
 use omma_integration_tests::admin;
-use omma_integration_tests::client::{picture_image, vector_image};
+use omma_integration_tests::client::{image_with_content, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::pictures::{draw, png};
 
@@ -76,7 +76,7 @@ async fn a_leader_with_another_model_hands_over() -> Result<()> {
     cluster.kill(1)?;
     write_weights(model.path(), 1.0)?;
     cluster.restart(2)?;
-    let picture = picture_image("a", png(&draw(1, 64, 64))?);
+    let picture = image_with_content("a", png(&draw(1, 64, 64))?);
     let store = async |_: &Cluster, _| client.store("pictures", vec![picture.clone()], PATIENCE).await;
     cluster
         .wait_until("a picture is stored", PATIENCE, store)

@@ -111,9 +111,9 @@ impl Browser {
         }
     }
 
-    /// Sets the preferred colour scheme: "dark" or "light".
-    pub(crate) async fn prefer(&mut self, colours: &str) -> Result<()> {
-        let features = json!([{ "name": "prefers-color-scheme", "value": colours }]);
+    /// Sets the preferred color scheme: "dark" or "light".
+    pub(crate) async fn prefer(&mut self, colors: &str) -> Result<()> {
+        let features = json!([{ "name": "prefers-color-scheme", "value": colors }]);
         self.call("Emulation.setEmulatedMedia", json!({ "features": features }))
             .await?;
         Ok(())

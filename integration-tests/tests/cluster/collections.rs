@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use omma_common::error::Reason;
-use omma_integration_tests::client::{picture_image, vector_image};
+use omma_integration_tests::client::{image_with_content, vector_image};
 use omma_integration_tests::pictures::{draw, png};
-use omma_integration_tests::refusal::Refusal;
+use omma_integration_tests::rejection::Rejection;
 use omma_proto::v1::query::Target;
 use omma_proto::v1::*;
 
@@ -59,7 +59,7 @@ async fn collections_are_listed_by_pages_and_deleted_for_good() -> Result<()> {
             ..Default::default()
         })
         .await?;
-    Refusal::of_call(client.put(&name, vec![vector_image("b", vec![1.0, 0.0])]).await)?
+    Rejection::of_call(client.put(&name, vec![vector_image("b", vec![1.0, 0.0])]).await)?
         .is(Reason::CollectionNotFound, "")?;
     let new = client.create(&name, Some(2)).await?;
     ensure!(
@@ -79,13 +79,13 @@ async fn pictures_need_the_encoders_space() -> Result<()> {
     let client = client().await?;
     client.create("foreign-space", Some(1280)).await?;
     let answer = client
-        .put("foreign-space", vec![picture_image("a", png(&draw(1, 64, 64))?)])
+        .put("foreign-space", vec![image_with_content("a", png(&draw(1, 64, 64))?)])
         .await;
-    let refusal = match &answer {
-        Ok(answer) => Refusal::of_part(answer.results[0].error.as_ref())?,
-        Err(status) => Refusal::of(status)?,
+    let rejection = match &answer {
+        Ok(answer) => Rejection::of_part(answer.results[0].error.as_ref())?,
+        Err(status) => Rejection::of(status)?,
     };
-    refusal.is(Reason::VectorSpaceMismatch, "")?;
-    let picture = Target::Picture(png(&draw(1, 64, 64))?);
-    Refusal::of_call(client.search("foreign-space", picture, 1).await)?.is(Reason::VectorSpaceMismatch, "")
+    rejection.is(Reason::VectorSpaceMismatch, "")?;
+    let picture = Target::Image(png(&draw(1, 64, 64))?);
+    Rejection::of_call(client.search("foreign-space", picture, 1).await)?.is(Reason::VectorSpaceMismatch, "")
 }

@@ -71,7 +71,7 @@ async fn a_date_is_a_filter_only_on_request() -> Result<()> {
     let literal = omma
         .search("photos", query::text("dog 2019", 1), &SearchOptions::default())
         .await?;
-    ensure!(literal.reading.is_none(), "{literal:?}");
+    ensure!(literal.parsed_query.is_none(), "{literal:?}");
 
     let output = home.says(
         "search dated/undated.jpg --text 2021",

@@ -7,12 +7,12 @@ use futures::future::try_join_all;
 use omma_client::ClientError;
 use omma_common::deadline::Deadline;
 use omma_common::error::Reason;
-use omma_integration_tests::client::{Client, is_retryable, picture_image, request_id};
+use omma_integration_tests::client::{Client, image_with_content, is_retryable, request_id};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::pictures::{draw, png};
 use omma_proto::RpcStatus;
 use omma_proto::v1::query::Target;
-use omma_proto::v1::{BatchSearchRequest, NewImage, PutEffect, PutImagesRequest, Query, SearchRequest};
+use omma_proto::v1::{BatchSearchRequest, NewImage, Query, SearchRequest, UpsertImagesRequest, WriteEffect};
 use tonic::transport::Endpoint;
 use tonic::{Request, Response, Status};
 
@@ -66,16 +66,16 @@ async fn a_put_stores_what_is_done_and_its_retry_stores_the_rest() -> Result<()>
     let image = |n: u64| {
         Ok(NewImage {
             find_duplicates: n % 16 == 2,
-            ..picture_image(&n.to_string(), png(&draw(n, 64, 64))?)
+            ..image_with_content(&n.to_string(), png(&draw(n, 64, 64))?)
         })
     };
     let images = (0..128).map(image).collect::<Result<_>>()?;
-    let mut put = PutImagesRequest {
+    let mut put = UpsertImagesRequest {
         collection: "c".into(),
         images,
         request_id: request_id(),
     };
-    let send = |request| async { client.images().put_images(request).await };
+    let send = |request| async { client.images().upsert_images(request).await };
     let done = partly(&put, send, |answer| {
         answer.results.into_iter().map(|result| result.error).collect()
     })
@@ -88,7 +88,7 @@ async fn a_put_stores_what_is_done_and_its_retry_stores_the_rest() -> Result<()>
         .into_inner()
         .results;
     ensure!(
-        all.iter().all(|result| result.effect() == PutEffect::Created),
+        all.iter().all(|result| result.effect() == WriteEffect::Created),
         "{all:?}"
     );
     ensure!(client.all_images("c").await?.len() == 128);
@@ -105,7 +105,7 @@ async fn a_put_stores_what_is_done_and_its_retry_stores_the_rest() -> Result<()>
 async fn a_burst_of_searches_waits_and_a_batch_answers_what_is_done() -> Result<()> {
     let (_cluster, client) = started("queued_searches").await?;
     let query = Query {
-        target: Some(Target::Picture(png(&draw(1, 64, 64))?)),
+        target: Some(Target::Image(png(&draw(1, 64, 64))?)),
         k: 1,
         ..Query::default()
     };

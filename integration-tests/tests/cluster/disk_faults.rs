@@ -415,7 +415,7 @@ async fn the_only_copy_is_never_thrown_away_and_its_graph_is_built_again() -> Re
     cluster.wait_ready(PATIENCE).await?;
     ensure!(
         digests(&cluster.status().await?) == before,
-        "a refusal must change nothing"
+        "a rejection must change nothing"
     );
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! PDFs and SVGs are indexed page by page with their own text, and a hostile one costs one error.
 
 use anyhow::{Result, ensure};
-use omma_client::image_from_picture;
+use omma_client::image_from_content;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_test_support::documents::pdf;
 
@@ -94,10 +94,10 @@ async fn a_hostile_document_costs_one_error() -> Result<()> {
     ];
     for (name, file) in hostile {
         let images = vec![
-            image_from_picture(name, file),
-            image_from_picture("harmless", svg(&format!("<text y='20'>{name}</text>"))),
+            image_from_content(name, file),
+            image_from_content("harmless", svg(&format!("<text y='20'>{name}</text>"))),
         ];
-        let outcomes = omma.put_images("papers", images).await?;
+        let outcomes = omma.upsert_images("papers", images).await?;
         ensure!(
             outcomes[0]
                 .result

@@ -10,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use futures::future::join_all;
 use futures::stream::{self, StreamExt, TryStreamExt};
-use omma_integration_tests::client::{Client, by_vector, picture_image, vector_image};
+use omma_integration_tests::client::{Client, by_vector, image_with_content, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::metric_names::{documented, whole};
 use omma_integration_tests::pictures::{draw, png};
@@ -135,16 +135,16 @@ async fn generate_events(client: &Client, watcher: &Watcher, rng: &mut StdRng) -
     let picture = png(&draw(3, 200, 200))?;
     let vector = unit_vector(rng, DIMENSION);
     client
-        .store("pictures", vec![picture_image("p", picture.clone())], PATIENCE)
+        .store("pictures", vec![image_with_content("p", picture.clone())], PATIENCE)
         .await?;
-    client.search("pictures", Target::Picture(picture.clone()), 5).await?;
+    client.search("pictures", Target::Image(picture.clone()), 5).await?;
     ensure!(
         client.search("nowhere", by_vector(&vector), 5).await.is_err(),
         "there is no such collection"
     );
     let full = [
-        "omma_shard_refused_total",
-        "omma_coordinator_refused_total",
+        "omma_shard_rejected_total",
+        "omma_coordinator_rejected_total",
         "omma_queue_length",
         "omma_rpc_in_flight",
     ];
@@ -210,7 +210,7 @@ async fn stall_a_job(client: &Client, watcher: &Watcher, rng: &mut StdRng) -> Re
         })
         .await?;
     let images = vec![
-        picture_image("p", png(&draw(3, 200, 200))?),
+        image_with_content("p", png(&draw(3, 200, 200))?),
         vector_image("v", unit_vector(rng, 1280)),
     ];
     client.store("late", images, PATIENCE).await?;
@@ -239,7 +239,7 @@ async fn stall_a_job(client: &Client, watcher: &Watcher, rng: &mut StdRng) -> Re
 }
 
 async fn at_once(client: &Client, picture: &Bytes, vector: &[f32]) -> Result<()> {
-    let pictures = (0..16).map(|_| client.search("pictures", Target::Picture(picture.clone()), 5));
+    let pictures = (0..16).map(|_| client.search("pictures", Target::Image(picture.clone()), 5));
     let vectors = (0..16).map(|_| client.search("vectors", by_vector(vector), 5));
     let _ = tokio::join!(join_all(pictures), join_all(vectors));
     Ok(())
@@ -277,7 +277,7 @@ async fn lose_a_leader(cluster: &Cluster, client: &Client, watcher: &Watcher, rn
     let victim = leader(cluster).await?;
     let vector = unit_vector(rng, DIMENSION);
     cluster.pause(victim)?;
-    let slow = ["omma_hedged_calls_total", "omma_partial_searches_total"];
+    let slow = ["omma_hedged_requests_total", "omma_partial_searches_total"];
     watcher
         .until_seen("a leader that hangs", &slow, async || {
             search(client, Consistency::Linearizable, &vector).await;
@@ -287,7 +287,7 @@ async fn lose_a_leader(cluster: &Cluster, client: &Client, watcher: &Watcher, rn
         .await?;
     cluster.kill(victim)?;
     put(client, "more", MORE_THAN_THE_LOG, 1, rng).await?;
-    let away = ["omma_node_call_failures_total", "omma_raft_follower_lag_entries"];
+    let away = ["omma_node_request_failures_total", "omma_raft_follower_lag_entries"];
     watcher
         .until_seen("a node that is away", &away, async || Ok(()))
         .await?;

@@ -16,7 +16,7 @@ use omma_integration_tests::placement::group_of;
 use omma_integration_tests::replicas::{metadata_of, missing};
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::internal::v1::Metadata;
-use omma_proto::v1::{Consistency, GetClusterStatusResponse, GroupStatus, PutImagesRequest, Query, SearchRequest};
+use omma_proto::v1::{Consistency, GetClusterStatusResponse, GroupStatus, Query, SearchRequest, UpsertImagesRequest};
 use rand::seq::SliceRandom;
 use tokio::time::Instant;
 use tonic::Request;
@@ -83,7 +83,7 @@ async fn first_write_to(client: &Client, metadata: &Metadata, group_id: u32) -> 
     let begin = Instant::now();
     let in_group = |i: &u32| group_of(metadata, &format!("probe-{i}")).is_ok_and(|g| g.group_id == group_id);
     let i = (0..10_000).find(in_group).context("no id in the group")?;
-    let message = PutImagesRequest {
+    let message = UpsertImagesRequest {
         collection: COLLECTION.to_owned(),
         images: vec![vector_image(&format!("probe-{i}"), vec![1.0; DIMENSION])],
         request_id: request_id(),
@@ -91,7 +91,7 @@ async fn first_write_to(client: &Client, metadata: &Metadata, group_id: u32) -> 
     loop {
         let mut request = Request::new(message.clone());
         request.set_timeout(Duration::from_millis(500));
-        let outcome = client.images().put_images(request).await;
+        let outcome = client.images().upsert_images(request).await;
         if outcome.is_ok_and(|a| {
             a.into_inner()
                 .results

@@ -24,7 +24,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone)]
 struct Written {
     vector: Vec<f32>,
-    colour: &'static str,
+    color: &'static str,
     price: f64,
     stock: i64,
     tags: Vec<&'static str>,
@@ -33,10 +33,10 @@ struct Written {
 type Model = BTreeMap<String, Written>;
 
 fn draw(rng: &mut StdRng) -> Written {
-    let colours = ["red", "green", "blue"];
+    let colors = ["red", "green", "blue"];
     let tags = ["cat", "dog"].into_iter().filter(|_| rng.random_bool(0.5)).collect();
     Written {
-        colour: colours[rng.random_range(0..3)],
+        color: colors[rng.random_range(0..3)],
         price: f64::from(rng.random_range(0..100)) / 4.0,
         stock: rng.random_range(0..100),
         tags,
@@ -57,7 +57,7 @@ fn image(id: &str, written: &Written) -> NewImage {
         values: written.tags.iter().map(|&t| t.to_owned()).collect(),
     };
     let mut attributes = BTreeMap::from([
-        ("colour".to_owned(), text(written.colour)),
+        ("color".to_owned(), text(written.color)),
         ("price".to_owned(), value(Kind::FloatValue(written.price))),
         ("tags".to_owned(), value(Kind::StringListValue(tags))),
     ]);
@@ -102,13 +102,13 @@ fn filters() -> Vec<(Filter, Meaning)> {
     let list = |filters: Vec<Filter>| FilterList { filters };
     let integer = |n| value(Kind::IntegerValue(n));
     let cats = || equals("tags", text("cat"));
-    let colours = InCondition {
-        attribute: "colour".to_owned(),
+    let colors = InCondition {
+        attribute: "color".to_owned(),
         values: vec![text("red"), text("blue"), text("pink")],
     };
     vec![
-        (equals("colour", text("red")), |w| w.colour == "red"),
-        (of(Condition::In(colours)), |w| w.colour != "green"),
+        (equals("color", text("red")), |w| w.color == "red"),
+        (of(Condition::In(colors)), |w| w.color != "green"),
         // Integers and floats compare by value.
         (range("price", None, Some(Upper::LessThan(integer(5)))), |w| {
             w.price < 5.0
@@ -119,13 +119,13 @@ fn filters() -> Vec<(Filter, Meaning)> {
         ),
         (of(Condition::Not(Box::new(in_stock()))), |w| w.stock == 0),
         (
-            of(Condition::AllOf(list(vec![cats(), equals("colour", text("green"))]))),
-            |w| w.tags.contains(&"cat") && w.colour == "green",
+            of(Condition::AllOf(list(vec![cats(), equals("color", text("green"))]))),
+            |w| w.tags.contains(&"cat") && w.color == "green",
         ),
         (of(Condition::AnyOf(list(vec![cats(), in_stock()]))), |w| {
             w.tags.contains(&"cat") || w.stock > 0
         }),
-        (equals("colour", text("pink")), |_| false),
+        (equals("color", text("pink")), |_| false),
         (equals("price", text("5")), |_| false),
     ]
 }
@@ -206,11 +206,11 @@ async fn filters_see_what_was_written() -> Result<()> {
         }
         if let Some(written) = model.get(&id) {
             client.store(COLLECTION, vec![image(&id, written)], PATIENCE).await?;
-            let only = equals("colour", text(written.colour));
+            let only = equals("color", text(written.color));
             let found = client
                 .search_where(COLLECTION, by_vector(&written.vector), 1, Some(only))
                 .await?;
-            ensure!(ids(&found) == [id.as_str()], "{id} is not found by its new colour");
+            ensure!(ids(&found) == [id.as_str()], "{id} is not found by its new color");
         }
     }
     check(&client, &model, &mut rng, Consistency::Linearizable).await?;

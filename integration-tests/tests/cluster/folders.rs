@@ -73,7 +73,7 @@ fn hits(answer: &Value) -> Vec<&str> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn folders_and_tables_as_people_have_them() -> Result<()> {
-    let options = ClusterOptions::single("folders").shard_flags(&["--max-picture-pixels", "70000"]);
+    let options = ClusterOptions::single("folders").shard_flags(&["--max-image-pixels", "70000"]);
     let cluster = Cluster::start(options).await?;
     let disk = target_folder()?
         .join("cluster-data")

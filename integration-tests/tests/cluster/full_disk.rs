@@ -12,7 +12,7 @@ use omma_integration_tests::client::{Client, by_vector, ids, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::disks::{Disk, can_mount};
 use omma_integration_tests::note;
-use omma_integration_tests::refusal::Refusal;
+use omma_integration_tests::rejection::Rejection;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use tokio::time::Instant;
 
@@ -97,11 +97,11 @@ async fn nearly_full_refuses_images_and_recovers() -> Result<()> {
     let mut images = Images::new(seed("nearly_full"));
     images.put(&client, 200).await?;
     leave(&disk, &folder, 12 << 20)?;
-    let refused = Refusal::of_call(images.put(&client, 10).await);
+    let refused = Rejection::of_call(images.put(&client, 10).await);
     let put = client
         .put(COLLECTION, vec![vector_image("x", images.vectors[0].clone())])
         .await;
-    let refused = refused.or_else(|_| Refusal::of_call(put))?;
+    let refused = refused.or_else(|_| Rejection::of_call(put))?;
     ensure!(refused.reason == Reason::DiskFull.name(), "{refused:?}");
     ensure!(
         refused.message.contains("Free some space") && refused.message.contains("--min-free-disk"),

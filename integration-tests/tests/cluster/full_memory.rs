@@ -10,9 +10,9 @@ use omma_common::error::Reason;
 use omma_integration_tests::admin;
 use omma_integration_tests::client::{by_vector, ids, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
-use omma_integration_tests::refusal::Refusal;
+use omma_integration_tests::rejection::Rejection;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
-use omma_proto::v1::{GetCollectionRequest, PutEffect};
+use omma_proto::v1::{GetCollectionRequest, WriteEffect};
 use tokio::time::Instant;
 
 const COLLECTION: &str = "full";
@@ -52,7 +52,7 @@ async fn one_full_replica_stops_new_images_until_it_has_room() -> Result<()> {
     // The leaders learn of it within seconds.
     let begun = Instant::now();
     let refused = loop {
-        match Refusal::of_call(client.put(COLLECTION, all()).await) {
+        match Rejection::of_call(client.put(COLLECTION, all()).await) {
             Ok(refused) if refused.reason == Reason::MemoryFull.name() => break refused,
             other => ensure!(begun.elapsed() < PATIENCE, "{other:?}"),
         }
@@ -75,7 +75,7 @@ async fn one_full_replica_stops_new_images_until_it_has_room() -> Result<()> {
     ensure!(
         results
             .iter()
-            .all(|result| result.effect() == PutEffect::Unchanged || result.id == "i7"),
+            .all(|result| result.effect() == WriteEffect::Unchanged || result.id == "i7"),
         "{results:?}"
     );
     Ok(())

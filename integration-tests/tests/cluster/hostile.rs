@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use omma_common::error::Reason;
-use omma_integration_tests::client::{CALL_TIMEOUT, Client, picture_image};
+use omma_integration_tests::client::{CALL_TIMEOUT, Client, image_with_content};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::folders::shared_data;
 use omma_integration_tests::note;
 use omma_integration_tests::pictures::{draw, jpeg};
-use omma_integration_tests::refusal::Refusal;
+use omma_integration_tests::rejection::Rejection;
 use omma_proto::v1::query::Target;
 
 const COLLECTION: &str = "hostile";
@@ -66,9 +66,13 @@ async fn put_files(name: &str, step: usize) -> Result<()> {
     // The node still serves.
     let picture = jpeg(&draw(999, 200, 200), 90)?;
     client
-        .store(COLLECTION, vec![picture_image("after", picture.clone())], CALL_TIMEOUT)
+        .store(
+            COLLECTION,
+            vec![image_with_content("after", picture.clone())],
+            CALL_TIMEOUT,
+        )
         .await?;
-    let found = client.search(COLLECTION, Target::Picture(picture), 1).await?;
+    let found = client.search(COLLECTION, Target::Image(picture), 1).await?;
     ensure!(found.hits.first().is_some_and(|h| h.id == "after"), "{found:?}");
     Ok(())
 }
@@ -87,24 +91,24 @@ async fn send_all(client: &Client, folder: &Path, files: &[PathBuf], valid: &[St
         let name = path.strip_prefix(folder)?.display().to_string();
         let bytes = std::fs::read(path)?.into();
         let begin = Instant::now();
-        let answer = client.put(COLLECTION, vec![picture_image(&name, bytes)]).await;
+        let answer = client.put(COLLECTION, vec![image_with_content(&name, bytes)]).await;
         let took = begin.elapsed();
-        let refusal = match answer {
+        let rejection = match answer {
             Ok(answer) => {
                 let result = answer.results.first().with_context(|| format!("{name}: no result"))?;
                 let failed = result.error.as_ref().filter(|e| e.code != 0);
                 failed
-                    .map(|e| Refusal::of_part(Some(e)))
+                    .map(|e| Rejection::of_part(Some(e)))
                     .transpose()
                     .with_context(|| name.clone())?
             }
-            Err(status) => Some(Refusal::of(&status).with_context(|| name.clone())?),
+            Err(status) => Some(Rejection::of(&status).with_context(|| name.clone())?),
         };
-        match refusal {
+        match rejection {
             None => report.stored += 1,
-            Some(refusal) => {
+            Some(rejection) => {
                 report.refused += 1;
-                must_be_the_pictures_fault(&name, &refusal, valid)?;
+                must_be_the_pictures_fault(&name, &rejection, valid)?;
             }
         }
         if took > report.longest {
@@ -114,20 +118,16 @@ async fn send_all(client: &Client, folder: &Path, files: &[PathBuf], valid: &[St
     Ok(report)
 }
 
-fn must_be_the_pictures_fault(name: &str, refusal: &Refusal, valid: &[String]) -> Result<()> {
-    let reasons = [
-        Reason::InvalidPicture,
-        Reason::UnsupportedPicture,
-        Reason::PictureTooLarge,
-    ];
-    let Some(reason) = reasons.into_iter().find(|r| r.name() == refusal.reason) else {
-        bail!("{name}: {refusal:?}");
+fn must_be_the_pictures_fault(name: &str, rejection: &Rejection, valid: &[String]) -> Result<()> {
+    let reasons = [Reason::InvalidImage, Reason::UnsupportedImage, Reason::ImageTooLarge];
+    let Some(reason) = reasons.into_iter().find(|r| r.name() == rejection.reason) else {
+        bail!("{name}: {rejection:?}");
     };
-    refusal.is(reason, "").with_context(|| name.to_owned())?;
-    let lacks_library = format!("{refusal:?}").contains("libheif: install it");
+    rejection.is(reason, "").with_context(|| name.to_owned())?;
+    let lacks_library = format!("{rejection:?}").contains("libheif: install it");
     ensure!(
         lacks_library || !valid.iter().any(|v| v == name),
-        "{name} is a valid picture: {refusal:?}"
+        "{name} is a valid picture: {rejection:?}"
     );
     Ok(())
 }
@@ -140,7 +140,7 @@ async fn good_puts(client: &Client, stop: &AtomicBool) -> Result<(u64, Duration)
         let begin = Instant::now();
         let picture = jpeg(&draw(n, 200, 200), 90)?;
         let answer = client
-            .put(COLLECTION, vec![picture_image(&format!("good-{n}"), picture)])
+            .put(COLLECTION, vec![image_with_content(&format!("good-{n}"), picture)])
             .await?;
         ensure!(
             answer

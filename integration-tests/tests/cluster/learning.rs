@@ -56,7 +56,7 @@ async fn labels_tune_the_search_and_interests_take_turns() -> Result<()> {
         }),
     )
     .await?;
-    omma.put_images("photos", images(0..200)).await?;
+    omma.upsert_images("photos", images(0..200)).await?;
     let found = |query: &str| anyhow::Ok(classes(&home.json(&format!("search {query}"))?, "id"));
     ensure!(found("--id 3")? != "3".repeat(10));
 
@@ -67,7 +67,7 @@ async fn labels_tune_the_search_and_interests_take_turns() -> Result<()> {
     };
     std::fs::write(home.folder.join("few.csv"), format!("id,class\n{}gone,c1\n", table(19)))?;
     home.fails("learn few.csv", "18 usable images in 9 classes")?;
-    home.fails("learn --label colour", "which no image has")?;
+    home.fails("learn --label color", "which no image has")?;
     std::fs::write(
         home.folder.join("all.csv"),
         format!("id,class\n{}gone,c1\n199,alone\n", table(199)),
@@ -79,7 +79,7 @@ async fn labels_tune_the_search_and_interests_take_turns() -> Result<()> {
     );
     let eval = "eval --label kind --queries 8 --worst 0";
     ensure!(!home.says(eval, "RECALL")?.contains("(!)"));
-    home.fails("eval --label colour", "no image has")?;
+    home.fails("eval --label color", "no image has")?;
     home.says("learn --label kind", "It is the default now")?;
     let said = home.says(eval, "its figures are far too high")?;
     ensure!(said.contains("learned (!)") && !said.contains("default (!)"), "{said}");
@@ -88,7 +88,7 @@ async fn labels_tune_the_search_and_interests_take_turns() -> Result<()> {
         rival["learned_fields"][0] == "learned" && rival["images"] == 200,
         "{rival}"
     );
-    omma.put_images("photos", images(200..210)).await?;
+    omma.upsert_images("photos", images(200..210)).await?;
     ensure!([found("--id 3")?, found("--id 203")?] == ["3".repeat(10), "3".repeat(10)]);
     home.fails("collection drop-field photos default", "drop that first")?;
 
@@ -108,7 +108,7 @@ async fn labels_tune_the_search_and_interests_take_turns() -> Result<()> {
     home.says("backup photos --to backups", "")?;
     home.says("collection delete photos", "")?;
     home.says("restore --from backups", "")?;
-    omma.put_images("photos", images(210..220)).await?;
+    omma.upsert_images("photos", images(210..220)).await?;
     ensure!(found("--id 213")? == "3".repeat(10));
     home.says("collection drop-field photos learned", "The default is default")?;
     Ok(())
@@ -128,7 +128,7 @@ async fn a_long_history_of_one_taste_leaves_as_many_hits_as_there_are_images() -
     )
     .await?;
     for some in all.chunks(250) {
-        omma.put_images("photos", some.to_vec()).await?;
+        omma.upsert_images("photos", some.to_vec()).await?;
     }
     for (history, k, distinct, diversity) in [
         (1_000, 10, false, None),
@@ -183,7 +183,7 @@ async fn pictures_pass_through_a_projection_and_words_go_to_its_source() -> Resu
             .await
             .is_err_and(|refused| refused.message().contains("rows of zeros"))
     );
-    // No centre, and the first half of the numbers.
+    // No center, and the first half of the numbers.
     let numbers = (0..dimension * (1 + dimension / 2)).map(|at| f32::from(at / dimension == at % dimension + 1));
     let projection = Some(Projection {
         weights: to_bytes(&Vec::from_iter(numbers)),

@@ -248,8 +248,8 @@ async fn few_of_each_value(client: &Client, model: &Model, rng: &mut StdRng) -> 
 
 /// Searches for images that are similar to one image but not to another one.
 async fn several_terms(client: &Client, ids: &[String]) -> Result<()> {
-    let part = |id: &String, weight| Term {
-        target: Some(term::Target::ImageId(id.clone())),
+    let part = |id: &String, weight| WeightedTarget {
+        target: Some(weighted_target::Target::ImageId(id.clone())),
         weight: Some(weight),
         r#box: None,
     };
@@ -257,7 +257,7 @@ async fn several_terms(client: &Client, ids: &[String]) -> Result<()> {
     let got = search(
         client,
         Query {
-            terms,
+            targets: terms,
             k: 20,
             ..Default::default()
         },
@@ -294,11 +294,11 @@ async fn several_terms(client: &Client, ids: &[String]) -> Result<()> {
 }
 
 async fn delete_cheap(client: &Client, model: &Model) -> Result<()> {
-    let misspelt = Condition::Exists(ExistsCondition {
+    let misspelled = Condition::Exists(ExistsCondition {
         attribute: "prise".into(),
     });
-    let misspelt = Condition::Not(Box::new(Filter::from(misspelt)));
-    let filter = Some(Filter::from(misspelt));
+    let misspelled = Condition::Not(Box::new(Filter::from(misspelled)));
+    let filter = Some(Filter::from(misspelled));
     let request = DeleteMatchingImagesRequest {
         collection: COLLECTION.into(),
         filter,
@@ -307,7 +307,7 @@ async fn delete_cheap(client: &Client, model: &Model) -> Result<()> {
     let refused = client.images().delete_matching_images(request).await;
     ensure!(
         refused.is_err_and(|error| error.message().contains("prise")),
-        "a misspelt name deletes nothing"
+        "a misspelled name deletes nothing"
     );
 
     let request = DeleteMatchingImagesRequest {

@@ -32,7 +32,7 @@ async fn every_request_that_names_an_unfinished_field_reports_it() -> Result<()>
         .unwrap_or_default()
         .dimension;
     let embedding_only = omma_client::image_from_embedding("embedding-only", vec![1.0; dimension as usize]);
-    for outcome in omma.put_images(COLLECTION, vec![embedding_only]).await? {
+    for outcome in omma.upsert_images(COLLECTION, vec![embedding_only]).await? {
         outcome.result?;
     }
 

@@ -1,6 +1,6 @@
 //! How the files of models reach the shard nodes, and leave them.
 
-mod refusals;
+mod rejections;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -12,10 +12,10 @@ use omma_common::error::Reason;
 use omma_integration_tests::client::channel;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::pictures::{draw, png};
-use omma_integration_tests::refusal::Refusal;
+use omma_integration_tests::rejection::Rejection;
 use omma_integration_tests::replicas::node_status;
 use omma_integration_tests::{admin, models};
-use omma_proto::internal::v1::EncodePictureRequest;
+use omma_proto::internal::v1::EncodeImageRequest;
 use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
 use omma_proto::v1::{GetClusterStatusResponse, Model, ModelStatus, UploadModelFileRequest};
 
@@ -42,15 +42,15 @@ fn stored(cluster: &Cluster, node: usize, folder: &str) -> Result<Vec<PathBuf>> 
 async fn encode(cluster: &Cluster, node: usize, model: &Model, background: bool) -> Result<bytes::Bytes> {
     let picture = png(&draw(1, 64, 48))?;
     let vector_space_id = model.vector_space.clone().context("no space")?.id;
-    let request = EncodePictureRequest {
-        picture,
+    let request = EncodeImageRequest {
+        content: picture,
         vector_space_id,
         background,
         ..Default::default()
     };
     let mut client = ShardServiceClient::new(channel(cluster.shard_address(node)?)?);
     Ok(client
-        .encode_picture(request)
+        .encode_image(request)
         .await?
         .into_inner()
         .embeddings
@@ -147,7 +147,7 @@ async fn every_node_gets_a_model_and_frees_its_disk_afterwards() -> Result<()> {
         .await
         .err()
         .context("the model is still loaded")?;
-    Refusal::of(gone.downcast_ref().context("no status")?)?.is(Reason::ModelNotReady, "")?;
+    Rejection::of(gone.downcast_ref().context("no status")?)?.is(Reason::ModelNotReady, "")?;
     encode(&cluster, later, &other, false).await.map(drop)
 }
 
@@ -204,7 +204,7 @@ async fn transfers_go_on_after_kills_and_a_missing_model_keeps_no_node_unready()
     copies.iter().try_for_each(|file| damage(file))?;
     cluster.restart(first)?;
     wait_for(&cluster, first, &model, |status| {
-        !status.loaded && status.problem.contains("cannot get its file")
+        !status.loaded && status.error.contains("cannot get its file")
     })
     .await?;
     wait_ready(&cluster, first).await?;

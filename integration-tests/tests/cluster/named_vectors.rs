@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use omma_client::Omma;
-use omma_integration_tests::client::{Client, picture_image, retrying};
+use omma_integration_tests::client::{Client, image_with_content, retrying};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::{models, pictures};
 use omma_proto::v1::query::Target;
@@ -32,7 +32,7 @@ fn picture(n: u64) -> Result<Bytes> {
 
 async fn store(client: &Client, numbers: std::ops::Range<u64>) -> Result<()> {
     let images = numbers
-        .map(|n| Ok(picture_image(&n.to_string(), picture(n)?)))
+        .map(|n| Ok(image_with_content(&n.to_string(), picture(n)?)))
         .collect::<Result<_>>()?;
     client.store(NAME, images, PATIENCE).await.map(drop)
 }
@@ -93,10 +93,10 @@ async fn no_request_fails_while_a_model_takes_over_and_all_nodes_share_the_work(
         for n in 1_000.. {
             let was_done = is_done.load(Ordering::Relaxed);
             let id = n.to_string();
-            let put = user.put(NAME, vec![picture_image(&id, picture(n)?)]).await?;
+            let put = user.put(NAME, vec![image_with_content(&id, picture(n)?)]).await?;
             ensure!(put.results[0].error.is_none(), "{put:?}");
             search(&user, Target::ImageId(id.clone()), &[]).await?;
-            let found = search(&user, Target::Picture(picture(n)?), &[]).await?;
+            let found = search(&user, Target::Image(picture(n)?), &[]).await?;
             ensure!(
                 found.hits[0].id == id && found.missing_counts.is_empty(),
                 "stored means found: {found:?}"
@@ -152,7 +152,7 @@ async fn a_vector_in_the_background_says_what_it_has_not_seen() -> Result<()> {
         found.fields == ["clip"] && found.missing_counts.is_empty(),
         "words go to the model that takes them: {found:?}"
     );
-    let found = search(client, Target::Picture(picture(3)?), &["clip", "dinov2"]).await?;
+    let found = search(client, Target::Image(picture(3)?), &["clip", "dinov2"]).await?;
     ensure!(
         found.hits[0].id == "3" && found.hits[0].score > 0.999 && found.fields.len() == 2,
         "{found:?}"
@@ -205,7 +205,7 @@ async fn the_old_model_answers_until_the_pictures_without_thumbnails_are_back() 
         .all_images(NAME)
         .await?
         .into_iter()
-        .filter(|i| i.needs_picture)
+        .filter(|i| i.needs_content)
         .map(|i| i.id)
         .collect();
     let used = async || anyhow::Ok(search(client, Target::ImageId("0".into()), &[]).await?.fields);

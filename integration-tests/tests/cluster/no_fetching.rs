@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::net::TcpListener;
 
 use anyhow::{Result, ensure};
-use omma_integration_tests::client::{CALL_TIMEOUT, picture_image};
+use omma_integration_tests::client::{CALL_TIMEOUT, image_with_content};
 use omma_integration_tests::cluster::Cluster;
 use omma_integration_tests::pictures::{draw, png};
 use omma_proto::attributes::string;
@@ -24,12 +24,12 @@ async fn no_server_connects_to_a_url_in_a_request() -> Result<()> {
     client.create(COLLECTION, None).await?;
     let update = UpdateCollectionRequest {
         collection: COLLECTION.to_owned(),
-        picture_url: Some(format!("{url}?id={{id}}")),
+        image_url: Some(format!("{url}?id={{id}}")),
         ..UpdateCollectionRequest::default()
     };
     client.collections().update_collection(update).await?;
 
-    let mut image = picture_image(&url, png(&draw(1, 64, 64))?);
+    let mut image = image_with_content(&url, png(&draw(1, 64, 64))?);
     image.attributes.insert("url".to_owned(), string(&url));
     client.store(COLLECTION, vec![image], CALL_TIMEOUT).await?;
     ensure!(client.get(COLLECTION, &url).await?.is_some());
@@ -39,12 +39,12 @@ async fn no_server_connects_to_a_url_in_a_request() -> Result<()> {
         "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 64 64'><image href='{url}' width='64' height='64'/></svg>"
     );
     for content in [svg, url.clone()] {
-        let image = picture_image("rejected", content.clone().into());
+        let image = image_with_content("rejected", content.clone().into());
         let result = client.store(COLLECTION, vec![image], CALL_TIMEOUT).await;
         ensure!(result.is_err(), "{content} was stored");
     }
 
-    let as_query = client.search(COLLECTION, Target::Picture(url.clone().into()), 1);
+    let as_query = client.search(COLLECTION, Target::Image(url.clone().into()), 1);
     ensure!(as_query.await.is_err(), "a URL was accepted as a query image");
 
     let as_model = LoadModelRequest {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use omma_integration_tests::admin::{self, Sample, sum};
-use omma_integration_tests::client::{by_vector, picture_image, vector_image};
+use omma_integration_tests::client::{by_vector, image_with_content, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::folders::repository;
 use omma_integration_tests::metric_names::{documented, exposed, mentioned_names};
@@ -63,11 +63,11 @@ async fn make_requests(cluster: &Cluster, images: usize) -> Result<()> {
     client
         .store(
             "pictures",
-            vec![picture_image("secret-name", picture.clone())],
+            vec![image_with_content("secret-name", picture.clone())],
             PATIENCE,
         )
         .await?;
-    client.search("pictures", Target::Picture(picture), 5).await?;
+    client.search("pictures", Target::Image(picture), 5).await?;
     ensure!(
         client.search("nowhere", by_vector(&vectors[0]), 5).await.is_err(),
         "there is no such collection"
@@ -97,7 +97,7 @@ fn numbers_make_sense(samples: &[Sample], images: f64) -> Result<()> {
     ensure!(gone == 1.0, "{gone} failed searches");
     ensure!(get("omma_rpc_in_flight", &[search])? == 0.0, "a search never ended");
     ensure!(
-        get("omma_encoder_pictures_total", &[("outcome", "ok")])? == 2.0,
+        get("omma_encoder_images_total", &[("outcome", "ok")])? == 2.0,
         "pictures are not counted"
     );
     ensure!(

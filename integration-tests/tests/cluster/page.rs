@@ -12,7 +12,7 @@ use omma_client::Omma;
 use serde_json::json;
 
 use crate::browser::Browser;
-use crate::{accessibility, thousand_pictures};
+use crate::{accessibility, thousand_images};
 
 /// The ids of the visible pictures, in their order.
 const SHOWN: &str = "[...document.querySelectorAll('.hit')].map((tile) => tile.hit.id).join()";
@@ -37,7 +37,7 @@ const HOLD: &str = "(() => {
     };
 })()";
 
-/// Expects a collection `pictures` with some pictures; one is called `<script>`, and some have a `colour`.
+/// Expects a collection `pictures` with some pictures; one is called `<script>`, and some have a `color`.
 pub(crate) async fn check(port: u16, omma: &Omma) -> Result<()> {
     let Some(mut browser) = Browser::start(1280, 900).await? else {
         return Ok(());
@@ -62,7 +62,7 @@ pub(crate) async fn check(port: u16, omma: &Omma) -> Result<()> {
         .wait("document.querySelector('#cluster').innerText.includes('half within')")
         .await?;
     accessibility::check(&mut browser, "the cluster").await?;
-    thousand_pictures::check(&mut browser, port, omma).await?;
+    thousand_images::check(&mut browser, port, omma).await?;
     timeline::check(&mut browser, port).await?;
     duplicates::check(&mut browser, port).await?;
     boxes::check(&mut browser, port).await?;
@@ -105,7 +105,7 @@ async fn filter(browser: &mut Browser) -> Result<()> {
     let address = browser
         .evaluate("new URLSearchParams(location.search).get('filter')")
         .await?;
-    ensure!(address == "colour = 'blue'", "{address}");
+    ensure!(address == "color = 'blue'", "{address}");
     browser
         .evaluate("document.querySelector('#filter').value = ''; document.querySelector('#only').requestSubmit()")
         .await?;
@@ -127,14 +127,14 @@ async fn filter(browser: &mut Browser) -> Result<()> {
         .evaluate("document.querySelector('#filter').value = ''; document.querySelector('#only').requestSubmit()")
         .await?;
     browser.wait("document.querySelectorAll('.hit').length > 3").await?;
-    let misspelt =
+    let misspelled =
         "document.querySelector('#filter').value = `colur = 'red'`; document.querySelector('#only').requestSubmit()";
-    browser.evaluate(misspelt).await?;
+    browser.evaluate(misspelled).await?;
     let said = browser
         .wait("document.querySelector('#filter-error:not([hidden])').textContent")
         .await?;
     ensure!(
-        said == "No picture has an attribute colur. There are colour, price, bytes, format, height, quality and width.",
+        said == "No picture has an attribute colur. There are color, price, bytes, format, height, quality and width.",
         "{said}"
     );
     browser

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use omma_client::{Omma, attributes, filter, image_from_picture, query};
+use omma_client::{Omma, attributes, filter, image_from_content, query};
 use omma_common::duplicates::state::HIDDEN;
 use omma_integration_tests::client::Client;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
@@ -63,7 +63,7 @@ fn describe_hits(hits: &[Hit]) -> Vec<String> {
 /// Returns `None` if the coverage says that the response is partial.
 fn describe_search(response: &SearchResponse) -> Option<Vec<String>> {
     let coverage = response.coverage.as_ref()?;
-    let is_complete = coverage.groups_answered == coverage.groups_asked;
+    let is_complete = coverage.successful_groups == coverage.total_groups;
     assert_eq!(is_complete, coverage.failures.is_empty(), "{coverage:?}");
     is_complete.then(|| describe_hits(&response.hits))
 }
@@ -150,7 +150,7 @@ async fn populate(omma: &Omma) -> Result<()> {
             if copy > 0 {
                 copy_ids.push(id.clone());
             }
-            let mut image = image_from_picture(id, content.clone());
+            let mut image = image_from_content(id, content.clone());
             let shelf = (original + copy) % 2;
             image
                 .attributes
@@ -158,7 +158,7 @@ async fn populate(omma: &Omma) -> Result<()> {
             images.push(image);
         }
     }
-    for outcome in omma.put_images(COLLECTION, images).await? {
+    for outcome in omma.upsert_images(COLLECTION, images).await? {
         outcome.result.with_context(|| outcome.id.clone())?;
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::random::message;
 use crate::raw::Raw;
 use anyhow::{Result, ensure};
-use omma_integration_tests::client::{channel, picture_image};
+use omma_integration_tests::client::{channel, image_with_content};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::note;
 use omma_integration_tests::pictures::{draw, jpeg};
@@ -49,7 +49,7 @@ async fn random_bytes_never_make_a_shard_node_panic() -> Result<()> {
     client.create(COLLECTION, None).await?;
     let picture = jpeg(&draw(1, 200, 200), 90)?;
     client
-        .store(COLLECTION, vec![picture_image("known", picture.clone())], PATIENCE)
+        .store(COLLECTION, vec![image_with_content("known", picture.clone())], PATIENCE)
         .await?;
 
     let mut grpc = tonic::client::Grpc::new(channel(cluster.shard_address(0)?)?);
@@ -93,7 +93,7 @@ async fn random_bytes_never_make_a_shard_node_panic() -> Result<()> {
     let panics: Vec<_> = log.lines().filter(|line| line.contains("panicked")).collect();
     ensure!(panics.is_empty(), "seed {seed}: {panics:#?}");
     // The random messages name no existing group, so the stored image must still be found.
-    let found = client.search(COLLECTION, Target::Picture(picture), 1).await?;
+    let found = client.search(COLLECTION, Target::Image(picture), 1).await?;
     ensure!(
         found.hits.first().is_some_and(|h| h.id == "known"),
         "seed {seed}: {found:?}"

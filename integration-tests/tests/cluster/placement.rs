@@ -11,7 +11,7 @@ use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::convergence::image_count;
 use omma_integration_tests::ingest::{Acknowledged, Ingest, IngestOptions, longest_gap};
 use omma_integration_tests::note;
-use omma_integration_tests::refusal::Refusal;
+use omma_integration_tests::rejection::Rejection;
 use omma_integration_tests::replicas::{metadata_of, missing, node_status, observed};
 use omma_integration_tests::vectors::seed;
 use omma_proto::v1::{
@@ -166,7 +166,7 @@ async fn a_node_joins_another_is_drained_and_can_go() -> Result<()> {
         .await
         .err()
         .context("drained below 3")?;
-    let refused = Refusal::of(&refused)?;
+    let refused = Rejection::of(&refused)?;
     ensure!(refused.reason == Reason::TooFewNodes.name() && refused.message.contains("3 nodes are needed"));
 
     let joined = cluster.add_node()?;

@@ -47,7 +47,7 @@ async fn a_collection_reports_its_recall_and_follows_its_target() -> Result<()> 
     omma.create_collection_with("noise", options(Some(0.5))).await?;
     for first in (0..7_500).step_by(250) {
         let images = (first..first + 250).map(|n| image_from_embedding(format!("v{n}"), unit_vector(rng, DIMENSION)));
-        omma.put_images("noise", images.collect()).await?;
+        omma.upsert_images("noise", images.collect()).await?;
     }
     let reports = async |is_right: fn(f64) -> bool| {
         let is_reported = async |_: &Cluster, _| {
@@ -149,7 +149,7 @@ async fn groups_that_are_searched_together_find_the_best_of_all_in_one_call() ->
     // Each embedding is that of three images, so that ids must decide between groups.
     let vectors = Vec::from_iter((0..80).map(|_| unit_vector(rng, DIMENSION)));
     let images = (0..240).map(|n| image_from_embedding(format!("v{n:03}"), vectors[n % 80].clone()));
-    omma.put_images("few", images.collect()).await?;
+    omma.upsert_images("few", images.collect()).await?;
     for (round, consistency) in [Consistency::Linearizable, Consistency::Session, Consistency::Any]
         .repeat(5)
         .into_iter()

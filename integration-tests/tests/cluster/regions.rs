@@ -3,8 +3,8 @@
 use anyhow::{Context, Result, ensure};
 use image::RgbImage;
 use image::imageops::{crop_imm, replace};
-use omma_client::proto::{BoundingBox, NewImage, PutEffect};
-use omma_client::{ReadOptions, image_from_picture};
+use omma_client::proto::{BoundingBox, NewImage, WriteEffect};
+use omma_client::{ReadOptions, image_from_content};
 use omma_common::boxes;
 use omma_integration_tests::pictures::{jpeg, scene};
 use serde_json::{Value, json};
@@ -156,9 +156,9 @@ async fn the_boxes_of_a_detector_stay_with_their_picture() -> Result<()> {
         let boxes: Vec<BoundingBox> = named.iter().copied().map(boxes::from_array).collect();
         let image = NewImage {
             boxes,
-            ..image_from_picture("scene", jpeg(&scene(2), 90)?)
+            ..image_from_content("scene", jpeg(&scene(2), 90)?)
         };
-        anyhow::Ok(omma.put_images("photos", vec![image]).await?.remove(0).result?)
+        anyhow::Ok(omma.upsert_images("photos", vec![image]).await?.remove(0).result?)
     };
     // A stored image as the query is not verified, so the box is that of the region.
     let is_found_at = |name: &str, expected| {
@@ -177,14 +177,14 @@ async fn the_boxes_of_a_detector_stay_with_their_picture() -> Result<()> {
     home.says("collection update photos --regions on", "")?;
     ensure!(
         [put(&[THING]).await?, put(&[THING]).await?, put(&[]).await?]
-            == [PutEffect::Created, PutEffect::Unchanged, PutEffect::Unchanged]
+            == [WriteEffect::Created, WriteEffect::Unchanged, WriteEffect::Unchanged]
     );
     ensure!(is_found_at("thing", THING)?);
     home.says("collection update photos --regions off", "")?;
     home.says("collection update photos --regions background", "")?;
     ensure!(is_found_at("thing", THING)?, "a job knows them");
     ensure!(
-        put(&[other]).await? == PutEffect::Replaced && is_found_at("other", other)? && !is_found_at("thing", THING)?
+        put(&[other]).await? == WriteEffect::Updated && is_found_at("other", other)? && !is_found_at("thing", THING)?
     );
     let stored = omma.get_image("photos", "scene", &ReadOptions::default()).await?;
     ensure!(json!(stored.file_attributes["boxes"]) == json!(["0.1,0.5,0.2,0.3"]));

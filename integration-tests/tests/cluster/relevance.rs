@@ -6,10 +6,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use omma_client::query::{self, ALIKE};
 use omma_common::error::Reason;
-use omma_integration_tests::client::{Client, picture_image, vector_image};
+use omma_integration_tests::client::{Client, image_with_content, vector_image};
 use omma_integration_tests::pictures::{draw, jpeg};
-use omma_integration_tests::refusal::Refusal;
-use omma_proto::v1::term::Target as Part;
+use omma_integration_tests::rejection::Rejection;
+use omma_proto::v1::weighted_target::Target as Part;
 use omma_proto::v1::{Hit, Query, SearchRequest};
 
 use crate::write_and_search::client;
@@ -51,10 +51,10 @@ async fn every_kind_of_query_has_a_relevance() -> Result<()> {
     let images = pictures
         .iter()
         .enumerate()
-        .map(|(i, picture)| picture_image(&format!("p{i}"), picture.clone()));
+        .map(|(i, picture)| image_with_content(&format!("p{i}"), picture.clone()));
     client.store("relevance", images.collect(), PATIENCE).await?;
 
-    let picture = Part::Picture(pictures[0].clone());
+    let picture = Part::Image(pictures[0].clone());
     let text = Part::Text("a zebra".to_owned());
     let by_picture = logits(&client, &[&picture]).await?;
     let by_text = logits(&client, &[&text]).await?;
@@ -120,5 +120,5 @@ async fn embeddings_of_another_model_have_no_relevance() -> Result<()> {
         },
     )
     .await;
-    Refusal::of_call(refused)?.is(Reason::NotCalibrated, "query.min_relevance")
+    Rejection::of_call(refused)?.is(Reason::NotCalibrated, "query.min_relevance")
 }

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use futures::StreamExt;
 use omma_client::{IngestOptions, Omma, SearchOptions, image_from_embedding, query};
 use omma_common::tls::PeerKind;
-use omma_integration_tests::client::{Client, picture_image, vector_image};
+use omma_integration_tests::client::{Client, image_with_content, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::note;
 use omma_integration_tests::pictures::{draw, png};
@@ -38,7 +38,7 @@ fn work(omma: Omma, stop: Arc<AtomicBool>, count: Arc<AtomicUsize>) -> JoinHandl
             let id = format!("w{done}");
             let begin = Instant::now();
             let put = omma
-                .put_images("c", vec![image_from_embedding(&id, vec![1.0, done as f32])])
+                .upsert_images("c", vec![image_from_embedding(&id, vec![1.0, done as f32])])
                 .await;
             let put = put.with_context(|| format!("the put of {id} failed"))?;
             ensure!(put.iter().all(|outcome| outcome.result.is_ok()), "{put:?}");
@@ -131,14 +131,14 @@ async fn calls(client: Client, worker: usize, until: Instant) -> Result<usize> {
     let mut done = 0;
     while Instant::now() < until {
         let id = format!("{worker}-{done}");
-        let put = client.put("c", vec![picture_image(&id, picture.clone())]).await;
+        let put = client.put("c", vec![image_with_content(&id, picture.clone())]).await;
         let put = put.with_context(|| format!("the put of {id} failed"))?;
         ensure!(
             put.results.iter().all(|r| r.error.as_ref().is_none_or(|e| e.code == 0)),
             "{put:?}"
         );
         let found = client
-            .search("c", Target::Picture(picture.clone()), 1)
+            .search("c", Target::Image(picture.clone()), 1)
             .await
             .context("a search failed")?;
         ensure!(!found.hits.is_empty(), "{found:?}");
@@ -156,7 +156,7 @@ async fn a_coordinator_s_connections_grow_old_without_a_failed_call() -> Result<
     let client = cluster.client()?;
     client.create("c", None).await?;
     client
-        .store("c", vec![picture_image("a", png(&draw(1, 64, 64))?)], PATIENCE)
+        .store("c", vec![image_with_content("a", png(&draw(1, 64, 64))?)], PATIENCE)
         .await?;
     let until = Instant::now() + Duration::from_secs(8);
     let workers = (0..6).map(|worker| calls(client.clone(), worker, until));

@@ -228,7 +228,7 @@ impl Api {
             .map(|node| node.node_id);
         let mut state = vec![json!([
             status.moves_paused,
-            status.wanted_group_count,
+            status.target_group_count,
             active.collect::<Vec<_>>()
         ])];
         let (_, jobs) = self.send("GET jobs", name, "").await?;

@@ -219,25 +219,25 @@ async fn write_and_search(rest: &Rest) -> Result<()> {
     let one = jpeg(&draw(1, 300, 200), 90)?;
     let two = jpeg(&draw(2, 300, 200), 90)?;
     let put = rest
-        .put("a%2Fb%20%231.jpg", "price=5&colour=red&consistency=any", &one)
+        .put("a%2Fb%20%231.jpg", "price=5&color=red&consistency=any", &one)
         .await?;
     ensure!(
         put["id"] == "a/b #1.jpg" && put["effect"] == "created" && put["session_token"].is_string(),
         "{put}"
     );
-    rest.put("%3Cscript%3E", "price=50&colour=red", &two).await?;
+    rest.put("%3Cscript%3E", "price=50&color=red", &two).await?;
 
-    let search = format!("{PICTURES}/search?k=5&include_attributes=true&filter=colour%3D'red'%20and%20price%3C10");
+    let search = format!("{PICTURES}/search?k=5&include_attributes=true&filter=color%3D'red'%20and%20price%3C10");
     let answer = rest.ask(Method::POST, &search, "image/jpeg", two.clone()).await?;
     let found: Value = serde_json::from_slice(answer.body())?;
     let hits = found["hits"].as_array().with_context(|| found.to_string())?;
     ensure!(hits.len() == 1 && hits[0]["id"] == "a/b #1.jpg", "{found}");
     ensure!(
-        hits[0]["attributes"] == json!({ "colour": "red", "price": 5 }),
+        hits[0]["attributes"] == json!({ "color": "red", "price": 5 }),
         "{found}"
     );
     ensure!(
-        found["coverage"]["groups_answered"] == 1 && found["timings"]["total"].as_f64() > Some(0.0),
+        found["coverage"]["successful_groups"] == 1 && found["timings"]["total"].as_f64() > Some(0.0),
         "{found}"
     );
     let like = rest
@@ -280,7 +280,7 @@ async fn write_and_search(rest: &Rest) -> Result<()> {
             "{method} {path}, {name}: {value}: {answer:?}"
         );
     }
-    rest.put("a%2Fb%20%231.jpg", "price=5&colour=red", &one).await?;
+    rest.put("a%2Fb%20%231.jpg", "price=5&color=red", &one).await?;
     let thumbnail = format!("{PICTURES}/images/a%2Fb%20%231.jpg/thumbnail?consistency=any");
     let small = rest.ask(Method::GET, &thumbnail, "", "").await?;
     ensure!(
@@ -303,7 +303,7 @@ async fn write_and_search(rest: &Rest) -> Result<()> {
 
     result_pages::check(rest, PICTURES).await?;
     words_and_filters(rest, PICTURES).await?;
-    colours(rest, PICTURES).await?;
+    colors(rest, PICTURES).await?;
     let gone = rest
         .json(
             200,
@@ -350,7 +350,7 @@ async fn words_and_filters(rest: &Rest, collection: &str) -> Result<()> {
         .await?;
     ensure!(none["hits"] == json!([]), "no drawing shows a cat");
     let terms = json!([{ "image_id": "<script>" }, { "text": "cat", "weight": -0.5 }]);
-    let query = json!({ "terms": terms, "group_by": "colour" });
+    let query = json!({ "terms": terms, "group_by": "color" });
     let found = rest
         .json(200, Method::POST, &format!("{collection}/search"), query)
         .await?;
@@ -359,7 +359,7 @@ async fn words_and_filters(rest: &Rest, collection: &str) -> Result<()> {
         "{found}"
     );
 
-    rest.put("blue", "price=7&colour=blue", &jpeg(&draw(3, 300, 200), 90)?)
+    rest.put("blue", "price=7&color=blue", &jpeg(&draw(3, 300, 200), 90)?)
         .await?;
     let page = rest
         .json(
@@ -384,16 +384,16 @@ async fn words_and_filters(rest: &Rest, collection: &str) -> Result<()> {
         .json(
             200,
             Method::GET,
-            &format!("{collection}/count?attributes=colour"),
+            &format!("{collection}/count?attributes=color"),
             Value::Null,
         )
         .await?;
     let red = json!({ "value": "red", "image_count": 2 });
     ensure!(
-        counts["image_count"] == 3 && counts["attributes"]["colour"]["values"][0] == red,
+        counts["image_count"] == 3 && counts["attributes"]["color"]["values"][0] == red,
         "{counts}"
     );
-    let filter = json!({ "filter": "colour = 'blue'" });
+    let filter = json!({ "filter": "color = 'blue'" });
     let gone = rest
         .json(200, Method::POST, &format!("{collection}/delete-matching"), filter)
         .await?;
@@ -406,18 +406,18 @@ async fn words_and_filters(rest: &Rest, collection: &str) -> Result<()> {
     ensure!(job["done_count"] == 1 && job["session_token"].is_string(), "{job}");
     rest.json(400, Method::POST, &format!("{collection}/delete-matching"), Value::Null)
         .await?;
-    let misspelt = "filter=price%3C90%20and%20colur%3D1";
+    let misspelled = "filter=price%3C90%20and%20colur%3D1";
     for (method, path, body) in [
         (
             Method::POST,
             "delete-matching",
             json!({ "filter": "price < 90 and colur = 1" }),
         ),
-        (Method::GET, &format!("images?{misspelt}"), Value::Null),
-        (Method::GET, &format!("count?{misspelt}"), Value::Null),
+        (Method::GET, &format!("images?{misspelled}"), Value::Null),
+        (Method::GET, &format!("count?{misspelled}"), Value::Null),
         (
             Method::GET,
-            &format!("search?image_id=%3Cscript%3E&{misspelt}"),
+            &format!("search?image_id=%3Cscript%3E&{misspelled}"),
             Value::Null,
         ),
     ] {
@@ -427,8 +427,8 @@ async fn words_and_filters(rest: &Rest, collection: &str) -> Result<()> {
     Ok(())
 }
 
-/// A text that names a colour finds pictures of that colour, although embeddings do not contain colours.
-async fn colours(rest: &Rest, collection: &str) -> Result<()> {
+/// A text that names a color finds pictures of that color, although embeddings do not contain colors.
+async fn colors(rest: &Rest, collection: &str) -> Result<()> {
     let tinted = |strong: usize| {
         let mut picture = draw(7, 300, 200);
         let tint = |value: u8, channel| if channel == strong { 130 + value / 2 } else { value / 5 };
@@ -441,7 +441,7 @@ async fn colours(rest: &Rest, collection: &str) -> Result<()> {
         rest.put(id, "", &tinted(strong)?).await?;
     }
     for (text, id) in [("red", "red-one"), ("dark+green", "green-one")] {
-        let filter = "not+exists(colour)";
+        let filter = "not+exists(color)";
         let search = format!("{collection}/search?text={text}&filter={filter}&text_weight=0");
         let found = rest.json(200, Method::GET, &search, Value::Null).await?;
         ensure!(
@@ -450,14 +450,14 @@ async fn colours(rest: &Rest, collection: &str) -> Result<()> {
         );
         ensure!(
             found["hits"][0]["score"] == 1.0,
-            "only images with the colour are found: {found}"
+            "only images with the color are found: {found}"
         );
         ensure!(
             found["hits"][0]["attributes"] == json!({}),
             "Omma's own attribute is not the client's: {found}"
         );
     }
-    let filter = "omma.colours+%3D+'red'+and+not+exists(colour)";
+    let filter = "omma.colors+%3D+'red'+and+not+exists(color)";
     let red = rest
         .json(
             200,
@@ -603,7 +603,7 @@ async fn mistakes(rest: &Rest) -> Result<()> {
     let refused = rest.ask(Method::PUT, path, "image/jpeg", "no picture").await?;
     let error: Value = serde_json::from_slice(refused.body())?;
     ensure!(
-        refused.status() == 400 && error["error"]["reason"] == "INVALID_PICTURE",
+        refused.status() == 400 && error["error"]["reason"] == "INVALID_IMAGE",
         "{error}"
     );
     let missing = rest.json(404, Method::GET, path, Value::Null).await?;
@@ -641,7 +641,7 @@ async fn page(rest: &Rest) -> Result<()> {
         200,
         Method::PUT,
         ORIGINALS,
-        json!({ "picture_url": "https://pictures.example/{id}" }),
+        json!({ "image_url": "https://pictures.example/{id}" }),
     )
     .await?;
     let page = rest.ask(Method::GET, "/", "", "").await?;
@@ -656,8 +656,8 @@ async fn page(rest: &Rest) -> Result<()> {
     ensure!(String::from_utf8_lossy(page.body()).contains(&endpoint), "{page:?}");
     rest.json(200, Method::DELETE, ORIGINALS, Value::Null).await?;
     for (seed, id) in [(7, "%3Cscript%3E"), (8, "a%20%26%20b.jpg"), (9, "c"), (10, "d")] {
-        let colour = if id == "d" { "blue" } else { "red" };
-        rest.put(id, &format!("colour={colour}"), &jpeg(&draw(seed, 300, 200), 90)?)
+        let color = if id == "d" { "blue" } else { "red" };
+        rest.put(id, &format!("color={color}"), &jpeg(&draw(seed, 300, 200), 90)?)
             .await?;
     }
     let omma = Omma::connect(format!("http://127.0.0.1:{}", rest.grpc)).await?;

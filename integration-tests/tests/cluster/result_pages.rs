@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use omma_client::attributes::{integer, strings};
-use omma_client::{Omma, ReadOptions, SearchOptions, image_from_embedding, image_from_picture, query};
+use omma_client::{Omma, ReadOptions, SearchOptions, image_from_content, image_from_embedding, query};
 use omma_integration_tests::cluster::Cluster;
 use omma_integration_tests::pictures::{png, scene};
 use omma_integration_tests::vectors::{generator, unit_vector};
@@ -154,7 +154,7 @@ async fn a_later_page_makes_up_for_what_the_first_one_missed_and_stays_in_its_co
         attributes: image(shown[0].parse()?).attributes,
         ..image_from_embedding("best", embedding(999))
     };
-    omma.put_images(NAME, vec![best]).await?;
+    omma.upsert_images(NAME, vec![best]).await?;
     omma.delete_images(NAME, shown[..2].to_vec()).await?;
     omma.set_alias(ALIAS, "pages-other").await?;
     rest.insert(0, "best".to_owned());
@@ -168,8 +168,11 @@ async fn a_later_page_makes_up_for_what_the_first_one_missed_and_stays_in_its_co
         (ALIAS, &grouped, &first.next_page_token),
         (ALIAS, &plain, "x"),
     ] {
-        let refusal = read_on(&omma, name, query, 5, token).await.unwrap_err();
-        ensure!(refusal.to_string().contains("not from an earlier page"), "{refusal}");
+        let rejection = read_on(&omma, name, query, 5, token).await.unwrap_err();
+        ensure!(
+            rejection.to_string().contains("not from an earlier page"),
+            "{rejection}"
+        );
     }
     Ok(omma.delete_alias(ALIAS).await?)
 }
@@ -181,7 +184,7 @@ async fn verified_hits_and_groups_of_duplicates_come_once_and_bring_their_thumbn
     let client = cluster.client()?;
     let omma = Omma::connect(cluster.address()?).await?;
     client.create(NAME, None).await?;
-    let pictures = (0..9).map(|n| Ok(image_from_picture(n.to_string(), png(&scene(n % 3))?)));
+    let pictures = (0..9).map(|n| Ok(image_from_content(n.to_string(), png(&scene(n % 3))?)));
     client.store(NAME, pictures.collect::<Result<_>>()?, PATIENCE).await?;
     let boxed = query::cropped(
         query::stored("0", 1),

@@ -58,7 +58,7 @@ async fn write(omma: Omma, load: u64, seed: u64, stop: Arc<AtomicBool>, count: A
         let id = format!("w{load}-{}", seen.done.len() + seen.failures.len());
         let begun = Instant::now();
         let image = image_from_embedding(&id, unit_vector(&mut rng, DIMENSION));
-        let outcome = omma.put_images(COLLECTION, vec![image]).await;
+        let outcome = omma.upsert_images(COLLECTION, vec![image]).await;
         let outcome = outcome.and_then(|mut all| all.remove(0).result.map(drop));
         seen.note(id, begun, outcome);
         count.fetch_add(1, Ordering::Relaxed);

@@ -55,7 +55,7 @@ fn the_audit_log_says_who_did_what(cluster: &Cluster) -> Result<()> {
     let log = cluster.coordinator_process(0)?.log()?;
     for (rpc, who, outcome) in [
         ("CreateCollection", "key:test", "OK"),
-        ("PutImages", "key:test", "OK"),
+        ("UpsertImages", "key:test", "OK"),
         ("GetClusterStatus", "unknown", "UNAUTHENTICATED"),
     ] {
         let says = |line: &str| {
@@ -91,7 +91,7 @@ async fn strangers_at_the_peer_port(cluster: &Cluster) -> Result<()> {
         .err()
         .context("it voted")?;
     ensure!(reason_of(&vote) == Some(Reason::PermissionDenied), "{vote:?}");
-    refusals_are_logged_up_to_a_limit(cluster, &mut metadata).await?;
+    rejections_are_logged_up_to_a_limit(cluster, &mut metadata).await?;
     let join = metadata.join(JoinRequest::default()).await.err().context("it joined")?;
     ensure!(reason_of(&join) == Some(Reason::PermissionDenied), "{join:?}");
     // A shard node's certificate is accepted, so another check refuses the empty request.
@@ -106,7 +106,10 @@ async fn strangers_at_the_peer_port(cluster: &Cluster) -> Result<()> {
 }
 
 /// The number of log lines about refused calls is limited, so that a coordinator's certificate cannot be used to fill the disk.
-async fn refusals_are_logged_up_to_a_limit(cluster: &Cluster, peer: &mut MetadataServiceClient<Channel>) -> Result<()> {
+async fn rejections_are_logged_up_to_a_limit(
+    cluster: &Cluster,
+    peer: &mut MetadataServiceClient<Channel>,
+) -> Result<()> {
     let begin = Instant::now();
     for _ in 0..200 {
         ensure!(peer.join(JoinRequest::default()).await.is_err(), "it joined");

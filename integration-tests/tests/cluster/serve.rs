@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use omma_integration_tests::client::{Client, by_vector, ids, picture_image, vector_image};
+use omma_integration_tests::client::{Client, by_vector, ids, image_with_content, vector_image};
 use omma_integration_tests::folders::{binary, target_folder};
 use omma_integration_tests::pictures::{draw, jpeg};
 use omma_integration_tests::ports::free_port;
@@ -61,7 +61,7 @@ async fn one_process_serves_stops_and_serves_again() -> Result<()> {
         ("--listen", format!("127.0.0.1:{public}")),
         ("--shard-listen", format!("127.0.0.1:{inner}")),
         ("--onnxruntime", onnxruntime().await?.display().to_string()),
-        ("--shard-flag", "max-picture-pixels=70000".to_owned()),
+        ("--shard-flag", "max-image-pixels=70000".to_owned()),
         ("--coordinator-flag", "max-k=5".to_owned()),
     ];
     let arguments = arguments
@@ -84,7 +84,7 @@ async fn one_process_serves_stops_and_serves_again() -> Result<()> {
     client.create("vectors", Some(DIMENSION as u32)).await?;
     let picture = jpeg(&draw(1, 300, 200), 90)?;
     client
-        .store("pictures", vec![picture_image("p", picture.clone())], PATIENCE)
+        .store("pictures", vec![image_with_content("p", picture.clone())], PATIENCE)
         .await?;
     let vector = |i: usize| {
         (0..DIMENSION)
@@ -98,7 +98,7 @@ async fn one_process_serves_stops_and_serves_again() -> Result<()> {
     finds(&client, &picture, &vector(3)).await?;
     ensure!(connections(public)? > 0, "the table of connections cannot be read");
     // The flags of both servers take effect.
-    let large = Target::Picture(jpeg(&draw(1, 400, 300), 90)?);
+    let large = Target::Image(jpeg(&draw(1, 400, 300), 90)?);
     for (collection, target, k) in [("vectors", by_vector(&vector(3)), 6), ("pictures", large, 1)] {
         let refused = client
             .search(collection, target, k)
@@ -120,7 +120,7 @@ async fn one_process_serves_stops_and_serves_again() -> Result<()> {
 }
 
 async fn finds(client: &Client, picture: &bytes::Bytes, vector: &[f32]) -> Result<()> {
-    let found = client.search("pictures", Target::Picture(picture.clone()), 1).await?;
+    let found = client.search("pictures", Target::Image(picture.clone()), 1).await?;
     ensure!(ids(&found) == ["p"], "{found:?}");
     let found = client.search("vectors", by_vector(vector), 1).await?;
     ensure!(ids(&found) == ["v3"], "{found:?}");

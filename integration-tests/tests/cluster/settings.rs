@@ -66,7 +66,7 @@ async fn images_are_not_found_once_their_time_has_passed() -> Result<()> {
     let request = UpdateCollectionRequest {
         collection: COLLECTION.into(),
         expiry_attribute: Some("until".into()),
-        picture_url: None,
+        image_url: None,
         text_attributes: Vec::new(),
         clear_text_attributes: false,
         target_recall: None,
@@ -140,13 +140,21 @@ async fn a_request_is_remembered_for_the_retry_window() -> Result<()> {
         .store("c", vec![vector_image("first", vec![0.0, 1.0])], PATIENCE)
         .await?;
     let images = vec![vector_image("a", vec![1.0, 0.0])];
-    let request = PutImagesRequest {
+    let request = UpsertImagesRequest {
         collection: "c".into(),
         images,
         request_id: request_id(),
     };
     let begun = Instant::now();
-    while client.images().put_images(request.clone()).await?.into_inner().results[0].effect() == PutEffect::Created {
+    while client
+        .images()
+        .upsert_images(request.clone())
+        .await?
+        .into_inner()
+        .results[0]
+        .effect()
+        == WriteEffect::Created
+    {
         ensure!(begun.elapsed() < PATIENCE, "the request is never forgotten");
         sleep(Duration::from_millis(50)).await;
     }
@@ -163,7 +171,7 @@ async fn an_attribute_with_other_values_than_times_cannot_become_the_expiry_attr
     cluster.client()?.create(NAME, Some(2)).await?;
     let omma = Omma::connect(cluster.address()?).await?;
     let image = image_from_embedding("a", vec![1.0, 0.0]);
-    omma.put_images(NAME, vec![image]).await?.remove(0).result?;
+    omma.upsert_images(NAME, vec![image]).await?.remove(0).result?;
 
     let set_until = async |value: AttributeValue| {
         let update = attribute_update("a", [("until", value)]);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use image::RgbImage;
 use image::imageops::blur;
-use omma_client::{ListOptions, Omma, filter, image_from_picture};
+use omma_client::{ListOptions, Omma, filter, image_from_content};
 use omma_integration_tests::admin;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::pictures::{png, scene};
@@ -20,7 +20,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 async fn put(cluster: &Cluster, collection: &str, id: &str, picture: &RgbImage) -> Result<()> {
     cluster
         .client()?
-        .store(collection, vec![image_from_picture(id, png(picture)?)], PATIENCE)
+        .store(collection, vec![image_from_content(id, png(picture)?)], PATIENCE)
         .await?;
     Ok(())
 }

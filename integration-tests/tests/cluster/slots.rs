@@ -24,8 +24,8 @@ use omma_integration_tests::storm::values;
 use omma_integration_tests::vectors::seed;
 use omma_proto::v1::{
     Consistency, DeleteImagesRequest, DrainNodeRequest, GetImageRequest, ListMovesRequest, NodeState,
-    PauseMovesRequest, PutEffect, PutImagesRequest, PutImagesResponse, Query, RemoveNodeRequest, ResumeMovesRequest,
-    SearchRequest, SetGroupCountRequest,
+    PauseMovesRequest, Query, RemoveNodeRequest, ResumeMovesRequest, SearchRequest, SetGroupCountRequest,
+    UpsertImagesRequest, UpsertImagesResponse, WriteEffect,
 };
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -181,7 +181,7 @@ async fn read(client: &Client, seed: u64, (id, value): (&str, u64), level: Consi
 
 /// Acknowledged writes that are sent again after slots have moved.
 struct Repeats {
-    puts: Vec<PutImagesRequest>,
+    puts: Vec<UpsertImagesRequest>,
     deletes: Vec<DeleteImagesRequest>,
     /// Images that remain after all writes, with their values.
     left: Vec<(String, u64)>,
@@ -198,15 +198,15 @@ impl Repeats {
             let id = |i: usize| format!("batch-{batch}-{i}");
             let value = |i: usize, round: usize| (1 << 40) + ((batch * BATCH + i) * 2 + round) as u64;
             let images = |round, to| (0..to).map(|i| values::image(seed, &id(i), value(i, round))).collect();
-            let put = |images| PutImagesRequest {
+            let put = |images| UpsertImagesRequest {
                 collection: collection.clone(),
                 images,
                 request_id: request_id(),
             };
             let first = put(images(0, BATCH));
-            ensure!(effects(client, &first).await? == [PutEffect::Created; BATCH]);
+            ensure!(effects(client, &first).await? == [WriteEffect::Created; BATCH]);
             let second = put(images(1, BATCH / 2));
-            ensure!(effects(client, &second).await? == [PutEffect::Replaced; BATCH / 2]);
+            ensure!(effects(client, &second).await? == [WriteEffect::Updated; BATCH / 2]);
             let ids = (BATCH / 2..BATCH).map(id).collect();
             let delete = DeleteImagesRequest {
                 collection: collection.clone(),
@@ -235,9 +235,9 @@ impl Repeats {
     async fn again(&self, client: &Client) -> Result<()> {
         for put in &self.puts {
             let expected = if put.images.len() == BATCH {
-                PutEffect::Created
+                WriteEffect::Created
             } else {
-                PutEffect::Replaced
+                WriteEffect::Updated
             };
             let got = effects(client, put).await?;
             ensure!(
@@ -274,8 +274,8 @@ impl Repeats {
     }
 }
 
-async fn effects(client: &Client, put: &PutImagesRequest) -> Result<Vec<PutEffect>> {
-    let answer: PutImagesResponse = client.images().put_images(put.clone()).await?.into_inner();
+async fn effects(client: &Client, put: &UpsertImagesRequest) -> Result<Vec<WriteEffect>> {
+    let answer: UpsertImagesResponse = client.images().upsert_images(put.clone()).await?.into_inner();
     ensure!(answer.results.iter().all(|r| r.error.is_none()), "{answer:?}");
     Ok(answer.results.iter().map(|r| r.effect()).collect())
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use omma_client::image_from_picture;
+use omma_client::image_from_content;
 use omma_client::proto::NewImage;
 use omma_integration_tests::pictures::{jpeg, scene};
 use serde_json::Value;
@@ -91,9 +91,9 @@ async fn regions_that_come_later_count_and_a_reader_does_not_hold_up_a_stop() ->
     let boxes = vec![omma_common::boxes::from_array([0.0, 0.0, 0.25, 0.25])];
     let image = NewImage {
         boxes,
-        ..image_from_picture("scene", jpeg(&wall, 90)?)
+        ..image_from_content("scene", jpeg(&wall, 90)?)
     };
-    home.client().await?.put_images("photos", vec![image]).await?;
+    home.client().await?.upsert_images("photos", vec![image]).await?;
     let all = events(&home, "")?;
     ensure!(all.len() == 1 && all[0]["box"].is_object(), "{all:?}");
 

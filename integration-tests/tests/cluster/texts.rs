@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use omma_client::attributes::{integer, string, strings};
 use omma_client::{
     CollectionChanges, CollectionOptions, ListOptions, Omma, SearchOptions, attribute_update, filter,
-    image_from_picture, query,
+    image_from_content, query,
 };
 use omma_common::error::Reason;
 use omma_common::{plan, words};
@@ -16,7 +16,7 @@ use omma_integration_tests::replicas;
 use omma_proto::attributes::parse_timestamp;
 use omma_proto::internal::v1::{Word, Words};
 use omma_proto::v1::attribute_value::Kind;
-use omma_proto::v1::{AttributeValue, Hit, NewImage, Query, TextFit, VectorSpace};
+use omma_proto::v1::{AttributeValue, Hit, NewImage, Query, TextMatchKind, VectorSpace};
 
 use crate::backup::Backups;
 use crate::home::Home;
@@ -27,7 +27,7 @@ const KEYWORDS: [&str; 6] = ["Zorbix", "Zorbixon", "Zorbiz", "Crème brûlée", 
 /// Each keyword is on five of them.
 fn images() -> Result<Vec<NewImage>> {
     let image = |n: usize| {
-        let mut image = image_from_picture(
+        let mut image = image_from_content(
             format!("trip-{}/IMG_{:04}.jpg", n % 2, 400 + n),
             png(&draw(n as u64, 64, 48))?,
         );
@@ -139,7 +139,12 @@ async fn better_matches_come_first_and_say_what_has_matched() -> Result<()> {
     let fits = Vec::from_iter(found("zorbix").await?.iter().map(|hit| hit.matches[0].fit()));
     assert_eq!(
         fits,
-        [[TextFit::Exact; 5], [TextFit::Prefix; 5], [TextFit::Typo; 5]].concat()
+        [
+            [TextMatchKind::Exact; 5],
+            [TextMatchKind::Prefix; 5],
+            [TextMatchKind::Typo; 5]
+        ]
+        .concat()
     );
     assert_eq!(found("\"zorbix\"").await?.len(), 5);
     for (text, written) in [
@@ -358,7 +363,7 @@ async fn has_words_searches_a_long_attribute_to_its_end() -> Result<()> {
             });
         }
     }
-    for outcome in omma.put_images(NAME, images).await? {
+    for outcome in omma.upsert_images(NAME, images).await? {
         outcome.result?;
     }
 
@@ -376,7 +381,7 @@ async fn a_text_query_that_fails_does_not_fail_its_batch() -> Result<()> {
     cluster.client()?.create(name, Some(4)).await?;
     let omma = Omma::connect(cluster.address()?).await?;
     let image = omma_client::image_from_embedding("zorbix", vec![1.0; 4]);
-    omma.put_images(name, vec![image]).await?;
+    omma.upsert_images(name, vec![image]).await?;
 
     let queries = vec![
         query::text("zorbix", 1),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use omma_client::{Omma, SearchOptions, image_from_picture, query};
+use omma_client::{Omma, SearchOptions, image_from_content, query};
 use omma_common::telemetry::TelemetryArgs;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::collector::{Collector, Span, children, tree};
@@ -16,7 +16,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// Tolerance for times of different spans: each is rounded separately.
 const SLACK_NANOS: u64 = 2_000_000;
 
-const PUT: &str = "omma.v1.ImageService/PutImages";
+const PUT: &str = "omma.v1.ImageService/UpsertImages";
 const SEARCH: &str = "omma.v1.SearchService/Search";
 
 const CLIENT: &str = "client";
@@ -96,8 +96,8 @@ fn encoder_works(spans: &[Span], rpc: &Span) -> Result<()> {
 fn write_is_whole(spans: &[Span]) -> Result<()> {
     let root = root(spans, PUT)?;
     let public = child(spans, root, COORDINATOR, PUT)?;
-    let call = child(spans, public, COORDINATOR, "omma.internal.v1.ShardService/PutImages")?;
-    let leader = child(spans, call, SHARD, "omma.internal.v1.ShardService/PutImages")?;
+    let call = child(spans, public, COORDINATOR, "omma.internal.v1.ShardService/UpsertImages")?;
+    let leader = child(spans, call, SHARD, "omma.internal.v1.ShardService/UpsertImages")?;
     encoder_works(spans, leader)?;
     let propose = child(spans, leader, SHARD, "propose")?;
     let append = child(spans, propose, SHARD, "raft append")?;
@@ -125,15 +125,10 @@ fn write_is_whole(spans: &[Span]) -> Result<()> {
 fn search_is_whole(spans: &[Span], groups: usize) -> Result<()> {
     let root = root(spans, SEARCH)?;
     let public = child(spans, root, COORDINATOR, SEARCH)?;
-    let call = child(
-        spans,
-        public,
-        COORDINATOR,
-        "omma.internal.v1.ShardService/EncodePicture",
-    )?;
+    let call = child(spans, public, COORDINATOR, "omma.internal.v1.ShardService/EncodeImage")?;
     encoder_works(
         spans,
-        child(spans, call, SHARD, "omma.internal.v1.ShardService/EncodePicture")?,
+        child(spans, call, SHARD, "omma.internal.v1.ShardService/EncodeImage")?,
     )?;
     let mut steps = [0, 0];
     for method in [
@@ -229,9 +224,9 @@ async fn one_trace_reaches_from_the_client_to_the_disk() -> Result<()> {
     // The first write and search open connections, so their traces are not typical.
     for id in ["warm", "cat"] {
         let outcomes = omma
-            .put_images(
+            .upsert_images(
                 COLLECTION,
-                vec![image_from_picture(id, png(&draw(id.len() as u64, 320, 240))?)],
+                vec![image_from_content(id, png(&draw(id.len() as u64, 320, 240))?)],
             )
             .await?;
         outcomes[0].result.clone()?;

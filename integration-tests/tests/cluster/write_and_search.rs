@@ -5,10 +5,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use image::imageops;
 use omma_common::error::Reason;
-use omma_integration_tests::client::{Client, by_vector, ids, picture_image, request_id, vector_image};
+use omma_integration_tests::client::{Client, by_vector, ids, image_with_content, request_id, vector_image};
 use omma_integration_tests::cluster::Cluster;
 use omma_integration_tests::pictures::{crop, draw, jpeg, png};
-use omma_integration_tests::refusal::Refusal;
+use omma_integration_tests::rejection::Rejection;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::query::Target;
@@ -21,8 +21,8 @@ pub(crate) async fn client() -> Result<Client> {
     Cluster::shared().await?.client()
 }
 
-fn effects(answer: &PutImagesResponse) -> Vec<PutEffect> {
-    answer.results.iter().map(PutResult::effect).collect()
+fn effects(answer: &UpsertImagesResponse) -> Vec<WriteEffect> {
+    answer.results.iter().map(WriteResult::effect).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -33,11 +33,14 @@ async fn altered_copies_find_their_original() -> Result<()> {
     let images = originals
         .iter()
         .enumerate()
-        .map(|(i, p)| Ok(picture_image(&format!("p{i}"), jpeg(p, 92)?)));
+        .map(|(i, p)| Ok(image_with_content(&format!("p{i}"), jpeg(p, 92)?)));
     let answer = client
         .store("altered", images.collect::<Result<_>>()?, PATIENCE)
         .await?;
-    ensure!(effects(&answer).iter().all(|&e| e == PutEffect::Created), "{answer:?}");
+    ensure!(
+        effects(&answer).iter().all(|&e| e == WriteEffect::Created),
+        "{answer:?}"
+    );
     ensure!(client.count("altered").await? == 24);
 
     // The model confuses a few strongly altered drawings. `quality.rs` measures photos.
@@ -55,7 +58,7 @@ async fn altered_copies_find_their_original() -> Result<()> {
             ),
         ];
         for (how, copy) in copies {
-            let found = client.search("altered", Target::Picture(copy), 3).await?;
+            let found = client.search("altered", Target::Image(copy), 3).await?;
             let is_first = ids(&found).first() == Some(&format!("p{i}").as_str());
             ensure!(is_first || how != "itself", "{how} p{i}: {found:?}");
             copies_sent += 1;
@@ -77,16 +80,19 @@ async fn altered_copies_find_their_original() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_neighbours_of_a_stored_image_leave_itself_out() -> Result<()> {
+async fn the_neighbors_of_a_stored_image_leave_itself_out() -> Result<()> {
     let client = client().await?;
     client.create("by-id", None).await?;
     let picture = draw(100, 256, 256);
     let mut images = vec![
-        picture_image("a", png(&picture)?),
-        picture_image("copy", jpeg(&picture, 60)?),
+        image_with_content("a", png(&picture)?),
+        image_with_content("copy", jpeg(&picture, 60)?),
     ];
     for i in 0..6 {
-        images.push(picture_image(&format!("other-{i}"), png(&draw(200 + i, 256, 256))?));
+        images.push(image_with_content(
+            &format!("other-{i}"),
+            png(&draw(200 + i, 256, 256))?,
+        ));
     }
     client.store("by-id", images, PATIENCE).await?;
     let found = client.search("by-id", Target::ImageId("a".to_owned()), 10).await?;
@@ -100,8 +106,8 @@ async fn the_neighbours_of_a_stored_image_leave_itself_out() -> Result<()> {
     ensure!((length - 1.0).abs() < 1e-4, "of length {length}");
     ensure!(stored.content_digest.len() == 32, "{:?}", stored.content_digest);
     ensure!(ids(&client.search("by-id", by_vector(&values), 1).await?) == ["a"]);
-    let refusal = Refusal::of_call(client.search("by-id", Target::ImageId("nobody".to_owned()), 1).await)?;
-    refusal.is(Reason::ImageNotFound, "")
+    let rejection = Rejection::of_call(client.search("by-id", Target::ImageId("nobody".to_owned()), 1).await)?;
+    rejection.is(Reason::ImageNotFound, "")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -177,12 +183,12 @@ async fn what_is_deleted_or_replaced_is_not_found() -> Result<()> {
             PATIENCE,
         )
         .await?;
-    ensure!(effects(&answer) == [PutEffect::Created; 2]);
+    ensure!(effects(&answer) == [WriteEffect::Created; 2]);
 
     let answer = client
         .store("gone", vec![vector_image("a", z.clone())], PATIENCE)
         .await?;
-    ensure!(effects(&answer) == [PutEffect::Replaced]);
+    ensure!(effects(&answer) == [WriteEffect::Updated]);
     let near_x = client.search("gone", by_vector(&x), 10).await?;
     ensure!(
         near_x.hits.iter().all(|h| h.score < 0.01),
@@ -201,7 +207,7 @@ async fn what_is_deleted_or_replaced_is_not_found() -> Result<()> {
     let answer = client
         .store("gone", vec![vector_image("a", x.clone())], PATIENCE)
         .await?;
-    ensure!(effects(&answer) == [PutEffect::Created]);
+    ensure!(effects(&answer) == [WriteEffect::Created]);
     ensure!(ids(&client.search("gone", by_vector(&x), 1).await?) == ["a"]);
     Ok(())
 }
@@ -211,11 +217,11 @@ async fn an_unchanged_picture_is_not_written_again() -> Result<()> {
     let client = client().await?;
     client.create("unchanged", None).await?;
     let picture = png(&draw(300, 200, 200))?;
-    let put = || vec![picture_image("a", picture.clone())];
-    ensure!(effects(&client.store("unchanged", put(), PATIENCE).await?) == [PutEffect::Created]);
-    ensure!(effects(&client.store("unchanged", put(), PATIENCE).await?) == [PutEffect::Unchanged]);
-    let other = vec![picture_image("a", png(&draw(301, 200, 200))?)];
-    ensure!(effects(&client.store("unchanged", other, PATIENCE).await?) == [PutEffect::Replaced]);
+    let put = || vec![image_with_content("a", picture.clone())];
+    ensure!(effects(&client.store("unchanged", put(), PATIENCE).await?) == [WriteEffect::Created]);
+    ensure!(effects(&client.store("unchanged", put(), PATIENCE).await?) == [WriteEffect::Unchanged]);
+    let other = vec![image_with_content("a", png(&draw(301, 200, 200))?)];
+    ensure!(effects(&client.store("unchanged", other, PATIENCE).await?) == [WriteEffect::Updated]);
     Ok(())
 }
 
@@ -223,20 +229,20 @@ async fn an_unchanged_picture_is_not_written_again() -> Result<()> {
 async fn a_retry_answers_as_the_first_call_did() -> Result<()> {
     let client = client().await?;
     client.create("retries", Some(2)).await?;
-    let put = |id: &str, request_id: &str| PutImagesRequest {
+    let put = |id: &str, request_id: &str| UpsertImagesRequest {
         collection: "retries".to_owned(),
         images: vec![vector_image(id, vec![1.0, 0.0]), vector_image("second", vec![0.0, 1.0])],
         request_id: request_id.to_owned(),
     };
     let request = put("a", &request_id());
-    let first = client.images().put_images(request.clone()).await?.into_inner();
-    ensure!(effects(&first) == [PutEffect::Created; 2]);
-    let again = client.images().put_images(request.clone()).await?.into_inner();
+    let first = client.images().upsert_images(request.clone()).await?.into_inner();
+    ensure!(effects(&first) == [WriteEffect::Created; 2]);
+    let again = client.images().upsert_images(request.clone()).await?.into_inner();
     ensure!(again.results == first.results, "{again:?}\n{first:?}");
 
     // A late retry must not restore an image that was deleted since.
     client.delete("retries", &["a", "second"]).await?;
-    let late = client.images().put_images(request.clone()).await?.into_inner();
+    let late = client.images().upsert_images(request.clone()).await?.into_inner();
     ensure!(late.results == first.results, "{late:?}");
     ensure!(
         client.get("retries", "a").await?.is_none(),
@@ -250,15 +256,15 @@ async fn a_retry_answers_as_the_first_call_did() -> Result<()> {
     ];
     let refused = client
         .images()
-        .put_images(PutImagesRequest {
+        .upsert_images(UpsertImagesRequest {
             images: other,
             ..request
         })
         .await;
-    let refusal = Refusal::of(&refused.err().context("another write under the same request id")?)?;
+    let rejection = Rejection::of(&refused.err().context("another write under the same request id")?)?;
     ensure!(
-        refusal.reason == Reason::InvalidArgument.name() && refusal.fields == ["request_id"],
-        "{refusal:?}"
+        rejection.reason == Reason::InvalidArgument.name() && rejection.fields == ["request_id"],
+        "{rejection:?}"
     );
     ensure!(client.get("retries", "a").await?.is_none());
 
@@ -305,7 +311,10 @@ async fn a_stream_answers_every_image_and_survives_bad_ones() -> Result<()> {
     for i in 0..good {
         // Only the first message names the collection.
         let collection = if i == 0 { "stream".to_owned() } else { String::new() };
-        let image = Some(picture_image(&format!("s{i}"), jpeg(&draw(400 + i, 240, 180), 85)?));
+        let image = Some(image_with_content(
+            &format!("s{i}"),
+            jpeg(&draw(400 + i, 240, 180), 85)?,
+        ));
         requests.push(IngestImagesRequest {
             collection,
             sequence: i,
@@ -314,7 +323,7 @@ async fn a_stream_answers_every_image_and_survives_bad_ones() -> Result<()> {
             ..Default::default()
         });
         if i % 10 == 5 {
-            let bad = picture_image(&format!("bad{i}"), bytes::Bytes::from_static(b"this is no picture"));
+            let bad = image_with_content(&format!("bad{i}"), bytes::Bytes::from_static(b"this is no picture"));
             let request = IngestImagesRequest {
                 sequence: 1000 + i,
                 image: Some(bad),
@@ -335,7 +344,7 @@ async fn a_stream_answers_every_image_and_survives_bad_ones() -> Result<()> {
         let answer = answer?;
         let result = answer.result.context("an answer without a result")?;
         if answer.sequence >= 1000 {
-            Refusal::of_part(result.error.as_ref())?.is(Reason::InvalidPicture, "")?;
+            Rejection::of_part(result.error.as_ref())?.is(Reason::InvalidImage, "")?;
         } else {
             ensure!(result.id == format!("s{}", answer.sequence), "{result:?}");
             ensure!(result.error.as_ref().is_none_or(|e| e.code == 0), "{result:?}");
@@ -414,7 +423,7 @@ async fn answers_are_exact_ordered_and_cover_all_groups() -> Result<()> {
         let found = client.search("exact", by_vector(query), 10).await?;
         let coverage = found.coverage.clone().context("coverage")?;
         ensure!(
-            (coverage.groups_asked, coverage.groups_answered) == (3, 3),
+            (coverage.total_groups, coverage.successful_groups) == (3, 3),
             "{coverage:?}"
         );
         let best = best_by_brute_force(&stored, query, 10);
@@ -461,7 +470,7 @@ async fn answers_are_exact_ordered_and_cover_all_groups() -> Result<()> {
     }
     let last = answers.last().context("last")?;
     ensure!(last.response.is_none());
-    Refusal::of_part(last.error.as_ref())?.is(Reason::InvalidEmbedding, "embedding")
+    Rejection::of_part(last.error.as_ref())?.is(Reason::InvalidEmbedding, "embedding")
 }
 
 fn score_of(stored: &[(String, Vec<f32>)], query: &[f32], id: &str) -> Result<f32> {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use omma_client::Omma;
-use omma_integration_tests::client::picture_image;
+use omma_integration_tests::client::image_with_content;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::pictures::{draw, jpeg};
 use omma_integration_tests::{admin, note};
@@ -23,7 +23,7 @@ async fn ingest(cluster: &Cluster, collection: &str, count: usize) -> Result<()>
     client.create(collection, None).await?;
     let batch = |first: usize| {
         (first..first + 32)
-            .map(|n| picture_image(&n.to_string(), picture.clone()))
+            .map(|n| image_with_content(&n.to_string(), picture.clone()))
             .collect()
     };
     let calls = (0..count)
@@ -96,7 +96,7 @@ async fn equal_nodes_keep_their_pictures_until_an_encoder_node_joins() -> Result
     let share = async |collection: &str, count: usize| {
         let counters = async || {
             let ports = &cluster.admin_ports()[..cluster.nodes()];
-            let here = sum(ports, "omma_encoder_batch_pictures_sum", &[]).await?;
+            let here = sum(ports, "omma_encoder_batch_images_sum", &[]).await?;
             anyhow::Ok((
                 here,
                 sum(ports, "omma_encoder_offloaded_total", &[("outcome", "done")]).await?,

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use futures::FutureExt;
 use futures::future::try_join_all;
 use omma_client::Omma;
-use omma_integration_tests::client::{Client, by_vector, picture_image, vector_image};
+use omma_integration_tests::client::{Client, by_vector, image_with_content, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::note;
 use omma_integration_tests::pictures::{draw, jpeg};
@@ -89,7 +89,7 @@ async fn a_job_keeps_a_fifth_of_its_rate_and_searches_take_at_most_twice_as_long
         client.create(collection, dimension).await?;
     }
     client
-        .store("picture", vec![picture_image("known", picture.clone())], PATIENCE)
+        .store("picture", vec![image_with_content("known", picture.clone())], PATIENCE)
         .await?;
     for batch in 0..16 {
         let images = (0..256).map(|n| vector_image(&format!("{batch}-{n}"), unit_vector(&mut rng, 512)));
@@ -97,7 +97,7 @@ async fn a_job_keeps_a_fifth_of_its_rate_and_searches_take_at_most_twice_as_long
     }
     let begun = Instant::now();
     for batch in (0..).take_while(|_| begun.elapsed() < JOB_TIME) {
-        let images = (0..32).map(|n| picture_image(&format!("{batch}-{n}"), picture.clone()));
+        let images = (0..32).map(|n| image_with_content(&format!("{batch}-{n}"), picture.clone()));
         client.store("pictures", images.collect(), PATIENCE).await?;
     }
     omma.load_model(MODEL, &[], |_| {}).await?;

@@ -21,7 +21,7 @@ use omma_integration_tests::placement::group_of;
 use omma_integration_tests::replicas::metadata_of;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::internal::v1::Metadata;
-use omma_proto::v1::{Consistency, PutImagesRequest, Query, SearchRequest};
+use omma_proto::v1::{Consistency, Query, SearchRequest, UpsertImagesRequest};
 use rand::RngExt;
 use serde_json::json;
 use tokio::task::JoinSet;
@@ -81,7 +81,7 @@ async fn first_write(client: &Client, metadata: &Metadata, group: u32, kill: u64
     });
     let mut writes = JoinSet::new();
     while begin.elapsed() < PATIENCE {
-        let message = PutImagesRequest {
+        let message = UpsertImagesRequest {
             collection: COLLECTION.to_owned(),
             images: vec![vector_image(
                 &ids.next().context("ids never end")?,
@@ -93,7 +93,7 @@ async fn first_write(client: &Client, metadata: &Metadata, group: u32, kill: u64
         writes.spawn(async move {
             let mut request = Request::new(message);
             request.set_timeout(PATIENCE);
-            let answer = client.images().put_images(request).await?.into_inner();
+            let answer = client.images().upsert_images(request).await?.into_inner();
             anyhow::Ok(
                 answer
                     .results

@@ -10,7 +10,7 @@ use omma_integration_tests::client::vector_image;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_integration_tests::{admin, note};
-use omma_proto::v1::{NewImage, PutEffect, UpdateMatchingImagesRequest};
+use omma_proto::v1::{NewImage, UpdateMatchingImagesRequest, WriteEffect};
 
 const IMAGES: usize = 100_000;
 /// That of CLIP. The built-in model has 1,280, which cost more to store.
@@ -58,7 +58,7 @@ async fn an_update_costs_at_most_a_fifth_of_storing_an_embedding() -> Result<()>
                 .update_attributes("c", (first..first + 1000).map(update).collect())
                 .await?
             {
-                ensure!(outcome.result? == PutEffect::Replaced);
+                ensure!(outcome.result? == WriteEffect::Updated);
             }
             Ok(())
         });

@@ -102,17 +102,17 @@ fn attributes(message: &str, field: &FieldDescriptorProto, is_read: bool) -> Vec
     let omitted = match name {
         _ if message.ends_with("Request") => None,
         _ if field.proto3_optional() || (field.r#type() == Type::Message && !is_list) => Some("Option::is_none"),
-        "carry_over" | "missing_counts" | "scores" | "seed_id" | "verified" | "weights" => {
+        "rename_token" | "missing_counts" | "scores" | "seed_id" | "verified" | "weights" => {
             Some("crate::json::is_default")
         }
         "attributes" | "image_deleted" if message == "Event" => Some("crate::json::is_default"),
-        "duplicates" | "duplicates_incomplete" | "dropped_fields" if message == "PutResult" => Some("crate::json::is_default"),
+        "duplicates" | "duplicates_incomplete" | "dropped_fields" if message == "WriteResult" => Some("crate::json::is_default"),
         "incomplete" if message.contains("Duplicates") => Some("crate::json::is_default"),
         "gated" | "lines" | "matches" | "mistyped_attributes" | "recalls" | "text_attributes" => {
             Some("crate::json::is_default")
         }
         "fields" if kind == "FieldsEntry" => Some("crate::json::is_default"),
-        "effect" | "embeddings" | "needs_picture" | "thumbnail" | "unknown_attributes" => {
+        "effect" | "embeddings" | "needs_content" | "thumbnail" | "unknown_attributes" => {
             Some("crate::json::is_default")
         }
         _ => None,

@@ -25,15 +25,15 @@ fn main() -> Result<()> {
     prost.bytes([
         ".omma.v1.AttributesValue",
         ".omma.v1.BackupValue",
-        ".omma.v1.CreateSubscriptionRequest.picture",
-        ".omma.v1.EmbedInput.picture",
+        ".omma.v1.CreateSubscriptionRequest.image",
+        ".omma.v1.EmbedInput.image",
         ".omma.v1.EmbeddingsValue",
-        ".omma.v1.NewImage.picture",
+        ".omma.v1.NewImage.content",
         ".omma.v1.PartEmbedding",
         ".omma.v1.Projection.weights",
-        ".omma.v1.Query.picture",
-        ".omma.v1.SearchDuplicatesRequest.picture",
-        ".omma.v1.Term.picture",
+        ".omma.v1.Query.image",
+        ".omma.v1.SearchDuplicatesRequest.image",
+        ".omma.v1.WeightedTarget.image",
         ".omma.internal.v1",
     ]);
     // Attribute maps are replicated and digested, so their encoding needs a fixed order.

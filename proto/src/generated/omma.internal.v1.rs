@@ -32,7 +32,7 @@ pub struct GroupQuery {
     pub shown: ::core::option::Option<Shown>,
     /// For the first of excluded_ids: see Query.leave_one_out.
     #[prost(bool, tag = "11")]
-    pub leave_one_out: bool,
+    pub treat_as_unseen: bool,
 }
 impl ::prost::Name for GroupQuery {
     const NAME: &'static str = "GroupQuery";
@@ -146,7 +146,7 @@ pub struct Word {
     /// Only this very word matches.
     #[prost(bool, tag = "3")]
     pub is_quoted: bool,
-    /// It and a neighbour without the space between them. These match as it does.
+    /// It and a neighbor without the space between them. These match as it does.
     #[prost(string, repeated, tag = "4")]
     pub compounds: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -321,7 +321,7 @@ pub struct ScoreScale {
     pub unrelated: f32,
     /// The lowest score of images that match. Greater than unrelated.
     #[prost(float, tag = "2")]
-    pub alike: f32,
+    pub match_threshold: f32,
 }
 impl ::prost::Name for ScoreScale {
     const NAME: &'static str = "ScoreScale";
@@ -351,7 +351,7 @@ pub struct SubscriptionEntry {
     /// See Signal.baseline.
     #[prost(float, tag = "6")]
     pub baseline: f32,
-    /// An omma.v1.Filter: parsed, and with the colours among its words. Empty: none. The metadata keep filters encoded, because each
+    /// An omma.v1.Filter: parsed, and with the colors among its words. Empty: none. The metadata keep filters encoded, because each
     /// change copies them.
     #[prost(bytes = "bytes", tag = "7")]
     pub filter: ::prost::bytes::Bytes,
@@ -425,9 +425,9 @@ pub struct StoredEvent {
     pub score: f32,
     #[prost(message, optional, tag = "4")]
     pub r#box: ::core::option::Option<super::super::v1::BoundingBox>,
-    /// See PutRecords.put_micros.
+    /// See UpsertRecords.write_micros.
     #[prost(int64, tag = "5")]
-    pub put_micros: i64,
+    pub write_micros: i64,
     /// For a head: the key of the last event that was removed from the log.
     #[prost(uint64, tag = "6")]
     pub forgotten_key: u64,
@@ -513,7 +513,7 @@ pub struct Metadata {
     pub removed_node_ids: ::prost::alloc::vec::Vec<u64>,
     /// Requested number of shard groups; 0: the current number.
     #[prost(uint32, tag = "11")]
-    pub wanted_groups: u32,
+    pub target_groups: u32,
     /// Slots that are moving between groups. A group takes part in one move at a time.
     #[prost(message, repeated, tag = "12")]
     pub slot_moves: ::prost::alloc::vec::Vec<SlotMove>,
@@ -537,7 +537,7 @@ pub struct Metadata {
     pub requests: ::prost::alloc::vec::Vec<RememberedRequest>,
     /// What clients were answered, the oldest first. Coordinators get one when they ask for it.
     #[prost(message, repeated, tag = "30")]
-    pub answers: ::prost::alloc::vec::Vec<KeptAnswer>,
+    pub saved_responses: ::prost::alloc::vec::Vec<SavedResponse>,
     /// Ordered by name, the default model among them.
     #[prost(message, repeated, tag = "19")]
     pub models: ::prost::alloc::vec::Vec<super::super::v1::Model>,
@@ -715,21 +715,21 @@ impl ::prost::Name for RememberedRequest {
 }
 /// The answer to a request of the public API, which each retry gets.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct KeptAnswer {
+pub struct SavedResponse {
     #[prost(message, optional, tag = "1")]
     pub request: ::core::option::Option<RequestIdentity>,
     /// The encoded response.
     #[prost(bytes = "bytes", tag = "2")]
-    pub answer: ::prost::bytes::Bytes,
+    pub response: ::prost::bytes::Bytes,
 }
-impl ::prost::Name for KeptAnswer {
-    const NAME: &'static str = "KeptAnswer";
+impl ::prost::Name for SavedResponse {
+    const NAME: &'static str = "SavedResponse";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.KeptAnswer".into()
+        "omma.internal.v1.SavedResponse".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.KeptAnswer".into()
+        "/omma.internal.v1.SavedResponse".into()
     }
 }
 /// A shard node.
@@ -943,7 +943,7 @@ pub mod metadata_command {
         RememberRequest(super::RememberRequest),
         /// Refused (STALE_EPOCH) if the request has an answer already.
         #[prost(message, tag = "40")]
-        KeepAnswer(super::KeptAnswer),
+        SaveResponse(super::SavedResponse),
         /// Adds a model that the nodes have loaded. No effect if the cluster has it.
         #[prost(message, tag = "23")]
         PutModel(super::super::super::v1::Model),
@@ -1074,7 +1074,7 @@ pub struct UpdateCollection {
     #[prost(string, optional, tag = "2")]
     pub expiry_attribute: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "3")]
-    pub picture_url: ::core::option::Option<::prost::alloc::string::String>,
+    pub image_url: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "4")]
     pub default_field: ::core::option::Option<::prost::alloc::string::String>,
     /// False changes nothing.
@@ -1704,8 +1704,8 @@ pub mod metadata_outcome {
         /// The command succeeded. Has the affected collection, if there is one.
         #[prost(message, tag = "1")]
         Done(super::super::super::v1::Collection),
-        #[prost(enumeration = "super::MetadataRefusal", tag = "2")]
-        Refusal(i32),
+        #[prost(enumeration = "super::MetadataRejection", tag = "2")]
+        Rejection(i32),
     }
 }
 impl ::prost::Name for MetadataOutcome {
@@ -1753,7 +1753,7 @@ impl DuplicatesStage {
 /// Why a command had no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
-pub enum MetadataRefusal {
+pub enum MetadataRejection {
     Unspecified = 0,
     CollectionExists = 1,
     CollectionNotFound = 2,
@@ -1791,80 +1791,84 @@ pub enum MetadataRefusal {
     SubscriptionNotFound = 33,
     TooManySubscriptions = 34,
 }
-impl MetadataRefusal {
+impl MetadataRejection {
     /// String value of the enum field names used in the ProtoBuf definition.
     ///
     /// The values are not transformed in any way and thus are considered stable
     /// (if the ProtoBuf definition does not change) and safe for programmatic use.
     pub fn as_str_name(&self) -> &'static str {
         match self {
-            Self::Unspecified => "METADATA_REFUSAL_UNSPECIFIED",
-            Self::CollectionExists => "METADATA_REFUSAL_COLLECTION_EXISTS",
-            Self::CollectionNotFound => "METADATA_REFUSAL_COLLECTION_NOT_FOUND",
-            Self::CollectionDeleting => "METADATA_REFUSAL_COLLECTION_DELETING",
-            Self::ClusterExists => "METADATA_REFUSAL_CLUSTER_EXISTS",
-            Self::NoCluster => "METADATA_REFUSAL_NO_CLUSTER",
-            Self::Invalid => "METADATA_REFUSAL_INVALID",
-            Self::NodeNotFound => "METADATA_REFUSAL_NODE_NOT_FOUND",
-            Self::NodeRemoved => "METADATA_REFUSAL_NODE_REMOVED",
-            Self::TooFewNodes => "METADATA_REFUSAL_TOO_FEW_NODES",
-            Self::NodeInUse => "METADATA_REFUSAL_NODE_IN_USE",
-            Self::StaleEpoch => "METADATA_REFUSAL_STALE_EPOCH",
-            Self::IsAlias => "METADATA_REFUSAL_IS_ALIAS",
-            Self::HasAlias => "METADATA_REFUSAL_HAS_ALIAS",
-            Self::AliasNotFound => "METADATA_REFUSAL_ALIAS_NOT_FOUND",
-            Self::RequestIdReused => "METADATA_REFUSAL_REQUEST_ID_REUSED",
-            Self::ModelNotFound => "METADATA_REFUSAL_MODEL_NOT_FOUND",
-            Self::ModelExists => "METADATA_REFUSAL_MODEL_EXISTS",
-            Self::ModelInUse => "METADATA_REFUSAL_MODEL_IN_USE",
-            Self::TooManyModels => "METADATA_REFUSAL_TOO_MANY_MODELS",
-            Self::FieldNotFound => "METADATA_REFUSAL_FIELD_NOT_FOUND",
-            Self::FieldExists => "METADATA_REFUSAL_FIELD_EXISTS",
-            Self::FieldInUse => "METADATA_REFUSAL_FIELD_IN_USE",
-            Self::TooManyFields => "METADATA_REFUSAL_TOO_MANY_FIELDS",
-            Self::JobNotFound => "METADATA_REFUSAL_JOB_NOT_FOUND",
-            Self::JobEnded => "METADATA_REFUSAL_JOB_ENDED",
-            Self::FieldNeeded => "METADATA_REFUSAL_FIELD_NEEDED",
-            Self::TooManyProjections => "METADATA_REFUSAL_TOO_MANY_PROJECTIONS",
-            Self::SubscriptionExists => "METADATA_REFUSAL_SUBSCRIPTION_EXISTS",
-            Self::SubscriptionNotFound => "METADATA_REFUSAL_SUBSCRIPTION_NOT_FOUND",
-            Self::TooManySubscriptions => "METADATA_REFUSAL_TOO_MANY_SUBSCRIPTIONS",
+            Self::Unspecified => "METADATA_REJECTION_UNSPECIFIED",
+            Self::CollectionExists => "METADATA_REJECTION_COLLECTION_EXISTS",
+            Self::CollectionNotFound => "METADATA_REJECTION_COLLECTION_NOT_FOUND",
+            Self::CollectionDeleting => "METADATA_REJECTION_COLLECTION_DELETING",
+            Self::ClusterExists => "METADATA_REJECTION_CLUSTER_EXISTS",
+            Self::NoCluster => "METADATA_REJECTION_NO_CLUSTER",
+            Self::Invalid => "METADATA_REJECTION_INVALID",
+            Self::NodeNotFound => "METADATA_REJECTION_NODE_NOT_FOUND",
+            Self::NodeRemoved => "METADATA_REJECTION_NODE_REMOVED",
+            Self::TooFewNodes => "METADATA_REJECTION_TOO_FEW_NODES",
+            Self::NodeInUse => "METADATA_REJECTION_NODE_IN_USE",
+            Self::StaleEpoch => "METADATA_REJECTION_STALE_EPOCH",
+            Self::IsAlias => "METADATA_REJECTION_IS_ALIAS",
+            Self::HasAlias => "METADATA_REJECTION_HAS_ALIAS",
+            Self::AliasNotFound => "METADATA_REJECTION_ALIAS_NOT_FOUND",
+            Self::RequestIdReused => "METADATA_REJECTION_REQUEST_ID_REUSED",
+            Self::ModelNotFound => "METADATA_REJECTION_MODEL_NOT_FOUND",
+            Self::ModelExists => "METADATA_REJECTION_MODEL_EXISTS",
+            Self::ModelInUse => "METADATA_REJECTION_MODEL_IN_USE",
+            Self::TooManyModels => "METADATA_REJECTION_TOO_MANY_MODELS",
+            Self::FieldNotFound => "METADATA_REJECTION_FIELD_NOT_FOUND",
+            Self::FieldExists => "METADATA_REJECTION_FIELD_EXISTS",
+            Self::FieldInUse => "METADATA_REJECTION_FIELD_IN_USE",
+            Self::TooManyFields => "METADATA_REJECTION_TOO_MANY_FIELDS",
+            Self::JobNotFound => "METADATA_REJECTION_JOB_NOT_FOUND",
+            Self::JobEnded => "METADATA_REJECTION_JOB_ENDED",
+            Self::FieldNeeded => "METADATA_REJECTION_FIELD_NEEDED",
+            Self::TooManyProjections => "METADATA_REJECTION_TOO_MANY_PROJECTIONS",
+            Self::SubscriptionExists => "METADATA_REJECTION_SUBSCRIPTION_EXISTS",
+            Self::SubscriptionNotFound => "METADATA_REJECTION_SUBSCRIPTION_NOT_FOUND",
+            Self::TooManySubscriptions => "METADATA_REJECTION_TOO_MANY_SUBSCRIPTIONS",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
-            "METADATA_REFUSAL_UNSPECIFIED" => Some(Self::Unspecified),
-            "METADATA_REFUSAL_COLLECTION_EXISTS" => Some(Self::CollectionExists),
-            "METADATA_REFUSAL_COLLECTION_NOT_FOUND" => Some(Self::CollectionNotFound),
-            "METADATA_REFUSAL_COLLECTION_DELETING" => Some(Self::CollectionDeleting),
-            "METADATA_REFUSAL_CLUSTER_EXISTS" => Some(Self::ClusterExists),
-            "METADATA_REFUSAL_NO_CLUSTER" => Some(Self::NoCluster),
-            "METADATA_REFUSAL_INVALID" => Some(Self::Invalid),
-            "METADATA_REFUSAL_NODE_NOT_FOUND" => Some(Self::NodeNotFound),
-            "METADATA_REFUSAL_NODE_REMOVED" => Some(Self::NodeRemoved),
-            "METADATA_REFUSAL_TOO_FEW_NODES" => Some(Self::TooFewNodes),
-            "METADATA_REFUSAL_NODE_IN_USE" => Some(Self::NodeInUse),
-            "METADATA_REFUSAL_STALE_EPOCH" => Some(Self::StaleEpoch),
-            "METADATA_REFUSAL_IS_ALIAS" => Some(Self::IsAlias),
-            "METADATA_REFUSAL_HAS_ALIAS" => Some(Self::HasAlias),
-            "METADATA_REFUSAL_ALIAS_NOT_FOUND" => Some(Self::AliasNotFound),
-            "METADATA_REFUSAL_REQUEST_ID_REUSED" => Some(Self::RequestIdReused),
-            "METADATA_REFUSAL_MODEL_NOT_FOUND" => Some(Self::ModelNotFound),
-            "METADATA_REFUSAL_MODEL_EXISTS" => Some(Self::ModelExists),
-            "METADATA_REFUSAL_MODEL_IN_USE" => Some(Self::ModelInUse),
-            "METADATA_REFUSAL_TOO_MANY_MODELS" => Some(Self::TooManyModels),
-            "METADATA_REFUSAL_FIELD_NOT_FOUND" => Some(Self::FieldNotFound),
-            "METADATA_REFUSAL_FIELD_EXISTS" => Some(Self::FieldExists),
-            "METADATA_REFUSAL_FIELD_IN_USE" => Some(Self::FieldInUse),
-            "METADATA_REFUSAL_TOO_MANY_FIELDS" => Some(Self::TooManyFields),
-            "METADATA_REFUSAL_JOB_NOT_FOUND" => Some(Self::JobNotFound),
-            "METADATA_REFUSAL_JOB_ENDED" => Some(Self::JobEnded),
-            "METADATA_REFUSAL_FIELD_NEEDED" => Some(Self::FieldNeeded),
-            "METADATA_REFUSAL_TOO_MANY_PROJECTIONS" => Some(Self::TooManyProjections),
-            "METADATA_REFUSAL_SUBSCRIPTION_EXISTS" => Some(Self::SubscriptionExists),
-            "METADATA_REFUSAL_SUBSCRIPTION_NOT_FOUND" => Some(Self::SubscriptionNotFound),
-            "METADATA_REFUSAL_TOO_MANY_SUBSCRIPTIONS" => Some(Self::TooManySubscriptions),
+            "METADATA_REJECTION_UNSPECIFIED" => Some(Self::Unspecified),
+            "METADATA_REJECTION_COLLECTION_EXISTS" => Some(Self::CollectionExists),
+            "METADATA_REJECTION_COLLECTION_NOT_FOUND" => Some(Self::CollectionNotFound),
+            "METADATA_REJECTION_COLLECTION_DELETING" => Some(Self::CollectionDeleting),
+            "METADATA_REJECTION_CLUSTER_EXISTS" => Some(Self::ClusterExists),
+            "METADATA_REJECTION_NO_CLUSTER" => Some(Self::NoCluster),
+            "METADATA_REJECTION_INVALID" => Some(Self::Invalid),
+            "METADATA_REJECTION_NODE_NOT_FOUND" => Some(Self::NodeNotFound),
+            "METADATA_REJECTION_NODE_REMOVED" => Some(Self::NodeRemoved),
+            "METADATA_REJECTION_TOO_FEW_NODES" => Some(Self::TooFewNodes),
+            "METADATA_REJECTION_NODE_IN_USE" => Some(Self::NodeInUse),
+            "METADATA_REJECTION_STALE_EPOCH" => Some(Self::StaleEpoch),
+            "METADATA_REJECTION_IS_ALIAS" => Some(Self::IsAlias),
+            "METADATA_REJECTION_HAS_ALIAS" => Some(Self::HasAlias),
+            "METADATA_REJECTION_ALIAS_NOT_FOUND" => Some(Self::AliasNotFound),
+            "METADATA_REJECTION_REQUEST_ID_REUSED" => Some(Self::RequestIdReused),
+            "METADATA_REJECTION_MODEL_NOT_FOUND" => Some(Self::ModelNotFound),
+            "METADATA_REJECTION_MODEL_EXISTS" => Some(Self::ModelExists),
+            "METADATA_REJECTION_MODEL_IN_USE" => Some(Self::ModelInUse),
+            "METADATA_REJECTION_TOO_MANY_MODELS" => Some(Self::TooManyModels),
+            "METADATA_REJECTION_FIELD_NOT_FOUND" => Some(Self::FieldNotFound),
+            "METADATA_REJECTION_FIELD_EXISTS" => Some(Self::FieldExists),
+            "METADATA_REJECTION_FIELD_IN_USE" => Some(Self::FieldInUse),
+            "METADATA_REJECTION_TOO_MANY_FIELDS" => Some(Self::TooManyFields),
+            "METADATA_REJECTION_JOB_NOT_FOUND" => Some(Self::JobNotFound),
+            "METADATA_REJECTION_JOB_ENDED" => Some(Self::JobEnded),
+            "METADATA_REJECTION_FIELD_NEEDED" => Some(Self::FieldNeeded),
+            "METADATA_REJECTION_TOO_MANY_PROJECTIONS" => Some(Self::TooManyProjections),
+            "METADATA_REJECTION_SUBSCRIPTION_EXISTS" => Some(Self::SubscriptionExists),
+            "METADATA_REJECTION_SUBSCRIPTION_NOT_FOUND" => {
+                Some(Self::SubscriptionNotFound)
+            }
+            "METADATA_REJECTION_TOO_MANY_SUBSCRIPTIONS" => {
+                Some(Self::TooManySubscriptions)
+            }
             _ => None,
         }
     }
@@ -1908,7 +1912,7 @@ pub struct StoredCollection {
     /// Of the fields that have values, by their ids.
     #[prost(btree_map = "uint32, message", tag = "6")]
     pub totals: ::prost::alloc::collections::BTreeMap<u32, FieldTotals>,
-    /// See PutRecords.last_subscription_id.
+    /// See UpsertRecords.last_subscription_id.
     #[prost(uint64, tag = "7")]
     pub last_subscription_id: u64,
     /// As digest, of its events.
@@ -2025,9 +2029,9 @@ impl ::prost::Name for ChangedDocuments {
         "/omma.internal.v1.ChangedDocuments".into()
     }
 }
-/// See omma.v1.Image.carry_over.
+/// See omma.v1.Image.rename_token.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct CarryOver {
+pub struct RenameToken {
     #[prost(uint64, tag = "1")]
     pub collection_uid: u64,
     #[prost(bytes = "bytes", tag = "2")]
@@ -2036,14 +2040,14 @@ pub struct CarryOver {
     #[prost(btree_map = "uint32, bytes", tag = "3")]
     pub values: ::prost::alloc::collections::BTreeMap<u32, ::prost::bytes::Bytes>,
 }
-impl ::prost::Name for CarryOver {
-    const NAME: &'static str = "CarryOver";
+impl ::prost::Name for RenameToken {
+    const NAME: &'static str = "RenameToken";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.CarryOver".into()
+        "omma.internal.v1.RenameToken".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.CarryOver".into()
+        "/omma.internal.v1.RenameToken".into()
     }
 }
 /// The outcome of a request with a request id.
@@ -2069,7 +2073,7 @@ pub struct StoredOutcome {
     /// See GroupRequestHeader.request_scope.
     #[prost(fixed64, tag = "8")]
     pub request_scope: u64,
-    /// See PutRecords.is_partial.
+    /// See UpsertRecords.is_partial.
     #[prost(bool, tag = "9")]
     pub is_partial: bool,
 }
@@ -2518,7 +2522,7 @@ pub enum Origin {
     /// Callers send them, and nobody else could bring them back.
     Caller = 1,
     /// They are computed from the picture or its thumbnail.
-    Picture = 2,
+    Content = 2,
     /// They are computed from the value of another field.
     Input = 3,
     /// Jobs and people have found or decided them, about the picture.
@@ -2533,7 +2537,7 @@ impl Origin {
         match self {
             Self::Unspecified => "ORIGIN_UNSPECIFIED",
             Self::Caller => "ORIGIN_CALLER",
-            Self::Picture => "ORIGIN_PICTURE",
+            Self::Content => "ORIGIN_CONTENT",
             Self::Input => "ORIGIN_INPUT",
             Self::Annotation => "ORIGIN_ANNOTATION",
         }
@@ -2543,7 +2547,7 @@ impl Origin {
         match value {
             "ORIGIN_UNSPECIFIED" => Some(Self::Unspecified),
             "ORIGIN_CALLER" => Some(Self::Caller),
-            "ORIGIN_PICTURE" => Some(Self::Picture),
+            "ORIGIN_CONTENT" => Some(Self::Content),
             "ORIGIN_INPUT" => Some(Self::Input),
             "ORIGIN_ANNOTATION" => Some(Self::Annotation),
             _ => None,
@@ -2618,7 +2622,7 @@ pub mod image_command {
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Command {
         #[prost(message, tag = "3")]
-        Put(super::PutRecords),
+        Upsert(super::UpsertRecords),
         #[prost(message, tag = "4")]
         Delete(super::DeleteRecords),
         #[prost(message, tag = "5")]
@@ -2651,17 +2655,17 @@ impl ::prost::Name for ImageCommand {
 }
 /// Without records, it only tells the group of the collection's schema.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PutRecords {
+pub struct UpsertRecords {
     /// What the proposer knew. The put is refused if the group knows a newer field, which its images would lack.
     #[prost(message, optional, tag = "1")]
     pub schema: ::core::option::Option<StoredSchema>,
     /// At most 4096, with different ids: the version of what a record writes consists of the log index and its position here.
     #[prost(message, repeated, tag = "2")]
-    pub records: ::prost::alloc::vec::Vec<PutRecord>,
+    pub records: ::prost::alloc::vec::Vec<UpsertRecord>,
     /// The proposer's clock, in microseconds since 1970: when new images were stored.
     #[prost(int64, tag = "3")]
-    pub put_micros: i64,
-    /// An image counts as absent if this attribute has a time that is not after put_micros. May be empty.
+    pub write_micros: i64,
+    /// An image counts as absent if this attribute has a time that is not after write_micros. May be empty.
     #[prost(string, tag = "4")]
     pub expiry_attribute: ::prost::alloc::string::String,
     /// The records were compared with the collection's subscriptions up to this id. The put is refused if the group knows of a
@@ -2678,22 +2682,22 @@ pub struct PutRecords {
     #[prost(message, optional, tag = "8")]
     pub limits: ::core::option::Option<AttributeLimits>,
 }
-impl ::prost::Name for PutRecords {
-    const NAME: &'static str = "PutRecords";
+impl ::prost::Name for UpsertRecords {
+    const NAME: &'static str = "UpsertRecords";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.PutRecords".into()
+        "omma.internal.v1.UpsertRecords".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.PutRecords".into()
+        "/omma.internal.v1.UpsertRecords".into()
     }
 }
 /// A write of one image.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PutRecord {
+pub struct UpsertRecord {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    #[prost(enumeration = "PutMode", tag = "2")]
+    #[prost(enumeration = "UpsertMode", tag = "2")]
     pub mode: i32,
     /// By the ids of their fields: see omma.v1.BackupValue.value. An empty one removes the value. Those of dropped fields are ignored.
     #[prost(btree_map = "uint32, bytes", tag = "3")]
@@ -2727,30 +2731,30 @@ pub struct PutRecord {
     pub fails_condition: bool,
     /// It must not replace an image that has a picture.
     #[prost(bool, tag = "13")]
-    pub keeps_picture: bool,
-    /// See omma.v1.PutResult.duplicates_incomplete.
+    pub keeps_content: bool,
+    /// See omma.v1.WriteResult.duplicates_incomplete.
     #[prost(bool, tag = "14")]
     pub duplicates_incomplete: bool,
 }
-impl ::prost::Name for PutRecord {
-    const NAME: &'static str = "PutRecord";
+impl ::prost::Name for UpsertRecord {
+    const NAME: &'static str = "UpsertRecord";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.PutRecord".into()
+        "omma.internal.v1.UpsertRecord".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.PutRecord".into()
+        "/omma.internal.v1.UpsertRecord".into()
     }
 }
 /// Gives stored images values that a job has computed for a field.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SetFields {
-    /// See PutRecords.schema.
+    /// See UpsertRecords.schema.
     #[prost(message, optional, tag = "1")]
     pub schema: ::core::option::Option<StoredSchema>,
     #[prost(uint32, tag = "2")]
     pub field_id: u32,
-    /// At most 4096: see PutRecords.records.
+    /// At most 4096: see UpsertRecords.records.
     #[prost(message, repeated, tag = "3")]
     pub values: ::prost::alloc::vec::Vec<ComputedValue>,
 }
@@ -2804,7 +2808,7 @@ pub struct DeleteRecords {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    /// See PutRecords.is_partial.
+    /// See UpsertRecords.is_partial.
     #[prost(bool, tag = "4")]
     pub is_partial: bool,
 }
@@ -2874,7 +2878,7 @@ pub struct ImportRecords {
     #[prost(message, optional, tag = "6")]
     pub schema: ::core::option::Option<StoredSchema>,
     #[prost(message, repeated, tag = "7")]
-    pub records: ::prost::alloc::vec::Vec<PutRecord>,
+    pub records: ::prost::alloc::vec::Vec<UpsertRecord>,
     #[prost(message, repeated, tag = "8")]
     pub outcomes: ::prost::alloc::vec::Vec<StoredOutcome>,
 }
@@ -2944,21 +2948,21 @@ impl ::prost::Name for AdoptEvents {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImageOutcome {
     /// For a put: the effect of each record, and for SetFields of each value. UNSPECIFIED if the image is not the expected one.
-    #[prost(enumeration = "super::super::v1::PutEffect", repeated, tag = "1")]
+    #[prost(enumeration = "super::super::v1::WriteEffect", repeated, tag = "1")]
     pub effects: ::prost::alloc::vec::Vec<i32>,
     /// For a delete: number of images that existed.
     #[prost(uint32, tag = "2")]
     pub deleted_count: u32,
     /// Set if the command had no effect.
-    #[prost(enumeration = "ImageRefusal", tag = "3")]
-    pub refusal: i32,
+    #[prost(enumeration = "ImageRejection", tag = "3")]
+    pub rejection: i32,
     /// For a delete: whether each id existed.
     #[prost(bool, repeated, tag = "4")]
     pub existed: ::prost::alloc::vec::Vec<bool>,
     /// For a client's delete: the collection of its first attempt. An alias may lead a retry to another one.
     #[prost(uint64, tag = "5")]
     pub collection_uid: u64,
-    /// For a put: see PutRecord.duplicates. Only images that have some.
+    /// For a put: see UpsertRecord.duplicates. Only images that have some.
     #[prost(message, repeated, tag = "6")]
     pub duplicates: ::prost::alloc::vec::Vec<super::super::v1::DuplicatesOfImage>,
     /// For a put, by the ids of the images. Most have none.
@@ -2983,7 +2987,7 @@ impl ::prost::Name for ImageOutcome {
 pub struct RecordRemark {
     #[prost(enumeration = "RecordProblem", tag = "1")]
     pub problem: i32,
-    /// See omma.v1.PutResult.dropped_fields.
+    /// See omma.v1.WriteResult.dropped_fields.
     #[prost(uint32, repeated, tag = "2")]
     pub dropped_field_ids: ::prost::alloc::vec::Vec<u32>,
 }
@@ -3000,7 +3004,7 @@ impl ::prost::Name for RecordRemark {
 /// How a record relates to the image that is stored under its id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
-pub enum PutMode {
+pub enum UpsertMode {
     /// It is the whole image as a caller has sent it.
     Unspecified = 0,
     /// The same, and what was computed from the same picture before does not count.
@@ -3010,26 +3014,26 @@ pub enum PutMode {
     /// It is the whole image as it was stored elsewhere, and inherits nothing.
     Restore = 3,
 }
-impl PutMode {
+impl UpsertMode {
     /// String value of the enum field names used in the ProtoBuf definition.
     ///
     /// The values are not transformed in any way and thus are considered stable
     /// (if the ProtoBuf definition does not change) and safe for programmatic use.
     pub fn as_str_name(&self) -> &'static str {
         match self {
-            Self::Unspecified => "PUT_MODE_UNSPECIFIED",
-            Self::Reencode => "PUT_MODE_REENCODE",
-            Self::Update => "PUT_MODE_UPDATE",
-            Self::Restore => "PUT_MODE_RESTORE",
+            Self::Unspecified => "UPSERT_MODE_UNSPECIFIED",
+            Self::Reencode => "UPSERT_MODE_REENCODE",
+            Self::Update => "UPSERT_MODE_UPDATE",
+            Self::Restore => "UPSERT_MODE_RESTORE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
-            "PUT_MODE_UNSPECIFIED" => Some(Self::Unspecified),
-            "PUT_MODE_REENCODE" => Some(Self::Reencode),
-            "PUT_MODE_UPDATE" => Some(Self::Update),
-            "PUT_MODE_RESTORE" => Some(Self::Restore),
+            "UPSERT_MODE_UNSPECIFIED" => Some(Self::Unspecified),
+            "UPSERT_MODE_REENCODE" => Some(Self::Reencode),
+            "UPSERT_MODE_UPDATE" => Some(Self::Update),
+            "UPSERT_MODE_RESTORE" => Some(Self::Restore),
             _ => None,
         }
     }
@@ -3093,10 +3097,10 @@ pub enum RecordProblem {
     /// It had one, or the image is absent or has another etag.
     Unspecified = 0,
     ConditionNotMet = 1,
-    /// See PutRecord.keeps_picture.
-    HasPicture = 2,
+    /// See UpsertRecord.keeps_content.
+    HasContent = 2,
     /// File attributes need one.
-    NoPicture = 3,
+    NoContent = 3,
     /// See AttributeLimits.
     TooManyAttributes = 4,
     TooManyBytes = 5,
@@ -3111,8 +3115,8 @@ impl RecordProblem {
         match self {
             Self::Unspecified => "RECORD_PROBLEM_UNSPECIFIED",
             Self::ConditionNotMet => "RECORD_PROBLEM_CONDITION_NOT_MET",
-            Self::HasPicture => "RECORD_PROBLEM_HAS_PICTURE",
-            Self::NoPicture => "RECORD_PROBLEM_NO_PICTURE",
+            Self::HasContent => "RECORD_PROBLEM_HAS_CONTENT",
+            Self::NoContent => "RECORD_PROBLEM_NO_CONTENT",
             Self::TooManyAttributes => "RECORD_PROBLEM_TOO_MANY_ATTRIBUTES",
             Self::TooManyBytes => "RECORD_PROBLEM_TOO_MANY_BYTES",
             Self::TooManyStrings => "RECORD_PROBLEM_TOO_MANY_STRINGS",
@@ -3123,8 +3127,8 @@ impl RecordProblem {
         match value {
             "RECORD_PROBLEM_UNSPECIFIED" => Some(Self::Unspecified),
             "RECORD_PROBLEM_CONDITION_NOT_MET" => Some(Self::ConditionNotMet),
-            "RECORD_PROBLEM_HAS_PICTURE" => Some(Self::HasPicture),
-            "RECORD_PROBLEM_NO_PICTURE" => Some(Self::NoPicture),
+            "RECORD_PROBLEM_HAS_CONTENT" => Some(Self::HasContent),
+            "RECORD_PROBLEM_NO_CONTENT" => Some(Self::NoContent),
             "RECORD_PROBLEM_TOO_MANY_ATTRIBUTES" => Some(Self::TooManyAttributes),
             "RECORD_PROBLEM_TOO_MANY_BYTES" => Some(Self::TooManyBytes),
             "RECORD_PROBLEM_TOO_MANY_STRINGS" => Some(Self::TooManyStrings),
@@ -3134,7 +3138,7 @@ impl RecordProblem {
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
-pub enum ImageRefusal {
+pub enum ImageRejection {
     Unspecified = 0,
     CollectionDropped = 1,
     Dimension = 2,
@@ -3147,39 +3151,39 @@ pub enum ImageRefusal {
     OutOfStep = 6,
     /// The collection has a field or a subscription that the proposer did not know.
     StaleSchema = 7,
-    /// See PutRecord.expected_versions.
+    /// See UpsertRecord.expected_versions.
     Raced = 8,
 }
-impl ImageRefusal {
+impl ImageRejection {
     /// String value of the enum field names used in the ProtoBuf definition.
     ///
     /// The values are not transformed in any way and thus are considered stable
     /// (if the ProtoBuf definition does not change) and safe for programmatic use.
     pub fn as_str_name(&self) -> &'static str {
         match self {
-            Self::Unspecified => "IMAGE_REFUSAL_UNSPECIFIED",
-            Self::CollectionDropped => "IMAGE_REFUSAL_COLLECTION_DROPPED",
-            Self::Dimension => "IMAGE_REFUSAL_DIMENSION",
-            Self::Invalid => "IMAGE_REFUSAL_INVALID",
-            Self::RequestIdReused => "IMAGE_REFUSAL_REQUEST_ID_REUSED",
-            Self::SlotsMoved => "IMAGE_REFUSAL_SLOTS_MOVED",
-            Self::OutOfStep => "IMAGE_REFUSAL_OUT_OF_STEP",
-            Self::StaleSchema => "IMAGE_REFUSAL_STALE_SCHEMA",
-            Self::Raced => "IMAGE_REFUSAL_RACED",
+            Self::Unspecified => "IMAGE_REJECTION_UNSPECIFIED",
+            Self::CollectionDropped => "IMAGE_REJECTION_COLLECTION_DROPPED",
+            Self::Dimension => "IMAGE_REJECTION_DIMENSION",
+            Self::Invalid => "IMAGE_REJECTION_INVALID",
+            Self::RequestIdReused => "IMAGE_REJECTION_REQUEST_ID_REUSED",
+            Self::SlotsMoved => "IMAGE_REJECTION_SLOTS_MOVED",
+            Self::OutOfStep => "IMAGE_REJECTION_OUT_OF_STEP",
+            Self::StaleSchema => "IMAGE_REJECTION_STALE_SCHEMA",
+            Self::Raced => "IMAGE_REJECTION_RACED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
-            "IMAGE_REFUSAL_UNSPECIFIED" => Some(Self::Unspecified),
-            "IMAGE_REFUSAL_COLLECTION_DROPPED" => Some(Self::CollectionDropped),
-            "IMAGE_REFUSAL_DIMENSION" => Some(Self::Dimension),
-            "IMAGE_REFUSAL_INVALID" => Some(Self::Invalid),
-            "IMAGE_REFUSAL_REQUEST_ID_REUSED" => Some(Self::RequestIdReused),
-            "IMAGE_REFUSAL_SLOTS_MOVED" => Some(Self::SlotsMoved),
-            "IMAGE_REFUSAL_OUT_OF_STEP" => Some(Self::OutOfStep),
-            "IMAGE_REFUSAL_STALE_SCHEMA" => Some(Self::StaleSchema),
-            "IMAGE_REFUSAL_RACED" => Some(Self::Raced),
+            "IMAGE_REJECTION_UNSPECIFIED" => Some(Self::Unspecified),
+            "IMAGE_REJECTION_COLLECTION_DROPPED" => Some(Self::CollectionDropped),
+            "IMAGE_REJECTION_DIMENSION" => Some(Self::Dimension),
+            "IMAGE_REJECTION_INVALID" => Some(Self::Invalid),
+            "IMAGE_REJECTION_REQUEST_ID_REUSED" => Some(Self::RequestIdReused),
+            "IMAGE_REJECTION_SLOTS_MOVED" => Some(Self::SlotsMoved),
+            "IMAGE_REJECTION_OUT_OF_STEP" => Some(Self::OutOfStep),
+            "IMAGE_REJECTION_STALE_SCHEMA" => Some(Self::StaleSchema),
+            "IMAGE_REJECTION_RACED" => Some(Self::Raced),
             _ => None,
         }
     }
@@ -3194,7 +3198,7 @@ pub struct DuplicateState {
     pub decision: i32,
     /// If it is hidden: the Membership.picture of the image that stands in for it.
     #[prost(sfixed64, tag = "3")]
-    pub stand_in: i64,
+    pub kept_copy: i64,
     /// Images that share one of these are no duplicates.
     #[prost(string, repeated, tag = "4")]
     pub separations: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -3225,7 +3229,7 @@ pub struct DuplicateChange {
     pub decision: ::core::option::Option<i32>,
     /// With HIDDEN: see DuplicateState.stand_in.
     #[prost(sfixed64, tag = "5")]
-    pub stand_in: i64,
+    pub kept_copy: i64,
     /// Adds this to the image's separations. It is no longer hidden, and leaves its group unless it is the representative.
     #[prost(string, tag = "6")]
     pub separation: ::prost::alloc::string::String,
@@ -3335,7 +3339,7 @@ pub struct GetMetadataRequest {
     pub backup_of: u64,
     /// Also return the answer that is kept for this request.
     #[prost(message, optional, tag = "5")]
-    pub answer_to: ::core::option::Option<RequestIdentity>,
+    pub saved_response_for: ::core::option::Option<RequestIdentity>,
 }
 impl ::prost::Name for GetMetadataRequest {
     const NAME: &'static str = "GetMetadataRequest";
@@ -3395,9 +3399,9 @@ pub struct FieldSource {
     /// It is computed from the embedding of its input.
     #[prost(bool, tag = "5")]
     pub has_input: bool,
-    /// It is computed from the image's neighbours, too, and so in the background.
+    /// It is computed from the image's neighbors, too, and so in the background.
     #[prost(bool, tag = "6")]
-    pub has_neighbours: bool,
+    pub has_neighbors: bool,
     /// It needs Field.label_attribute.
     #[prost(bool, tag = "7")]
     pub has_labels: bool,
@@ -3419,7 +3423,7 @@ pub struct ModelTraits {
     pub calibration: ::core::option::Option<Calibration>,
     /// It has a text tower, or a table of words.
     #[prost(bool, tag = "2")]
-    pub takes_words: bool,
+    pub supports_text: bool,
 }
 impl ::prost::Name for ModelTraits {
     const NAME: &'static str = "ModelTraits";
@@ -3435,7 +3439,7 @@ impl ::prost::Name for ModelTraits {
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct Calibration {
     #[prost(message, optional, tag = "1")]
-    pub pictures: ::core::option::Option<ScoreScale>,
+    pub images: ::core::option::Option<ScoreScale>,
     #[prost(message, optional, tag = "2")]
     pub texts: ::core::option::Option<ScoreScale>,
 }
@@ -4165,19 +4169,19 @@ pub mod metadata_service_server {
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetBriefingRequest {}
-impl ::prost::Name for GetBriefingRequest {
-    const NAME: &'static str = "GetBriefingRequest";
+pub struct GetEncoderConfigRequest {}
+impl ::prost::Name for GetEncoderConfigRequest {
+    const NAME: &'static str = "GetEncoderConfigRequest";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.GetBriefingRequest".into()
+        "omma.internal.v1.GetEncoderConfigRequest".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.GetBriefingRequest".into()
+        "/omma.internal.v1.GetEncoderConfigRequest".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GetBriefingResponse {
+pub struct GetEncoderConfigResponse {
     /// Only their ids and addresses.
     #[prost(message, repeated, tag = "1")]
     pub nodes: ::prost::alloc::vec::Vec<Node>,
@@ -4185,81 +4189,81 @@ pub struct GetBriefingResponse {
     #[prost(message, repeated, tag = "2")]
     pub models: ::prost::alloc::vec::Vec<super::super::v1::Model>,
 }
-impl ::prost::Name for GetBriefingResponse {
-    const NAME: &'static str = "GetBriefingResponse";
+impl ::prost::Name for GetEncoderConfigResponse {
+    const NAME: &'static str = "GetEncoderConfigResponse";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.GetBriefingResponse".into()
+        "omma.internal.v1.GetEncoderConfigResponse".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.GetBriefingResponse".into()
+        "/omma.internal.v1.GetEncoderConfigResponse".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct HelpRequest {
-    #[prost(oneof = "help_request::Message", tags = "1, 2")]
-    pub message: ::core::option::Option<help_request::Message>,
+pub struct RunTasksRequest {
+    #[prost(oneof = "run_tasks_request::Message", tags = "1, 2")]
+    pub message: ::core::option::Option<run_tasks_request::Message>,
 }
-/// Nested message and enum types in `HelpRequest`.
-pub mod help_request {
+/// Nested message and enum types in `RunTasksRequest`.
+pub mod run_tasks_request {
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Message {
         #[prost(message, tag = "1")]
-        Report(super::HelperReport),
+        Report(super::EncoderReport),
         #[prost(message, tag = "2")]
-        Answer(super::HelperAnswer),
+        Result(super::TaskResult),
     }
 }
-impl ::prost::Name for HelpRequest {
-    const NAME: &'static str = "HelpRequest";
+impl ::prost::Name for RunTasksRequest {
+    const NAME: &'static str = "RunTasksRequest";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.HelpRequest".into()
+        "omma.internal.v1.RunTasksRequest".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.HelpRequest".into()
+        "/omma.internal.v1.RunTasksRequest".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct HelperReport {
+pub struct EncoderReport {
     /// Of a shard node, only the id.
     #[prost(message, optional, tag = "1")]
     pub node: ::core::option::Option<super::super::v1::EncoderNodeStatus>,
     /// The models that it offers to run.
     #[prost(message, repeated, tag = "2")]
-    pub models: ::prost::alloc::vec::Vec<HelperModel>,
+    pub models: ::prost::alloc::vec::Vec<EncoderModel>,
 }
-impl ::prost::Name for HelperReport {
-    const NAME: &'static str = "HelperReport";
+impl ::prost::Name for EncoderReport {
+    const NAME: &'static str = "EncoderReport";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.HelperReport".into()
+        "omma.internal.v1.EncoderReport".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.HelperReport".into()
+        "/omma.internal.v1.EncoderReport".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct HelperModel {
+pub struct EncoderModel {
     #[prost(string, tag = "1")]
     pub vector_space_id: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "2")]
-    pub of_requests: ::core::option::Option<HelperLoad>,
+    pub request_load: ::core::option::Option<EncoderLoad>,
     #[prost(message, optional, tag = "3")]
-    pub of_jobs: ::core::option::Option<HelperLoad>,
+    pub job_load: ::core::option::Option<EncoderLoad>,
 }
-impl ::prost::Name for HelperModel {
-    const NAME: &'static str = "HelperModel";
+impl ::prost::Name for EncoderModel {
+    const NAME: &'static str = "EncoderModel";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.HelperModel".into()
+        "omma.internal.v1.EncoderModel".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.HelperModel".into()
+        "/omma.internal.v1.EncoderModel".into()
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct HelperLoad {
+pub struct EncoderLoad {
     /// From the start of a picture's run to its end.
     #[prost(uint32, tag = "1")]
     pub latency_micros: u32,
@@ -4270,18 +4274,18 @@ pub struct HelperLoad {
     #[prost(uint32, tag = "3")]
     pub ahead: u32,
 }
-impl ::prost::Name for HelperLoad {
-    const NAME: &'static str = "HelperLoad";
+impl ::prost::Name for EncoderLoad {
+    const NAME: &'static str = "EncoderLoad";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.HelperLoad".into()
+        "omma.internal.v1.EncoderLoad".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.HelperLoad".into()
+        "/omma.internal.v1.EncoderLoad".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct HelperAnswer {
+pub struct TaskResult {
     #[prost(uint64, tag = "1")]
     pub task_id: u64,
     /// Packed little-endian f32. Empty if the helper could not compute it.
@@ -4290,23 +4294,23 @@ pub struct HelperAnswer {
     /// How long the helper has had the picture.
     #[prost(uint32, tag = "3")]
     pub held_micros: u32,
-    /// See HelperLoad.ahead.
+    /// See EncoderLoad.ahead.
     #[prost(uint32, tag = "4")]
     pub ahead: u32,
 }
-impl ::prost::Name for HelperAnswer {
-    const NAME: &'static str = "HelperAnswer";
+impl ::prost::Name for TaskResult {
+    const NAME: &'static str = "TaskResult";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.HelperAnswer".into()
+        "omma.internal.v1.TaskResult".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.HelperAnswer".into()
+        "/omma.internal.v1.TaskResult".into()
     }
 }
 /// One picture to embed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct HelpResponse {
+pub struct RunTasksResponse {
     #[prost(uint64, tag = "1")]
     pub task_id: u64,
     #[prost(string, tag = "2")]
@@ -4314,7 +4318,7 @@ pub struct HelpResponse {
     /// RGB, row by row, in the size that the model takes.
     #[prost(bytes = "bytes", tag = "3")]
     pub pixels: ::prost::bytes::Bytes,
-    /// See EncodePictureRequest.
+    /// See EncodeImageRequest.
     #[prost(fixed64, tag = "4")]
     pub client: u64,
     #[prost(bool, tag = "5")]
@@ -4328,14 +4332,14 @@ pub struct HelpResponse {
     #[prost(bool, tag = "8")]
     pub is_last_view: bool,
 }
-impl ::prost::Name for HelpResponse {
-    const NAME: &'static str = "HelpResponse";
+impl ::prost::Name for RunTasksResponse {
+    const NAME: &'static str = "RunTasksResponse";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.HelpResponse".into()
+        "omma.internal.v1.RunTasksResponse".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.HelpResponse".into()
+        "/omma.internal.v1.RunTasksResponse".into()
     }
 }
 /// Generated client implementations.
@@ -4433,11 +4437,11 @@ pub mod offload_service_client {
             self
         }
         /// Returns what an encoder node must know of the cluster.
-        pub async fn get_briefing(
+        pub async fn get_encoder_config(
             &mut self,
-            request: impl tonic::IntoRequest<super::GetBriefingRequest>,
+            request: impl tonic::IntoRequest<super::GetEncoderConfigRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::GetBriefingResponse>,
+            tonic::Response<super::GetEncoderConfigResponse>,
             tonic::Status,
         > {
             self.inner
@@ -4450,21 +4454,24 @@ pub mod offload_service_client {
                 })?;
             let codec = crate::codec::CheckedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.OffloadService/GetBriefing",
+                "/omma.internal.v1.OffloadService/GetEncoderConfig",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(
-                    GrpcMethod::new("omma.internal.v1.OffloadService", "GetBriefing"),
+                    GrpcMethod::new(
+                        "omma.internal.v1.OffloadService",
+                        "GetEncoderConfig",
+                    ),
                 );
             self.inner.unary(req, path, codec).await
         }
         /// The caller reports each second, gets pictures, and answers them in any order. FAILED_PRECONDITION if it fails a test.
         pub async fn help(
             &mut self,
-            request: impl tonic::IntoStreamingRequest<Message = super::HelpRequest>,
+            request: impl tonic::IntoStreamingRequest<Message = super::RunTasksRequest>,
         ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::HelpResponse>>,
+            tonic::Response<tonic::codec::Streaming<super::RunTasksResponse>>,
             tonic::Status,
         > {
             self.inner
@@ -4501,23 +4508,23 @@ pub mod offload_service_server {
     #[async_trait]
     pub trait OffloadService: std::marker::Send + std::marker::Sync + 'static {
         /// Returns what an encoder node must know of the cluster.
-        async fn get_briefing(
+        async fn get_encoder_config(
             &self,
-            request: tonic::Request<super::GetBriefingRequest>,
+            request: tonic::Request<super::GetEncoderConfigRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::GetBriefingResponse>,
+            tonic::Response<super::GetEncoderConfigResponse>,
             tonic::Status,
         >;
         /// Server streaming response type for the Help method.
         type HelpStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::HelpResponse, tonic::Status>,
+                Item = std::result::Result<super::RunTasksResponse, tonic::Status>,
             >
             + std::marker::Send
             + 'static;
         /// The caller reports each second, gets pictures, and answers them in any order. FAILED_PRECONDITION if it fails a test.
         async fn help(
             &self,
-            request: tonic::Request<tonic::Streaming<super::HelpRequest>>,
+            request: tonic::Request<tonic::Streaming<super::RunTasksRequest>>,
         ) -> std::result::Result<tonic::Response<Self::HelpStream>, tonic::Status>;
     }
     /// Lets a node run models on the decoded pictures of a shard node. The helper calls, so it needs no port of its own. With
@@ -4598,25 +4605,26 @@ pub mod offload_service_server {
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
             match req.uri().path() {
-                "/omma.internal.v1.OffloadService/GetBriefing" => {
+                "/omma.internal.v1.OffloadService/GetEncoderConfig" => {
                     #[allow(non_camel_case_types)]
-                    struct GetBriefingSvc<T: OffloadService>(pub Arc<T>);
+                    struct GetEncoderConfigSvc<T: OffloadService>(pub Arc<T>);
                     impl<
                         T: OffloadService,
-                    > tonic::server::UnaryService<super::GetBriefingRequest>
-                    for GetBriefingSvc<T> {
-                        type Response = super::GetBriefingResponse;
+                    > tonic::server::UnaryService<super::GetEncoderConfigRequest>
+                    for GetEncoderConfigSvc<T> {
+                        type Response = super::GetEncoderConfigResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::GetBriefingRequest>,
+                            request: tonic::Request<super::GetEncoderConfigRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as OffloadService>::get_briefing(&inner, request).await
+                                <T as OffloadService>::get_encoder_config(&inner, request)
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -4627,7 +4635,7 @@ pub mod offload_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = GetBriefingSvc(inner);
+                        let method = GetEncoderConfigSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -4648,9 +4656,9 @@ pub mod offload_service_server {
                     struct HelpSvc<T: OffloadService>(pub Arc<T>);
                     impl<
                         T: OffloadService,
-                    > tonic::server::StreamingService<super::HelpRequest>
+                    > tonic::server::StreamingService<super::RunTasksRequest>
                     for HelpSvc<T> {
-                        type Response = super::HelpResponse;
+                        type Response = super::RunTasksResponse;
                         type ResponseStream = T::HelpStream;
                         type Future = BoxFuture<
                             tonic::Response<Self::ResponseStream>,
@@ -4658,7 +4666,9 @@ pub mod offload_service_server {
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<tonic::Streaming<super::HelpRequest>>,
+                            request: tonic::Request<
+                                tonic::Streaming<super::RunTasksRequest>,
+                            >,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
@@ -5122,14 +5132,14 @@ impl ::prost::Name for TransferLeaderRequest {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TransferLeaderResponse {
     /// Not set if the target stands for election.
-    #[prost(oneof = "transfer_leader_response::Refusal", tags = "1, 2")]
-    pub refusal: ::core::option::Option<transfer_leader_response::Refusal>,
+    #[prost(oneof = "transfer_leader_response::Rejection", tags = "1, 2")]
+    pub rejection: ::core::option::Option<transfer_leader_response::Rejection>,
 }
 /// Nested message and enum types in `TransferLeaderResponse`.
 pub mod transfer_leader_response {
     /// Not set if the target stands for election.
     #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
-    pub enum Refusal {
+    pub enum Rejection {
         #[prost(message, tag = "1")]
         VoteChanged(super::TransferVoteChanged),
         #[prost(message, tag = "2")]
@@ -7408,7 +7418,7 @@ impl ::prost::Name for GroupRequestHeader {
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PutImagesRequest {
+pub struct UpsertImagesRequest {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(message, repeated, tag = "2")]
@@ -7418,7 +7428,7 @@ pub struct PutImagesRequest {
     /// Identifies the client, so that each gets its share of the encoder; 0 if unknown.
     #[prost(fixed64, tag = "4")]
     pub client: u64,
-    /// One for each image, if the client may repeat the request: see PutRecord.intent.
+    /// One for each image, if the client may repeat the request: see UpsertRecord.intent.
     #[prost(bytes = "bytes", repeated, tag = "5")]
     pub intents: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
     /// In place of images. Their conditions are parsed.
@@ -7427,71 +7437,74 @@ pub struct PutImagesRequest {
     #[prost(message, optional, tag = "7")]
     pub limits: ::core::option::Option<AttributeLimits>,
 }
-impl ::prost::Name for PutImagesRequest {
-    const NAME: &'static str = "PutImagesRequest";
+impl ::prost::Name for UpsertImagesRequest {
+    const NAME: &'static str = "UpsertImagesRequest";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.PutImagesRequest".into()
+        "omma.internal.v1.UpsertImagesRequest".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.PutImagesRequest".into()
+        "/omma.internal.v1.UpsertImagesRequest".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PutImagesResponse {
+pub struct UpsertImagesResponse {
     #[prost(message, repeated, tag = "1")]
-    pub results: ::prost::alloc::vec::Vec<super::super::v1::PutResult>,
+    pub results: ::prost::alloc::vec::Vec<super::super::v1::WriteResult>,
     #[prost(uint64, tag = "2")]
     pub applied_index: u64,
 }
-impl ::prost::Name for PutImagesResponse {
-    const NAME: &'static str = "PutImagesResponse";
+impl ::prost::Name for UpsertImagesResponse {
+    const NAME: &'static str = "UpsertImagesResponse";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.PutImagesResponse".into()
+        "omma.internal.v1.UpsertImagesResponse".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.PutImagesResponse".into()
+        "/omma.internal.v1.UpsertImagesResponse".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct RecallPutRequest {
+pub struct ReplayUpsertRequest {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<GroupRequestHeader>,
     /// Only with their ids and intents, and an expected_etag if they are conditional.
     #[prost(message, repeated, tag = "2")]
-    pub records: ::prost::alloc::vec::Vec<PutRecord>,
+    pub records: ::prost::alloc::vec::Vec<UpsertRecord>,
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(fixed64, tag = "4")]
     pub client: u64,
 }
-impl ::prost::Name for RecallPutRequest {
-    const NAME: &'static str = "RecallPutRequest";
+impl ::prost::Name for ReplayUpsertRequest {
+    const NAME: &'static str = "ReplayUpsertRequest";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.RecallPutRequest".into()
+        "omma.internal.v1.ReplayUpsertRequest".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.RecallPutRequest".into()
+        "/omma.internal.v1.ReplayUpsertRequest".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct RecallPutResponse {
+pub struct ReplayUpsertResponse {
     /// Of the images that an earlier try has written, by their positions.
     #[prost(btree_map = "uint32, message", tag = "1")]
-    pub results: ::prost::alloc::collections::BTreeMap<u32, super::super::v1::PutResult>,
+    pub results: ::prost::alloc::collections::BTreeMap<
+        u32,
+        super::super::v1::WriteResult,
+    >,
     #[prost(uint64, tag = "2")]
     pub applied_index: u64,
 }
-impl ::prost::Name for RecallPutResponse {
-    const NAME: &'static str = "RecallPutResponse";
+impl ::prost::Name for ReplayUpsertResponse {
+    const NAME: &'static str = "ReplayUpsertResponse";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.RecallPutResponse".into()
+        "omma.internal.v1.ReplayUpsertResponse".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.RecallPutResponse".into()
+        "/omma.internal.v1.ReplayUpsertResponse".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7593,7 +7606,7 @@ pub struct GroupImage {
     #[prost(string, tag = "4")]
     pub etag: ::prost::alloc::string::String,
     #[prost(bool, tag = "5")]
-    pub needs_picture: bool,
+    pub needs_content: bool,
     /// By the ids of their fields.
     #[prost(btree_map = "uint32, bytes", tag = "6")]
     pub values: ::prost::alloc::collections::BTreeMap<u32, ::prost::bytes::Bytes>,
@@ -7673,7 +7686,7 @@ pub struct SearchGroupsRequest {
     #[prost(fixed64, tag = "5")]
     pub client: u64,
     #[prost(message, repeated, tag = "6")]
-    pub groups: ::prost::alloc::vec::Vec<AskedGroup>,
+    pub groups: ::prost::alloc::vec::Vec<RequestedGroup>,
 }
 impl ::prost::Name for SearchGroupsRequest {
     const NAME: &'static str = "SearchGroupsRequest";
@@ -7687,7 +7700,7 @@ impl ::prost::Name for SearchGroupsRequest {
 }
 /// What differs between the requests for several groups.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct AskedGroup {
+pub struct RequestedGroup {
     #[prost(uint32, tag = "1")]
     pub group_id: u32,
     #[prost(uint64, tag = "2")]
@@ -7697,21 +7710,21 @@ pub struct AskedGroup {
     #[prost(uint64, tag = "4")]
     pub min_applied_index: u64,
 }
-impl ::prost::Name for AskedGroup {
-    const NAME: &'static str = "AskedGroup";
+impl ::prost::Name for RequestedGroup {
+    const NAME: &'static str = "RequestedGroup";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.AskedGroup".into()
+        "omma.internal.v1.RequestedGroup".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.AskedGroup".into()
+        "/omma.internal.v1.RequestedGroup".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SearchGroupsResponse {
     /// By the ids of their groups. Each may lack hits that are not among the best of all of them, so that they only count together.
     #[prost(btree_map = "uint32, message", tag = "1")]
-    pub answers: ::prost::alloc::collections::BTreeMap<u32, SearchGroupResponse>,
+    pub responses: ::prost::alloc::collections::BTreeMap<u32, SearchGroupResponse>,
 }
 impl ::prost::Name for SearchGroupsResponse {
     const NAME: &'static str = "SearchGroupsResponse";
@@ -7827,7 +7840,7 @@ impl ::prost::Name for ContentKeys {
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LocatePictureRequest {
+pub struct LocateImageRequest {
     /// The thumbnail of what is looked for.
     #[prost(bytes = "bytes", tag = "1")]
     pub part: ::prost::bytes::Bytes,
@@ -7836,40 +7849,40 @@ pub struct LocatePictureRequest {
     #[prost(fixed64, tag = "3")]
     pub client: u64,
 }
-impl ::prost::Name for LocatePictureRequest {
-    const NAME: &'static str = "LocatePictureRequest";
+impl ::prost::Name for LocateImageRequest {
+    const NAME: &'static str = "LocateImageRequest";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.LocatePictureRequest".into()
+        "omma.internal.v1.LocateImageRequest".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.LocatePictureRequest".into()
+        "/omma.internal.v1.LocateImageRequest".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct LocatePictureResponse {
+pub struct LocateImageResponse {
     /// Where it is, by the positions of the thumbnails that have it.
     #[prost(btree_map = "uint32, message", tag = "1")]
     pub boxes: ::prost::alloc::collections::BTreeMap<u32, super::super::v1::BoundingBox>,
 }
-impl ::prost::Name for LocatePictureResponse {
-    const NAME: &'static str = "LocatePictureResponse";
+impl ::prost::Name for LocateImageResponse {
+    const NAME: &'static str = "LocateImageResponse";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.LocatePictureResponse".into()
+        "omma.internal.v1.LocateImageResponse".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.LocatePictureResponse".into()
+        "/omma.internal.v1.LocateImageResponse".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct MatchPicturesRequest {
+pub struct MatchImagesRequest {
     /// The collection to look in.
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<GroupRequestHeader>,
     /// Either this or images.
     #[prost(bytes = "bytes", tag = "2")]
-    pub picture: ::prost::bytes::Bytes,
+    pub content: ::prost::bytes::Bytes,
     /// With their thumbnails, what their files know, and their embeddings by the ids that their vector spaces have in this collection.
     #[prost(message, repeated, tag = "3")]
     pub images: ::prost::alloc::vec::Vec<GroupImage>,
@@ -7879,36 +7892,36 @@ pub struct MatchPicturesRequest {
     #[prost(fixed64, tag = "5")]
     pub client: u64,
 }
-impl ::prost::Name for MatchPicturesRequest {
-    const NAME: &'static str = "MatchPicturesRequest";
+impl ::prost::Name for MatchImagesRequest {
+    const NAME: &'static str = "MatchImagesRequest";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.MatchPicturesRequest".into()
+        "omma.internal.v1.MatchImagesRequest".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.MatchPicturesRequest".into()
+        "/omma.internal.v1.MatchImagesRequest".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct MatchPicturesResponse {
+pub struct MatchImagesResponse {
     /// One for the picture, or for each image.
     #[prost(message, repeated, tag = "1")]
     pub found: ::prost::alloc::vec::Vec<super::super::v1::DuplicatesOfImage>,
 }
-impl ::prost::Name for MatchPicturesResponse {
-    const NAME: &'static str = "MatchPicturesResponse";
+impl ::prost::Name for MatchImagesResponse {
+    const NAME: &'static str = "MatchImagesResponse";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.MatchPicturesResponse".into()
+        "omma.internal.v1.MatchImagesResponse".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.MatchPicturesResponse".into()
+        "/omma.internal.v1.MatchImagesResponse".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct EncodePictureRequest {
+pub struct EncodeImageRequest {
     #[prost(bytes = "bytes", tag = "1")]
-    pub picture: ::prost::bytes::Bytes,
+    pub content: ::prost::bytes::Bytes,
     /// Chooses the model. MODEL_NOT_READY if this node has not loaded it.
     #[prost(string, tag = "2")]
     pub vector_space_id: ::prost::alloc::string::String,
@@ -7917,7 +7930,7 @@ pub struct EncodePictureRequest {
     /// For a job: the picture only gets processor time that requests leave.
     #[prost(bool, tag = "4")]
     pub background: bool,
-    #[prost(enumeration = "PictureParts", tag = "5")]
+    #[prost(enumeration = "ImageParts", tag = "5")]
     pub parts: i32,
     /// For REGIONS: see omma.v1.NewImage.boxes.
     #[prost(message, repeated, tag = "6")]
@@ -7929,18 +7942,18 @@ pub struct EncodePictureRequest {
     #[prost(bool, tag = "8")]
     pub thumbnail: bool,
 }
-impl ::prost::Name for EncodePictureRequest {
-    const NAME: &'static str = "EncodePictureRequest";
+impl ::prost::Name for EncodeImageRequest {
+    const NAME: &'static str = "EncodeImageRequest";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.EncodePictureRequest".into()
+        "omma.internal.v1.EncodeImageRequest".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.EncodePictureRequest".into()
+        "/omma.internal.v1.EncodeImageRequest".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct EncodePictureResponse {
+pub struct EncodeImageResponse {
     /// Not rounded.
     #[prost(message, optional, tag = "1")]
     pub embeddings: ::core::option::Option<super::super::v1::EmbeddingsValue>,
@@ -7953,24 +7966,24 @@ pub struct EncodePictureResponse {
     #[prost(bytes = "bytes", tag = "5")]
     pub thumbnail: ::prost::bytes::Bytes,
 }
-impl ::prost::Name for EncodePictureResponse {
-    const NAME: &'static str = "EncodePictureResponse";
+impl ::prost::Name for EncodeImageResponse {
+    const NAME: &'static str = "EncodeImageResponse";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.EncodePictureResponse".into()
+        "omma.internal.v1.EncodeImageResponse".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.EncodePictureResponse".into()
+        "/omma.internal.v1.EncodeImageResponse".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EncodeTextRequest {
     #[prost(string, tag = "1")]
     pub text: ::prost::alloc::string::String,
-    /// See EncodePictureRequest.vector_space_id.
+    /// See EncodeImageRequest.vector_space_id.
     #[prost(string, tag = "2")]
     pub vector_space_id: ::prost::alloc::string::String,
-    /// See EncodePictureRequest.client.
+    /// See EncodeImageRequest.client.
     #[prost(fixed64, tag = "3")]
     pub client: u64,
 }
@@ -7988,7 +8001,7 @@ impl ::prost::Name for EncodeTextRequest {
 pub struct EncodeTextResponse {
     #[prost(string, repeated, tag = "2")]
     pub unknown_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Images that satisfy it come first: they have the colours that the text names. Absent: none.
+    /// Images that satisfy it come first: they have the colors that the text names. Absent: none.
     #[prost(message, optional, tag = "3")]
     pub boost: ::core::option::Option<super::super::v1::Filter>,
     /// Those of its words that are Word.is_common.
@@ -8006,7 +8019,7 @@ pub mod encode_text_response {
         Embedding(::prost::bytes::Bytes),
         /// The text names no thing that the model knows.
         #[prost(message, tag = "4")]
-        OnlyColours(super::OnlyColours),
+        OnlyColors(super::OnlyColors),
     }
 }
 impl ::prost::Name for EncodeTextResponse {
@@ -8019,17 +8032,17 @@ impl ::prost::Name for EncodeTextResponse {
         "/omma.internal.v1.EncodeTextResponse".into()
     }
 }
-/// Apart from its unknown words, a text names nothing but colours, if any.
+/// Apart from its unknown words, a text names nothing but colors, if any.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct OnlyColours {}
-impl ::prost::Name for OnlyColours {
-    const NAME: &'static str = "OnlyColours";
+pub struct OnlyColors {}
+impl ::prost::Name for OnlyColors {
+    const NAME: &'static str = "OnlyColors";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.OnlyColours".into()
+        "omma.internal.v1.OnlyColors".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.OnlyColours".into()
+        "/omma.internal.v1.OnlyColors".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -8390,7 +8403,7 @@ pub struct ImportRecordsRequest {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(message, repeated, tag = "2")]
-    pub records: ::prost::alloc::vec::Vec<PutRecord>,
+    pub records: ::prost::alloc::vec::Vec<UpsertRecord>,
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
     /// Stores the records even if their tenant has reached a storage limit. The limits of the node still apply.
@@ -8450,9 +8463,9 @@ pub struct GetDigestsResponse {
     pub memory_nearly_full: bool,
     /// The tenants that may store no more on the node, by their names.
     #[prost(btree_map = "string, message", tag = "4")]
-    pub overdrafts: ::prost::alloc::collections::BTreeMap<
+    pub quota_violations: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
-        Overdraft,
+        QuotaViolation,
     >,
 }
 impl ::prost::Name for GetDigestsResponse {
@@ -8467,17 +8480,17 @@ impl ::prost::Name for GetDigestsResponse {
 }
 /// Why a tenant may store no more on a node.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Overdraft {
+pub struct QuotaViolation {
     /// Otherwise it is about the disk.
     #[prost(bool, tag = "1")]
-    pub of_memory: bool,
+    pub is_memory: bool,
     #[prost(uint64, tag = "2")]
     pub used_bytes: u64,
-    #[prost(oneof = "overdraft::Limit", tags = "3, 4")]
-    pub limit: ::core::option::Option<overdraft::Limit>,
+    #[prost(oneof = "quota_violation::Limit", tags = "3, 4")]
+    pub limit: ::core::option::Option<quota_violation::Limit>,
 }
-/// Nested message and enum types in `Overdraft`.
-pub mod overdraft {
+/// Nested message and enum types in `QuotaViolation`.
+pub mod quota_violation {
     #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Limit {
         /// The tenant has reached its quota.
@@ -8488,14 +8501,14 @@ pub mod overdraft {
         ReservePercent(u64),
     }
 }
-impl ::prost::Name for Overdraft {
-    const NAME: &'static str = "Overdraft";
+impl ::prost::Name for QuotaViolation {
+    const NAME: &'static str = "QuotaViolation";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.Overdraft".into()
+        "omma.internal.v1.QuotaViolation".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.Overdraft".into()
+        "/omma.internal.v1.QuotaViolation".into()
     }
 }
 /// Digest of all records after an entry was applied.
@@ -8520,7 +8533,7 @@ impl ::prost::Name for DigestMark {
 /// Which parts of a picture get embeddings of their own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
-pub enum PictureParts {
+pub enum ImageParts {
     /// None, as for a query.
     Unspecified = 0,
     /// The views of a long picture, if the vector space has them.
@@ -8528,24 +8541,24 @@ pub enum PictureParts {
     /// Its regions, without the whole.
     Regions = 2,
 }
-impl PictureParts {
+impl ImageParts {
     /// String value of the enum field names used in the ProtoBuf definition.
     ///
     /// The values are not transformed in any way and thus are considered stable
     /// (if the ProtoBuf definition does not change) and safe for programmatic use.
     pub fn as_str_name(&self) -> &'static str {
         match self {
-            Self::Unspecified => "PICTURE_PARTS_UNSPECIFIED",
-            Self::Views => "PICTURE_PARTS_VIEWS",
-            Self::Regions => "PICTURE_PARTS_REGIONS",
+            Self::Unspecified => "IMAGE_PARTS_UNSPECIFIED",
+            Self::Views => "IMAGE_PARTS_VIEWS",
+            Self::Regions => "IMAGE_PARTS_REGIONS",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
-            "PICTURE_PARTS_UNSPECIFIED" => Some(Self::Unspecified),
-            "PICTURE_PARTS_VIEWS" => Some(Self::Views),
-            "PICTURE_PARTS_REGIONS" => Some(Self::Regions),
+            "IMAGE_PARTS_UNSPECIFIED" => Some(Self::Unspecified),
+            "IMAGE_PARTS_VIEWS" => Some(Self::Views),
+            "IMAGE_PARTS_REGIONS" => Some(Self::Regions),
             _ => None,
         }
     }
@@ -8644,11 +8657,11 @@ pub mod shard_service_client {
             self
         }
         /// Encodes the pictures, proposes all images as one command, and answers when it is applied.
-        pub async fn put_images(
+        pub async fn upsert_images(
             &mut self,
-            request: impl tonic::IntoRequest<super::PutImagesRequest>,
+            request: impl tonic::IntoRequest<super::UpsertImagesRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::PutImagesResponse>,
+            tonic::Response<super::UpsertImagesResponse>,
             tonic::Status,
         > {
             self.inner
@@ -8661,19 +8674,21 @@ pub mod shard_service_client {
                 })?;
             let codec = crate::codec::CheckedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/PutImages",
+                "/omma.internal.v1.ShardService/UpsertImages",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "PutImages"));
+                .insert(
+                    GrpcMethod::new("omma.internal.v1.ShardService", "UpsertImages"),
+                );
             self.inner.unary(req, path, codec).await
         }
         /// Returns what an earlier try of a put has done, and changes nothing.
-        pub async fn recall_put(
+        pub async fn replay_upsert(
             &mut self,
-            request: impl tonic::IntoRequest<super::RecallPutRequest>,
+            request: impl tonic::IntoRequest<super::ReplayUpsertRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::RecallPutResponse>,
+            tonic::Response<super::ReplayUpsertResponse>,
             tonic::Status,
         > {
             self.inner
@@ -8686,11 +8701,13 @@ pub mod shard_service_client {
                 })?;
             let codec = crate::codec::CheckedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/RecallPut",
+                "/omma.internal.v1.ShardService/ReplayUpsert",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "RecallPut"));
+                .insert(
+                    GrpcMethod::new("omma.internal.v1.ShardService", "ReplayUpsert"),
+                );
             self.inner.unary(req, path, codec).await
         }
         pub async fn delete_images(
@@ -8796,11 +8813,11 @@ pub mod shard_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Finds copies of pictures in all groups. Any node can answer.
-        pub async fn match_pictures(
+        pub async fn match_images(
             &mut self,
-            request: impl tonic::IntoRequest<super::MatchPicturesRequest>,
+            request: impl tonic::IntoRequest<super::MatchImagesRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::MatchPicturesResponse>,
+            tonic::Response<super::MatchImagesResponse>,
             tonic::Status,
         > {
             self.inner
@@ -8813,13 +8830,11 @@ pub mod shard_service_client {
                 })?;
             let codec = crate::codec::CheckedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/MatchPictures",
+                "/omma.internal.v1.ShardService/MatchImages",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "MatchPictures"),
-                );
+                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "MatchImages"));
             self.inner.unary(req, path, codec).await
         }
         /// Changes what is known and decided about the duplicates of images, and answers when that is applied.
@@ -8877,11 +8892,11 @@ pub mod shard_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Looks for a picture in thumbnails. Any node can answer.
-        pub async fn locate_picture(
+        pub async fn locate_image(
             &mut self,
-            request: impl tonic::IntoRequest<super::LocatePictureRequest>,
+            request: impl tonic::IntoRequest<super::LocateImageRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::LocatePictureResponse>,
+            tonic::Response<super::LocateImageResponse>,
             tonic::Status,
         > {
             self.inner
@@ -8894,21 +8909,19 @@ pub mod shard_service_client {
                 })?;
             let codec = crate::codec::CheckedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/LocatePicture",
+                "/omma.internal.v1.ShardService/LocateImage",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "LocatePicture"),
-                );
+                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "LocateImage"));
             self.inner.unary(req, path, codec).await
         }
         /// Turns a picture into an embedding.
-        pub async fn encode_picture(
+        pub async fn encode_image(
             &mut self,
-            request: impl tonic::IntoRequest<super::EncodePictureRequest>,
+            request: impl tonic::IntoRequest<super::EncodeImageRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::EncodePictureResponse>,
+            tonic::Response<super::EncodeImageResponse>,
             tonic::Status,
         > {
             self.inner
@@ -8921,13 +8934,11 @@ pub mod shard_service_client {
                 })?;
             let codec = crate::codec::CheckedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/EncodePicture",
+                "/omma.internal.v1.ShardService/EncodeImage",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "EncodePicture"),
-                );
+                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "EncodeImage"));
             self.inner.unary(req, path, codec).await
         }
         /// Turns words into an embedding.
@@ -9394,19 +9405,19 @@ pub mod shard_service_server {
     #[async_trait]
     pub trait ShardService: std::marker::Send + std::marker::Sync + 'static {
         /// Encodes the pictures, proposes all images as one command, and answers when it is applied.
-        async fn put_images(
+        async fn upsert_images(
             &self,
-            request: tonic::Request<super::PutImagesRequest>,
+            request: tonic::Request<super::UpsertImagesRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::PutImagesResponse>,
+            tonic::Response<super::UpsertImagesResponse>,
             tonic::Status,
         >;
         /// Returns what an earlier try of a put has done, and changes nothing.
-        async fn recall_put(
+        async fn replay_upsert(
             &self,
-            request: tonic::Request<super::RecallPutRequest>,
+            request: tonic::Request<super::ReplayUpsertRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::RecallPutResponse>,
+            tonic::Response<super::ReplayUpsertResponse>,
             tonic::Status,
         >;
         async fn delete_images(
@@ -9440,11 +9451,11 @@ pub mod shard_service_server {
             tonic::Status,
         >;
         /// Finds copies of pictures in all groups. Any node can answer.
-        async fn match_pictures(
+        async fn match_images(
             &self,
-            request: tonic::Request<super::MatchPicturesRequest>,
+            request: tonic::Request<super::MatchImagesRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::MatchPicturesResponse>,
+            tonic::Response<super::MatchImagesResponse>,
             tonic::Status,
         >;
         /// Changes what is known and decided about the duplicates of images, and answers when that is applied.
@@ -9464,19 +9475,19 @@ pub mod shard_service_server {
             tonic::Status,
         >;
         /// Looks for a picture in thumbnails. Any node can answer.
-        async fn locate_picture(
+        async fn locate_image(
             &self,
-            request: tonic::Request<super::LocatePictureRequest>,
+            request: tonic::Request<super::LocateImageRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::LocatePictureResponse>,
+            tonic::Response<super::LocateImageResponse>,
             tonic::Status,
         >;
         /// Turns a picture into an embedding.
-        async fn encode_picture(
+        async fn encode_image(
             &self,
-            request: tonic::Request<super::EncodePictureRequest>,
+            request: tonic::Request<super::EncodeImageRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::EncodePictureResponse>,
+            tonic::Response<super::EncodeImageResponse>,
             tonic::Status,
         >;
         /// Turns words into an embedding.
@@ -9693,25 +9704,25 @@ pub mod shard_service_server {
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
             match req.uri().path() {
-                "/omma.internal.v1.ShardService/PutImages" => {
+                "/omma.internal.v1.ShardService/UpsertImages" => {
                     #[allow(non_camel_case_types)]
-                    struct PutImagesSvc<T: ShardService>(pub Arc<T>);
+                    struct UpsertImagesSvc<T: ShardService>(pub Arc<T>);
                     impl<
                         T: ShardService,
-                    > tonic::server::UnaryService<super::PutImagesRequest>
-                    for PutImagesSvc<T> {
-                        type Response = super::PutImagesResponse;
+                    > tonic::server::UnaryService<super::UpsertImagesRequest>
+                    for UpsertImagesSvc<T> {
+                        type Response = super::UpsertImagesResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::PutImagesRequest>,
+                            request: tonic::Request<super::UpsertImagesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as ShardService>::put_images(&inner, request).await
+                                <T as ShardService>::upsert_images(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -9722,7 +9733,7 @@ pub mod shard_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = PutImagesSvc(inner);
+                        let method = UpsertImagesSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -9738,25 +9749,25 @@ pub mod shard_service_server {
                     };
                     Box::pin(fut)
                 }
-                "/omma.internal.v1.ShardService/RecallPut" => {
+                "/omma.internal.v1.ShardService/ReplayUpsert" => {
                     #[allow(non_camel_case_types)]
-                    struct RecallPutSvc<T: ShardService>(pub Arc<T>);
+                    struct ReplayUpsertSvc<T: ShardService>(pub Arc<T>);
                     impl<
                         T: ShardService,
-                    > tonic::server::UnaryService<super::RecallPutRequest>
-                    for RecallPutSvc<T> {
-                        type Response = super::RecallPutResponse;
+                    > tonic::server::UnaryService<super::ReplayUpsertRequest>
+                    for ReplayUpsertSvc<T> {
+                        type Response = super::ReplayUpsertResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::RecallPutRequest>,
+                            request: tonic::Request<super::ReplayUpsertRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as ShardService>::recall_put(&inner, request).await
+                                <T as ShardService>::replay_upsert(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -9767,7 +9778,7 @@ pub mod shard_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = RecallPutSvc(inner);
+                        let method = ReplayUpsertSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -9963,25 +9974,25 @@ pub mod shard_service_server {
                     };
                     Box::pin(fut)
                 }
-                "/omma.internal.v1.ShardService/MatchPictures" => {
+                "/omma.internal.v1.ShardService/MatchImages" => {
                     #[allow(non_camel_case_types)]
-                    struct MatchPicturesSvc<T: ShardService>(pub Arc<T>);
+                    struct MatchImagesSvc<T: ShardService>(pub Arc<T>);
                     impl<
                         T: ShardService,
-                    > tonic::server::UnaryService<super::MatchPicturesRequest>
-                    for MatchPicturesSvc<T> {
-                        type Response = super::MatchPicturesResponse;
+                    > tonic::server::UnaryService<super::MatchImagesRequest>
+                    for MatchImagesSvc<T> {
+                        type Response = super::MatchImagesResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::MatchPicturesRequest>,
+                            request: tonic::Request<super::MatchImagesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as ShardService>::match_pictures(&inner, request).await
+                                <T as ShardService>::match_images(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -9992,7 +10003,7 @@ pub mod shard_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = MatchPicturesSvc(inner);
+                        let method = MatchImagesSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -10099,25 +10110,25 @@ pub mod shard_service_server {
                     };
                     Box::pin(fut)
                 }
-                "/omma.internal.v1.ShardService/LocatePicture" => {
+                "/omma.internal.v1.ShardService/LocateImage" => {
                     #[allow(non_camel_case_types)]
-                    struct LocatePictureSvc<T: ShardService>(pub Arc<T>);
+                    struct LocateImageSvc<T: ShardService>(pub Arc<T>);
                     impl<
                         T: ShardService,
-                    > tonic::server::UnaryService<super::LocatePictureRequest>
-                    for LocatePictureSvc<T> {
-                        type Response = super::LocatePictureResponse;
+                    > tonic::server::UnaryService<super::LocateImageRequest>
+                    for LocateImageSvc<T> {
+                        type Response = super::LocateImageResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::LocatePictureRequest>,
+                            request: tonic::Request<super::LocateImageRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as ShardService>::locate_picture(&inner, request).await
+                                <T as ShardService>::locate_image(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -10128,7 +10139,7 @@ pub mod shard_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = LocatePictureSvc(inner);
+                        let method = LocateImageSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -10144,25 +10155,25 @@ pub mod shard_service_server {
                     };
                     Box::pin(fut)
                 }
-                "/omma.internal.v1.ShardService/EncodePicture" => {
+                "/omma.internal.v1.ShardService/EncodeImage" => {
                     #[allow(non_camel_case_types)]
-                    struct EncodePictureSvc<T: ShardService>(pub Arc<T>);
+                    struct EncodeImageSvc<T: ShardService>(pub Arc<T>);
                     impl<
                         T: ShardService,
-                    > tonic::server::UnaryService<super::EncodePictureRequest>
-                    for EncodePictureSvc<T> {
-                        type Response = super::EncodePictureResponse;
+                    > tonic::server::UnaryService<super::EncodeImageRequest>
+                    for EncodeImageSvc<T> {
+                        type Response = super::EncodeImageResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::EncodePictureRequest>,
+                            request: tonic::Request<super::EncodeImageRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as ShardService>::encode_picture(&inner, request).await
+                                <T as ShardService>::encode_image(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -10173,7 +10184,7 @@ pub mod shard_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = EncodePictureSvc(inner);
+                        let method = EncodeImageSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -132,8 +132,8 @@ pub struct Image {
     /// Changes with the attributes, and with the picture or embedding that was put. For NewImage.if_match.
     #[prost(string, tag = "7")]
     pub etag: ::prost::alloc::string::String,
-    /// The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names, and those of Field.attributes. Its colours are
-    /// among them, as omma.colours.
+    /// The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names, and those of Field.attributes. Its colors are
+    /// among them, as omma.colors.
     #[prost(btree_map = "string, message", tag = "8")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub fields: ::prost::alloc::collections::BTreeMap<
@@ -144,7 +144,7 @@ pub struct Image {
     /// picture again.
     #[prost(bool, tag = "9")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub needs_picture: bool,
+    pub needs_content: bool,
     /// What its file knows, as far as it does: taken, taken_source, year, camera, exposure, software, width, height, format, bytes,
     /// quality, traits, title, caption, keywords, rating, has_place, page and pages; of PDF and SVG page_text; of DICOM modality, body_part
     /// and series; place.latitude and place.longitude with Collection.keep_gps; and folder, boxes, link, missing and file_digest, if
@@ -154,12 +154,12 @@ pub struct Image {
         ::prost::alloc::string::String,
         AttributeValue,
     >,
-    /// What the image passes on if it is renamed, for NewImage.carry_over. Opaque. Only returned on request, and empty if there
+    /// What the image passes on if it is renamed, for NewImage.rename_token. Opaque. Only returned on request, and empty if there
     /// is nothing.
     #[prost(bytes = "vec", tag = "11")]
     #[serde(with = "crate::json::Base64")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub carry_over: ::prost::alloc::vec::Vec<u8>,
+    pub rename_token: ::prost::alloc::vec::Vec<u8>,
     /// The lines of its fields of the kind TEXT, in the order of reading.
     #[prost(message, repeated, tag = "12")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
@@ -220,10 +220,10 @@ impl ::prost::Name for SessionToken {
 pub struct Coverage {
     /// Number of shard groups asked.
     #[prost(uint32, tag = "1")]
-    pub groups_asked: u32,
+    pub total_groups: u32,
     /// Number of shard groups that answered.
     #[prost(uint32, tag = "2")]
-    pub groups_answered: u32,
+    pub successful_groups: u32,
     /// One entry for each group that did not answer.
     #[prost(message, repeated, tag = "3")]
     pub failures: ::prost::alloc::vec::Vec<GroupFailure>,
@@ -346,7 +346,7 @@ pub mod filter {
         /// The filter does not hold.
         #[prost(message, tag = "7")]
         Not(::prost::alloc::boxed::Box<super::Filter>),
-        /// A filter as text, such as "colour = 'red' and price < $most". It has =, !=, <, <=, >, >=, between, in (…), in $list,
+        /// A filter as text, such as "color = 'red' and price < $most". It has =, !=, <, <=, >, >=, between, in (…), in $list,
         /// exists(…), has words, begins with, within … km of (…), and, or, not and parentheses. The word id means the image's id. As a part of another filter,
         /// it cannot change what the other parts mean. An empty text is no filter: it may stand alone, or in all_of.
         #[prost(string, tag = "8")]
@@ -570,7 +570,7 @@ pub struct Query {
     /// targets are not among the hits. If the model is calibrated, texts are scaled so that they count as much as pictures
     /// of the same weight. Use it for "more like these, less like those".
     #[prost(message, repeated, tag = "8")]
-    pub terms: ::prost::alloc::vec::Vec<Term>,
+    pub targets: ::prost::alloc::vec::Vec<WeightedTarget>,
     /// Number of hits of a page: 1 to 1000; 0 means 10.
     #[prost(uint32, tag = "4")]
     pub k: u32,
@@ -620,9 +620,9 @@ pub struct Query {
     #[prost(float, optional, tag = "18")]
     pub text_weight: ::core::option::Option<f32>,
     /// For measuring recall: the index searches as if it had never had the stored image that is the first target. Otherwise its own
-    /// links lead to its neighbours, which makes it an easier query than a new picture.
+    /// links lead to its neighbors, which makes it an easier query than a new picture.
     #[prost(bool, tag = "19")]
-    pub leave_one_out: bool,
+    pub treat_as_unseen: bool,
     /// Turns a date in the query text, such as "in March 2022" or "2019", into a filter on the attribute taken. The result depends only
     /// on the text. A date in quotation marks stays text. SearchResponse.reading reports what was parsed.
     #[prost(bool, tag = "20")]
@@ -638,7 +638,7 @@ pub mod query {
     pub enum Target {
         /// An encoded picture. See NewImage.picture.
         #[prost(bytes, tag = "1")]
-        Picture(::prost::bytes::Bytes),
+        Image(::prost::bytes::Bytes),
         /// For the one field that the query names, or else for Collection.embedding_field.
         #[prost(message, tag = "2")]
         Embedding(super::Embedding),
@@ -684,22 +684,22 @@ impl ::prost::Name for WeightedField {
 }
 /// One of several targets of a query.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Term {
+pub struct WeightedTarget {
     /// -100 to 100, but not 0. A negative weight avoids similar images. Absent: 1.
     #[prost(float, optional, tag = "5")]
     pub weight: ::core::option::Option<f32>,
     /// See Query.box.
     #[prost(message, optional, tag = "6")]
     pub r#box: ::core::option::Option<BoundingBox>,
-    #[prost(oneof = "term::Target", tags = "1, 2, 3, 4")]
-    pub target: ::core::option::Option<term::Target>,
+    #[prost(oneof = "weighted_target::Target", tags = "1, 2, 3, 4")]
+    pub target: ::core::option::Option<weighted_target::Target>,
 }
-/// Nested message and enum types in `Term`.
-pub mod term {
+/// Nested message and enum types in `WeightedTarget`.
+pub mod weighted_target {
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Target {
         #[prost(bytes, tag = "1")]
-        Picture(::prost::bytes::Bytes),
+        Image(::prost::bytes::Bytes),
         #[prost(message, tag = "2")]
         Embedding(super::Embedding),
         #[prost(string, tag = "3")]
@@ -708,14 +708,14 @@ pub mod term {
         Text(::prost::alloc::string::String),
     }
 }
-impl ::prost::Name for Term {
-    const NAME: &'static str = "Term";
+impl ::prost::Name for WeightedTarget {
+    const NAME: &'static str = "WeightedTarget";
     const PACKAGE: &'static str = "omma.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.Term".into()
+        "omma.v1.WeightedTarget".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.Term".into()
+        "/omma.v1.WeightedTarget".into()
     }
 }
 /// Limits the hits with the same value of an attribute. Images without the attribute are not limited. An image with a
@@ -799,7 +799,7 @@ pub struct SearchResponse {
     /// Words of the query that the model does not know, and that the texts of no hit match.
     #[prost(string, repeated, tag = "4")]
     pub unknown_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it.
+    /// Attributes that the filter needs and that no image has: they are probably misspelled. Only set if no image satisfies it.
     #[prost(string, repeated, tag = "5")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -830,7 +830,7 @@ pub struct SearchResponse {
     /// Absent unless the query text has a negation, or a date that was parsed: see Query.parse_dates.
     #[prost(message, optional, tag = "11")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reading: ::core::option::Option<Reading>,
+    pub parsed_query: ::core::option::Option<ParsedQuery>,
 }
 impl ::prost::Name for SearchResponse {
     const NAME: &'static str = "SearchResponse";
@@ -846,7 +846,7 @@ impl ::prost::Name for SearchResponse {
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Reading {
+pub struct ParsedQuery {
     /// The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01". Empty without Query.parse_dates.
     #[prost(string, tag = "1")]
     pub date: ::prost::alloc::string::String,
@@ -862,14 +862,14 @@ pub struct Reading {
     #[prost(string, tag = "4")]
     pub negated: ::prost::alloc::string::String,
 }
-impl ::prost::Name for Reading {
-    const NAME: &'static str = "Reading";
+impl ::prost::Name for ParsedQuery {
+    const NAME: &'static str = "ParsedQuery";
     const PACKAGE: &'static str = "omma.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.Reading".into()
+        "omma.v1.ParsedQuery".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.Reading".into()
+        "/omma.v1.ParsedQuery".into()
     }
 }
 /// One result of a search.
@@ -880,8 +880,8 @@ pub struct Hit {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
     /// Cosine similarity to the query: -1 to 1. What is a good score depends on the model and on the kind of query. Where several
-    /// scores are fused, a region counts a little less than its cosine, and so does an image without the colours that the words
-    /// name. If they name nothing but colours, it is 1. Matches raise it, also above 1.
+    /// scores are fused, a region counts a little less than its cosine, and so does an image without the colors that the words
+    /// name. If they name nothing but colors, it is 1. Matches raise it, also above 1.
     #[prost(float, tag = "2")]
     pub score: f32,
     #[prost(btree_map = "string, message", tag = "3")]
@@ -961,9 +961,9 @@ pub struct TextMatch {
     #[prost(string, repeated, tag = "2")]
     pub words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// That of the word that fits least.
-    #[prost(enumeration = "TextFit", tag = "3")]
-    #[serde(with = "crate::json::Named::<TextFit>")]
-    pub fit: i32,
+    #[prost(enumeration = "TextMatchKind", tag = "3")]
+    #[serde(with = "crate::json::Named::<TextMatchKind>")]
+    pub kind: i32,
 }
 impl ::prost::Name for TextMatch {
     const NAME: &'static str = "TextMatch";
@@ -1242,7 +1242,7 @@ pub struct EmbedInput {
     /// See NewImage.picture.
     #[prost(bytes = "bytes", tag = "1")]
     #[serde(with = "crate::json::Base64")]
-    pub picture: ::prost::bytes::Bytes,
+    pub image: ::prost::bytes::Bytes,
     /// See Query.text.
     #[prost(string, tag = "2")]
     pub text: ::prost::alloc::string::String,
@@ -1282,7 +1282,7 @@ impl ::prost::Name for EmbedResponse {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EmbedResult {
-    /// Of unit length. Absent if error is set, or if a text names nothing that the model knows. The built-in model leaves colours out.
+    /// Of unit length. Absent if error is set, or if a text names nothing that the model knows. The built-in model leaves colors out.
     #[prost(message, optional, tag = "1")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub embedding: ::core::option::Option<Embedding>,
@@ -1309,7 +1309,7 @@ impl ::prost::Name for EmbedResult {
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
-pub enum TextFit {
+pub enum TextMatchKind {
     Unspecified = 0,
     /// They differ at most in case and accents. Words in quotation marks only match so.
     Exact = 1,
@@ -1318,26 +1318,26 @@ pub enum TextFit {
     /// One letter is missing, added or wrong, or two are swapped.
     Typo = 3,
 }
-impl TextFit {
+impl TextMatchKind {
     /// String value of the enum field names used in the ProtoBuf definition.
     ///
     /// The values are not transformed in any way and thus are considered stable
     /// (if the ProtoBuf definition does not change) and safe for programmatic use.
     pub fn as_str_name(&self) -> &'static str {
         match self {
-            Self::Unspecified => "TEXT_FIT_UNSPECIFIED",
-            Self::Exact => "TEXT_FIT_EXACT",
-            Self::Prefix => "TEXT_FIT_PREFIX",
-            Self::Typo => "TEXT_FIT_TYPO",
+            Self::Unspecified => "TEXT_MATCH_KIND_UNSPECIFIED",
+            Self::Exact => "TEXT_MATCH_KIND_EXACT",
+            Self::Prefix => "TEXT_MATCH_KIND_PREFIX",
+            Self::Typo => "TEXT_MATCH_KIND_TYPO",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
-            "TEXT_FIT_UNSPECIFIED" => Some(Self::Unspecified),
-            "TEXT_FIT_EXACT" => Some(Self::Exact),
-            "TEXT_FIT_PREFIX" => Some(Self::Prefix),
-            "TEXT_FIT_TYPO" => Some(Self::Typo),
+            "TEXT_MATCH_KIND_UNSPECIFIED" => Some(Self::Unspecified),
+            "TEXT_MATCH_KIND_EXACT" => Some(Self::Exact),
+            "TEXT_MATCH_KIND_PREFIX" => Some(Self::Prefix),
+            "TEXT_MATCH_KIND_TYPO" => Some(Self::Typo),
             _ => None,
         }
     }
@@ -1971,10 +1971,10 @@ pub struct CreateSubscriptionRequest {
     /// See Subscription.name. A collection has up to 1000, of 6 MiB with their embeddings; a cluster has up to 12 MiB.
     #[prost(string, tag = "2")]
     pub subscription: ::prost::alloc::string::String,
-    /// What to look for: one of these four, or none if the filter alone decides. See Query. Colours among the words are a condition.
+    /// What to look for: one of these four, or none if the filter alone decides. See Query. Colors among the words are a condition.
     #[prost(bytes = "bytes", tag = "3")]
     #[serde(with = "crate::json::Base64")]
-    pub picture: ::prost::bytes::Bytes,
+    pub image: ::prost::bytes::Bytes,
     #[prost(string, tag = "4")]
     pub text: ::prost::alloc::string::String,
     #[prost(string, tag = "5")]
@@ -2871,7 +2871,7 @@ pub mod subscription_service_server {
 /// One kind of value that a collection keeps of each image. Its kind decides its index, and its source who computes it.
 ///
 /// Each collection also has built-in fields, whose names begin with "omma.": the attributes, what the file knows, the
-/// thumbnail, the colours, and the duplicates. They are not listed, and cannot be added or dropped.
+/// thumbnail, the colors, and the duplicates. They are not listed, and cannot be added or dropped.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(serde::Deserialize)]
@@ -2895,13 +2895,13 @@ pub struct Field {
     ///   - "regions": the model of the input embeds parts of the picture. Searches by the input also compare these, and the best
     ///     one counts. They cannot be named in a query, and are dropped with their input.
     ///   - "projection": it maps the embeddings of the input. Queries are those of the input, also embeddings, and pass through it.
-    ///   - "ocr": the model reads the text in the picture. That needs the picture itself: see Image.needs_picture. A collection
+    ///   - "ocr": the model reads the text in the picture. That needs the picture itself: see Image.needs_content. A collection
     ///     has at most one such field.
     ///   - "tags": the one of the words that fits the input's embedding best, or none.
     ///   - "map": a place on a map of the collection, where alike images lie together: NAME.x and NAME.y from 0 to 1, and
     ///     NAME.cluster. The call lays out a sample of the images, which may take a minute; all others are put beside these.
-    ///   - "outlier": how far an image is from its nearest neighbours, from 0 to 2.
-    ///   - "mislabelled": NAME.label is the label that its neighbours suggest, and NAME.score how much they contradict its own, from
+    ///   - "outlier": how far an image is from its nearest neighbors, from 0 to 2.
+    ///   - "mislabeled": NAME.label is the label that its neighbors suggest, and NAME.score how much they contradict its own, from
     ///     0 to 1. This field and the previous one are as of the time when they were computed, and always in the background.
     ///   - Another source of the shard nodes, which needs no further settings. The error for an unknown one lists them.
     #[prost(string, tag = "4")]
@@ -2943,7 +2943,7 @@ pub struct Field {
     #[prost(string, repeated, tag = "13")]
     #[serde(deserialize_with = "crate::json::list")]
     pub words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// For "mislabelled": the attribute with the labels, as strings, numbers or bools. Of a list, the first string counts.
+    /// For "mislabeled": the attribute with the labels, as strings, numbers or bools. Of a list, the first string counts.
     #[prost(string, tag = "14")]
     pub label_attribute: ::prost::alloc::string::String,
     /// Output only, of the kind ATTRIBUTES: the names by which filters, counts and orders know its values.
@@ -2986,14 +2986,14 @@ impl ::prost::Name for VectorSpace {
         "/omma.v1.VectorSpace".into()
     }
 }
-/// A linear map of embeddings: each one less a centre, times a matrix, and scaled to unit length.
+/// A linear map of embeddings: each one less a center, times a matrix, and scaled to unit length.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Projection {
-    /// Packed little-endian floats: the centre, then a row for each dimension of the result. The input has at most 2048
+    /// Packed little-endian floats: the center, then a row for each dimension of the result. The input has at most 2048
     /// dimensions, and there are at most as many rows. Tags have a row for each word, whose product is the word's score. A map has 64
     /// rows, and then for each image of its sample the 64 products, x, y, and the position of its cluster among the words.
     #[prost(bytes = "bytes", tag = "1")]
@@ -3033,7 +3033,7 @@ pub struct EmbeddingsValue {
     pub parts: ::prost::alloc::vec::Vec<PartEmbedding>,
     /// The numbers are little-endian 16-bit integers, in steps of 1/32,767. Otherwise they are little-endian floats.
     #[prost(bool, tag = "3")]
-    pub is_rounded: bool,
+    pub is_quantized: bool,
 }
 impl ::prost::Name for EmbeddingsValue {
     const NAME: &'static str = "EmbeddingsValue";
@@ -3051,7 +3051,7 @@ pub struct PartEmbedding {
     #[prost(message, optional, tag = "1")]
     pub r#box: ::core::option::Option<BoundingBox>,
     #[prost(bytes = "bytes", tag = "2")]
-    pub numbers: ::prost::bytes::Bytes,
+    pub values: ::prost::bytes::Bytes,
 }
 impl ::prost::Name for PartEmbedding {
     const NAME: &'static str = "PartEmbedding";
@@ -3592,7 +3592,7 @@ pub struct GetClusterStatusResponse {
     pub moves_paused: bool,
     /// Requested number of shard groups.
     #[prost(uint32, tag = "8")]
-    pub wanted_group_count: u32,
+    pub target_group_count: u32,
     /// Those that are connected to a shard node that answered.
     #[prost(message, repeated, tag = "9")]
     pub encoder_nodes: ::prost::alloc::vec::Vec<EncoderNodeStatus>,
@@ -3691,7 +3691,7 @@ pub struct ModelStatus {
     pub loaded: bool,
     /// Why it is not loaded yet.
     #[prost(string, tag = "3")]
-    pub problem: ::prost::alloc::string::String,
+    pub error: ::prost::alloc::string::String,
     /// Pictures that this node has run through it since it was loaded, for requests and for jobs.
     #[prost(uint64, tag = "4")]
     pub images_encoded: u64,
@@ -3700,7 +3700,7 @@ pub struct ModelStatus {
     pub device: ::prost::alloc::string::String,
     /// The highest rate that it has kept up on this node, without decoding.
     #[prost(double, tag = "6")]
-    pub pictures_per_second: f64,
+    pub images_per_second: f64,
 }
 impl ::prost::Name for ModelStatus {
     const NAME: &'static str = "ModelStatus";
@@ -3764,9 +3764,9 @@ pub struct GroupStatus {
     pub slot_count: u32,
     #[prost(message, repeated, tag = "5")]
     pub replicas: ::prost::alloc::vec::Vec<ReplicaStatus>,
-    #[prost(enumeration = "Agreement", tag = "6")]
-    #[serde(with = "crate::json::Named::<Agreement>")]
-    pub agreement: i32,
+    #[prost(enumeration = "SyncState", tag = "6")]
+    #[serde(with = "crate::json::Named::<SyncState>")]
+    pub sync_state: i32,
 }
 impl ::prost::Name for GroupStatus {
     const NAME: &'static str = "GroupStatus";
@@ -3884,11 +3884,11 @@ pub enum MoveReason {
     /// Its node is being drained.
     Drain = 1,
     /// Its node has been away for too long.
-    Away = 2,
+    Offline = 2,
     /// Its node lost its data and came back as a new node.
     Replaced = 3,
     /// Nodes or zones hold uneven numbers of replicas.
-    Spread = 4,
+    Rebalance = 4,
 }
 impl MoveReason {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -3899,9 +3899,9 @@ impl MoveReason {
         match self {
             Self::Unspecified => "MOVE_REASON_UNSPECIFIED",
             Self::Drain => "MOVE_REASON_DRAIN",
-            Self::Away => "MOVE_REASON_AWAY",
+            Self::Offline => "MOVE_REASON_OFFLINE",
             Self::Replaced => "MOVE_REASON_REPLACED",
-            Self::Spread => "MOVE_REASON_SPREAD",
+            Self::Rebalance => "MOVE_REASON_REBALANCE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -3909,9 +3909,9 @@ impl MoveReason {
         match value {
             "MOVE_REASON_UNSPECIFIED" => Some(Self::Unspecified),
             "MOVE_REASON_DRAIN" => Some(Self::Drain),
-            "MOVE_REASON_AWAY" => Some(Self::Away),
+            "MOVE_REASON_OFFLINE" => Some(Self::Offline),
             "MOVE_REASON_REPLACED" => Some(Self::Replaced),
-            "MOVE_REASON_SPREAD" => Some(Self::Spread),
+            "MOVE_REASON_REBALANCE" => Some(Self::Rebalance),
             _ => None,
         }
     }
@@ -4040,35 +4040,35 @@ impl ReplicaRole {
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
-pub enum Agreement {
+pub enum SyncState {
     Unspecified = 0,
     /// All replicas that answered have the same applied index and the same digest.
-    Equal = 1,
+    InSync = 1,
     /// The applied indexes differ, so the digests cannot be compared yet.
     CatchingUp = 2,
     /// The applied indexes are equal, but the digests differ: at least one replica is damaged.
-    Different = 3,
+    Diverged = 3,
 }
-impl Agreement {
+impl SyncState {
     /// String value of the enum field names used in the ProtoBuf definition.
     ///
     /// The values are not transformed in any way and thus are considered stable
     /// (if the ProtoBuf definition does not change) and safe for programmatic use.
     pub fn as_str_name(&self) -> &'static str {
         match self {
-            Self::Unspecified => "AGREEMENT_UNSPECIFIED",
-            Self::Equal => "AGREEMENT_EQUAL",
-            Self::CatchingUp => "AGREEMENT_CATCHING_UP",
-            Self::Different => "AGREEMENT_DIFFERENT",
+            Self::Unspecified => "SYNC_STATE_UNSPECIFIED",
+            Self::InSync => "SYNC_STATE_IN_SYNC",
+            Self::CatchingUp => "SYNC_STATE_CATCHING_UP",
+            Self::Diverged => "SYNC_STATE_DIVERGED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
-            "AGREEMENT_UNSPECIFIED" => Some(Self::Unspecified),
-            "AGREEMENT_EQUAL" => Some(Self::Equal),
-            "AGREEMENT_CATCHING_UP" => Some(Self::CatchingUp),
-            "AGREEMENT_DIFFERENT" => Some(Self::Different),
+            "SYNC_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "SYNC_STATE_IN_SYNC" => Some(Self::InSync),
+            "SYNC_STATE_CATCHING_UP" => Some(Self::CatchingUp),
+            "SYNC_STATE_DIVERGED" => Some(Self::Diverged),
             _ => None,
         }
     }
@@ -4962,7 +4962,7 @@ pub struct Collection {
     pub without_thumbnails: bool,
     /// URL of the original pictures, for people: "<https://…/{id}",> where {id} stands for the image's id. May be empty.
     #[prost(string, tag = "8")]
-    pub picture_url: ::prost::alloc::string::String,
+    pub image_url: ::prost::alloc::string::String,
     /// Images expire at the time in this attribute: they are no longer found from then on, and deleted soon after. Images
     /// without the attribute do not expire. A write that sets it to anything but a timestamp is rejected.
     /// At most 256 bytes. Empty: no image expires.
@@ -5053,9 +5053,9 @@ pub struct CreateCollectionRequest {
     /// By default a thumbnail of each picture is kept, of about 14 KB.
     #[prost(bool, tag = "5")]
     pub without_thumbnails: bool,
-    /// See Collection.picture_url. At most 1024 bytes, beginning with http:// or <https://.>
+    /// See Collection.image_url. At most 1024 bytes, beginning with http:// or <https://.>
     #[prost(string, tag = "6")]
-    pub picture_url: ::prost::alloc::string::String,
+    pub image_url: ::prost::alloc::string::String,
     /// See Collection.expiry_attribute.
     #[prost(string, tag = "7")]
     pub expiry_attribute: ::prost::alloc::string::String,
@@ -5232,9 +5232,9 @@ pub struct UpdateCollectionRequest {
     /// has a value in this attribute that is not a timestamp.
     #[prost(string, optional, tag = "2")]
     pub expiry_attribute: ::core::option::Option<::prost::alloc::string::String>,
-    /// See CreateCollectionRequest.picture_url. Absent: unchanged.
+    /// See CreateCollectionRequest.image_url. Absent: unchanged.
     #[prost(string, optional, tag = "3")]
-    pub picture_url: ::core::option::Option<::prost::alloc::string::String>,
+    pub image_url: ::core::option::Option<::prost::alloc::string::String>,
     /// See CreateCollectionRequest.request_id.
     #[prost(string, tag = "4")]
     pub request_id: ::prost::alloc::string::String,
@@ -5737,7 +5737,7 @@ pub enum Quantization {
     /// 2 bytes per dimension, as scaled 16-bit integers.
     I16 = 2,
     /// 1 byte per dimension: the least memory, but a search reads more embeddings. If hundreds of images are nearly
-    /// equally near to a query, like frames of a film, it finds fewer of the very best than I16.
+    /// equally near to a query, like frames of a video, it finds fewer of the very best than I16.
     I8 = 3,
 }
 impl Quantization {
@@ -7122,7 +7122,7 @@ pub struct Relation {
     #[prost(enumeration = "Difference", repeated, tag = "5")]
     #[serde(with = "crate::json::AllNamed::<Difference>")]
     pub differences: ::prost::alloc::vec::Vec<i32>,
-    /// The image shows that it was made of the other picture: it has a caption or a border, or has lost colours, highlights or
+    /// The image shows that it was made of the other picture: it has a caption or a border, or has lost colors, highlights or
     /// sharpness.
     #[prost(bool, tag = "6")]
     pub is_edited: bool,
@@ -7150,11 +7150,11 @@ pub enum DuplicateKind {
     /// The same bytes; without pictures, the same embedding.
     Identical = 1,
     /// Recompressed, resized, turned, mirrored, grey, or with a caption.
-    SamePicture = 2,
+    SameImage = 2,
     /// One is a crop of the other, or was pasted into it.
     PartOf = 3,
     /// No copy: the same scene a moment later or a step aside, or the same layout with other content.
-    AnotherShot = 4,
+    SimilarShot = 4,
     /// No copy: a camera's raw file, and a picture that was made of it. They are never in one group.
     RawPair = 5,
 }
@@ -7167,9 +7167,9 @@ impl DuplicateKind {
         match self {
             Self::Unspecified => "DUPLICATE_KIND_UNSPECIFIED",
             Self::Identical => "DUPLICATE_KIND_IDENTICAL",
-            Self::SamePicture => "DUPLICATE_KIND_SAME_PICTURE",
+            Self::SameImage => "DUPLICATE_KIND_SAME_IMAGE",
             Self::PartOf => "DUPLICATE_KIND_PART_OF",
-            Self::AnotherShot => "DUPLICATE_KIND_ANOTHER_SHOT",
+            Self::SimilarShot => "DUPLICATE_KIND_SIMILAR_SHOT",
             Self::RawPair => "DUPLICATE_KIND_RAW_PAIR",
         }
     }
@@ -7178,9 +7178,9 @@ impl DuplicateKind {
         match value {
             "DUPLICATE_KIND_UNSPECIFIED" => Some(Self::Unspecified),
             "DUPLICATE_KIND_IDENTICAL" => Some(Self::Identical),
-            "DUPLICATE_KIND_SAME_PICTURE" => Some(Self::SamePicture),
+            "DUPLICATE_KIND_SAME_IMAGE" => Some(Self::SameImage),
             "DUPLICATE_KIND_PART_OF" => Some(Self::PartOf),
-            "DUPLICATE_KIND_ANOTHER_SHOT" => Some(Self::AnotherShot),
+            "DUPLICATE_KIND_SIMILAR_SHOT" => Some(Self::SimilarShot),
             "DUPLICATE_KIND_RAW_PAIR" => Some(Self::RawPair),
             _ => None,
         }
@@ -7193,16 +7193,16 @@ impl DuplicateKind {
 #[repr(i32)]
 pub enum Difference {
     Unspecified = 0,
-    Turned = 1,
+    Rotated = 1,
     Mirrored = 2,
     /// One of them is grey.
-    Grey = 3,
+    Grayscale = 3,
     Brightness = 4,
     /// One is blurred, or more compressed.
     Sharpness = 5,
     /// One has a caption or a watermark.
     Overlay = 6,
-    Colours = 7,
+    Colors = 7,
     Content = 8,
 }
 impl Difference {
@@ -7213,13 +7213,13 @@ impl Difference {
     pub fn as_str_name(&self) -> &'static str {
         match self {
             Self::Unspecified => "DIFFERENCE_UNSPECIFIED",
-            Self::Turned => "DIFFERENCE_TURNED",
+            Self::Rotated => "DIFFERENCE_ROTATED",
             Self::Mirrored => "DIFFERENCE_MIRRORED",
-            Self::Grey => "DIFFERENCE_GREY",
+            Self::Grayscale => "DIFFERENCE_GRAYSCALE",
             Self::Brightness => "DIFFERENCE_BRIGHTNESS",
             Self::Sharpness => "DIFFERENCE_SHARPNESS",
             Self::Overlay => "DIFFERENCE_OVERLAY",
-            Self::Colours => "DIFFERENCE_COLOURS",
+            Self::Colors => "DIFFERENCE_COLORS",
             Self::Content => "DIFFERENCE_CONTENT",
         }
     }
@@ -7227,13 +7227,13 @@ impl Difference {
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
             "DIFFERENCE_UNSPECIFIED" => Some(Self::Unspecified),
-            "DIFFERENCE_TURNED" => Some(Self::Turned),
+            "DIFFERENCE_ROTATED" => Some(Self::Rotated),
             "DIFFERENCE_MIRRORED" => Some(Self::Mirrored),
-            "DIFFERENCE_GREY" => Some(Self::Grey),
+            "DIFFERENCE_GRAYSCALE" => Some(Self::Grayscale),
             "DIFFERENCE_BRIGHTNESS" => Some(Self::Brightness),
             "DIFFERENCE_SHARPNESS" => Some(Self::Sharpness),
             "DIFFERENCE_OVERLAY" => Some(Self::Overlay),
-            "DIFFERENCE_COLOURS" => Some(Self::Colours),
+            "DIFFERENCE_COLORS" => Some(Self::Colors),
             "DIFFERENCE_CONTENT" => Some(Self::Content),
             _ => None,
         }
@@ -7677,7 +7677,7 @@ pub enum SkipReason {
     /// The field cannot be computed from what is stored. For duplicates: its thumbnail and that of a candidate cannot be compared.
     Unusable = 3,
     /// The field needs more than a thumbnail: put its picture again.
-    NeedsPicture = 4,
+    NeedsContent = 4,
 }
 impl SkipReason {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -7690,7 +7690,7 @@ impl SkipReason {
             Self::NoThumbnail => "SKIP_REASON_NO_THUMBNAIL",
             Self::NoEmbedding => "SKIP_REASON_NO_EMBEDDING",
             Self::Unusable => "SKIP_REASON_UNUSABLE",
-            Self::NeedsPicture => "SKIP_REASON_NEEDS_PICTURE",
+            Self::NeedsContent => "SKIP_REASON_NEEDS_CONTENT",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -7700,7 +7700,7 @@ impl SkipReason {
             "SKIP_REASON_NO_THUMBNAIL" => Some(Self::NoThumbnail),
             "SKIP_REASON_NO_EMBEDDING" => Some(Self::NoEmbedding),
             "SKIP_REASON_UNUSABLE" => Some(Self::Unusable),
-            "SKIP_REASON_NEEDS_PICTURE" => Some(Self::NeedsPicture),
+            "SKIP_REASON_NEEDS_CONTENT" => Some(Self::NeedsContent),
             _ => None,
         }
     }
@@ -8445,33 +8445,33 @@ pub struct NewImage {
         ::prost::alloc::string::String,
         AttributeValue,
     >,
-    /// Asks whether the picture is here already: see PutResult.duplicates. It is stored either way. Needs the right to read.
+    /// Asks whether the picture is here already: see WriteResult.duplicates. It is stored either way. Needs the right to read.
     #[prost(bool, tag = "11")]
     pub find_duplicates: bool,
     /// Up to 16 things in the picture, such as a detector finds. They are its regions, in place of a grid, and stay while the
     /// picture does. The collection must have regions: see Field.source.
     #[prost(message, repeated, tag = "12")]
     pub boxes: ::prost::alloc::vec::Vec<BoundingBox>,
-    /// Renames an image: the Image.carry_over that it had under its old id, in this collection. If the picture is the same, the
+    /// Renames an image: the Image.rename_token that it had under its old id, in this collection. If the picture is the same, the
     /// new image gets the old one's supplied embeddings, boxes and file attributes (except those that describe the old file, such as
     /// folder and bytes), and what is known and decided about its duplicates.
     #[prost(bytes = "vec", tag = "13")]
-    pub carry_over: ::prost::alloc::vec::Vec<u8>,
+    pub rename_token: ::prost::alloc::vec::Vec<u8>,
     /// Lets embeddings replace an image that was stored as a picture, which loses its thumbnail, its digest and all else that came
-    /// from the picture. Otherwise the error of such a put is IMAGE_HAS_PICTURE.
+    /// from the picture. Otherwise the error of such a put is IMAGE_HAS_CONTENT.
     #[prost(bool, tag = "14")]
-    pub drop_picture: bool,
-    #[prost(oneof = "new_image::Content", tags = "2, 3")]
-    pub content: ::core::option::Option<new_image::Content>,
+    pub drop_content: bool,
+    #[prost(oneof = "new_image::Data", tags = "2, 3")]
+    pub data: ::core::option::Option<new_image::Data>,
 }
 /// Nested message and enum types in `NewImage`.
 pub mod new_image {
     #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Content {
+    pub enum Data {
         /// An encoded picture: JPEG, PNG, GIF, WebP, BMP, TIFF, HEIC, AVIF, JPEG XL, DICOM, or a camera's raw file, whose
         /// preview is used. Of an animation, the first frame that shows something is used; of several pages, the first.
         #[prost(bytes, tag = "2")]
-        Picture(::prost::bytes::Bytes),
+        Content(::prost::bytes::Bytes),
         /// An embedding that was computed elsewhere, for Collection.embedding_field.
         #[prost(message, tag = "3")]
         Embedding(super::Embedding),
@@ -8491,11 +8491,11 @@ impl ::prost::Name for NewImage {
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PutResult {
+pub struct WriteResult {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    #[prost(enumeration = "PutEffect", tag = "2")]
-    #[serde(with = "crate::json::Named::<PutEffect>")]
+    #[prost(enumeration = "WriteEffect", tag = "2")]
+    #[serde(with = "crate::json::Named::<WriteEffect>")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub effect: i32,
     /// Absent or code 0 if the image is stored.
@@ -8517,21 +8517,21 @@ pub struct PutResult {
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub duplicates_incomplete: bool,
 }
-impl ::prost::Name for PutResult {
-    const NAME: &'static str = "PutResult";
+impl ::prost::Name for WriteResult {
+    const NAME: &'static str = "WriteResult";
     const PACKAGE: &'static str = "omma.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.PutResult".into()
+        "omma.v1.WriteResult".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.PutResult".into()
+        "/omma.v1.WriteResult".into()
     }
 }
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PutImagesRequest {
+pub struct UpsertImagesRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
     /// 1 to 256 images with different ids.
@@ -8548,35 +8548,35 @@ pub struct PutImagesRequest {
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
 }
-impl ::prost::Name for PutImagesRequest {
-    const NAME: &'static str = "PutImagesRequest";
+impl ::prost::Name for UpsertImagesRequest {
+    const NAME: &'static str = "UpsertImagesRequest";
     const PACKAGE: &'static str = "omma.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.PutImagesRequest".into()
+        "omma.v1.UpsertImagesRequest".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.PutImagesRequest".into()
+        "/omma.v1.UpsertImagesRequest".into()
     }
 }
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PutImagesResponse {
+pub struct UpsertImagesResponse {
     /// In the order of the request.
     #[prost(message, repeated, tag = "1")]
-    pub results: ::prost::alloc::vec::Vec<PutResult>,
+    pub results: ::prost::alloc::vec::Vec<WriteResult>,
     #[prost(message, optional, tag = "2")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_token: ::core::option::Option<SessionToken>,
 }
-impl ::prost::Name for PutImagesResponse {
-    const NAME: &'static str = "PutImagesResponse";
+impl ::prost::Name for UpsertImagesResponse {
+    const NAME: &'static str = "UpsertImagesResponse";
     const PACKAGE: &'static str = "omma.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.PutImagesResponse".into()
+        "omma.v1.UpsertImagesResponse".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.PutImagesResponse".into()
+        "/omma.v1.UpsertImagesResponse".into()
     }
 }
 #[derive(schemars::JsonSchema)]
@@ -8594,7 +8594,7 @@ pub struct IngestImagesRequest {
     #[prost(message, optional, tag = "3")]
     #[serde(skip)]
     pub image: ::core::option::Option<NewImage>,
-    /// See PutImagesRequest.request_id. Covers this image only. A stream through an alias that begins with the same request
+    /// See UpsertImagesRequest.request_id. Covers this image only. A stream through an alias that begins with the same request
     /// id as an earlier one writes to that one's collection.
     #[prost(string, tag = "4")]
     pub request_id: ::prost::alloc::string::String,
@@ -8622,7 +8622,7 @@ pub struct IngestImagesResponse {
     pub sequence: u64,
     #[prost(message, optional, tag = "2")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub result: ::core::option::Option<PutResult>,
+    pub result: ::core::option::Option<WriteResult>,
     #[prost(message, optional, tag = "3")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_token: ::core::option::Option<SessionToken>,
@@ -8700,7 +8700,7 @@ pub struct UpdateAttributesRequest {
     #[prost(message, repeated, tag = "2")]
     #[serde(deserialize_with = "crate::json::list")]
     pub updates: ::prost::alloc::vec::Vec<AttributeUpdate>,
-    /// See PutImagesRequest.request_id.
+    /// See UpsertImagesRequest.request_id.
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
     /// See IngestImagesRequest.collection_uid.
@@ -8723,7 +8723,7 @@ impl ::prost::Name for UpdateAttributesRequest {
 pub struct UpdateAttributesResponse {
     /// In the order of the request. Each has the effect REPLACED or UNCHANGED, or an error.
     #[prost(message, repeated, tag = "1")]
-    pub results: ::prost::alloc::vec::Vec<PutResult>,
+    pub results: ::prost::alloc::vec::Vec<WriteResult>,
     #[prost(message, optional, tag = "2")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_token: ::core::option::Option<SessionToken>,
@@ -8887,7 +8887,7 @@ pub struct BatchGetImagesRequest {
     #[prost(bool, tag = "6")]
     pub include_thumbnail: bool,
     #[prost(bool, tag = "7")]
-    pub include_carry_over: bool,
+    pub include_rename_token: bool,
 }
 impl ::prost::Name for BatchGetImagesRequest {
     const NAME: &'static str = "BatchGetImagesRequest";
@@ -8931,7 +8931,7 @@ pub struct DeleteImagesRequest {
     #[prost(string, repeated, tag = "2")]
     #[serde(deserialize_with = "crate::json::list")]
     pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// See PutImagesRequest.request_id.
+    /// See UpsertImagesRequest.request_id.
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
     /// See IngestImagesRequest.collection_uid.
@@ -9058,7 +9058,7 @@ pub struct ListImagesResponse {
     /// Empty after the last page.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
-    /// Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it.
+    /// Attributes that the filter needs and that no image has: they are probably misspelled. Only set if no image satisfies it.
     #[prost(string, repeated, tag = "3")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -9132,7 +9132,7 @@ pub struct CountImagesResponse {
     #[prost(message, repeated, tag = "2")]
     #[serde(with = "crate::json::CountsByName")]
     pub attributes: ::prost::alloc::vec::Vec<AttributeCounts>,
-    /// Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it.
+    /// Attributes that the filter needs and that no image has: they are probably misspelled. Only set if no image satisfies it.
     #[prost(string, repeated, tag = "3")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -9214,7 +9214,7 @@ pub struct DeleteMatchingImagesRequest {
     #[prost(message, optional, tag = "2")]
     pub filter: ::core::option::Option<Filter>,
     /// Also delete if the filter negates a condition on an attribute that no image has. Otherwise this is an error:
-    /// "colour != 'red'" holds for all images if the attribute's name is misspelt.
+    /// "color != 'red'" holds for all images if the attribute's name is misspelled.
     #[prost(bool, tag = "3")]
     pub allow_unknown_attributes: bool,
     /// See IngestImagesRequest.collection_uid.
@@ -9272,35 +9272,35 @@ impl ::prost::Name for DeleteMatchingImagesResponse {
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
-pub enum PutEffect {
+pub enum WriteEffect {
     Unspecified = 0,
     /// There was no image with this id.
     Created = 1,
     /// The image with this id was replaced, or updated.
-    Replaced = 2,
+    Updated = 2,
     /// The same picture and attributes were already stored.
     Unchanged = 3,
 }
-impl PutEffect {
+impl WriteEffect {
     /// String value of the enum field names used in the ProtoBuf definition.
     ///
     /// The values are not transformed in any way and thus are considered stable
     /// (if the ProtoBuf definition does not change) and safe for programmatic use.
     pub fn as_str_name(&self) -> &'static str {
         match self {
-            Self::Unspecified => "PUT_EFFECT_UNSPECIFIED",
-            Self::Created => "PUT_EFFECT_CREATED",
-            Self::Replaced => "PUT_EFFECT_REPLACED",
-            Self::Unchanged => "PUT_EFFECT_UNCHANGED",
+            Self::Unspecified => "WRITE_EFFECT_UNSPECIFIED",
+            Self::Created => "WRITE_EFFECT_CREATED",
+            Self::Updated => "WRITE_EFFECT_UPDATED",
+            Self::Unchanged => "WRITE_EFFECT_UNCHANGED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
-            "PUT_EFFECT_UNSPECIFIED" => Some(Self::Unspecified),
-            "PUT_EFFECT_CREATED" => Some(Self::Created),
-            "PUT_EFFECT_REPLACED" => Some(Self::Replaced),
-            "PUT_EFFECT_UNCHANGED" => Some(Self::Unchanged),
+            "WRITE_EFFECT_UNSPECIFIED" => Some(Self::Unspecified),
+            "WRITE_EFFECT_CREATED" => Some(Self::Created),
+            "WRITE_EFFECT_UPDATED" => Some(Self::Updated),
+            "WRITE_EFFECT_UNCHANGED" => Some(Self::Unchanged),
             _ => None,
         }
     }
@@ -9437,11 +9437,11 @@ pub mod image_service_client {
         /// Stores a few images and answers once for all of them. Each image has its own outcome. Shortly before the deadline (30 s if
         /// the call has none), the pictures that are done are stored, and the others get OVERLOADED: send those again, or repeat the
         /// request, which goes on with them. If none is done, the call fails with that error.
-        pub async fn put_images(
+        pub async fn upsert_images(
             &mut self,
-            request: impl tonic::IntoRequest<super::PutImagesRequest>,
+            request: impl tonic::IntoRequest<super::UpsertImagesRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::PutImagesResponse>,
+            tonic::Response<super::UpsertImagesResponse>,
             tonic::Status,
         > {
             self.inner
@@ -9454,11 +9454,11 @@ pub mod image_service_client {
                 })?;
             let codec = crate::codec::CheckedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.ImageService/PutImages",
+                "/omma.v1.ImageService/UpsertImages",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ImageService", "PutImages"));
+                .insert(GrpcMethod::new("omma.v1.ImageService", "UpsertImages"));
             self.inner.unary(req, path, codec).await
         }
         /// Stores a stream of images. Each is answered when it is durable, in any order. Images with the same id are written
@@ -9714,11 +9714,11 @@ pub mod image_service_server {
         /// Stores a few images and answers once for all of them. Each image has its own outcome. Shortly before the deadline (30 s if
         /// the call has none), the pictures that are done are stored, and the others get OVERLOADED: send those again, or repeat the
         /// request, which goes on with them. If none is done, the call fails with that error.
-        async fn put_images(
+        async fn upsert_images(
             &self,
-            request: tonic::Request<super::PutImagesRequest>,
+            request: tonic::Request<super::UpsertImagesRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::PutImagesResponse>,
+            tonic::Response<super::UpsertImagesResponse>,
             tonic::Status,
         >;
         /// Server streaming response type for the IngestImages method.
@@ -9885,25 +9885,25 @@ pub mod image_service_server {
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
             match req.uri().path() {
-                "/omma.v1.ImageService/PutImages" => {
+                "/omma.v1.ImageService/UpsertImages" => {
                     #[allow(non_camel_case_types)]
-                    struct PutImagesSvc<T: ImageService>(pub Arc<T>);
+                    struct UpsertImagesSvc<T: ImageService>(pub Arc<T>);
                     impl<
                         T: ImageService,
-                    > tonic::server::UnaryService<super::PutImagesRequest>
-                    for PutImagesSvc<T> {
-                        type Response = super::PutImagesResponse;
+                    > tonic::server::UnaryService<super::UpsertImagesRequest>
+                    for UpsertImagesSvc<T> {
+                        type Response = super::UpsertImagesResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::PutImagesRequest>,
+                            request: tonic::Request<super::UpsertImagesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as ImageService>::put_images(&inner, request).await
+                                <T as ImageService>::upsert_images(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -9914,7 +9914,7 @@ pub mod image_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = PutImagesSvc(inner);
+                        let method = UpsertImagesSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -11206,17 +11206,17 @@ pub struct DuplicateImage {
     pub verdict: i32,
     /// The image that the verdict compares it with, which stays. Empty with KEEP.
     #[prost(string, tag = "9")]
-    pub kept_id: ::prost::alloc::string::String,
+    pub preferred_id: ::prost::alloc::string::String,
     /// With LOOK: why it is not spare.
-    #[prost(enumeration = "Doubt", tag = "10")]
-    #[serde(with = "crate::json::Named::<Doubt>")]
-    pub doubt: i32,
-    /// With DOUBT_HAS_MORE: what the kept image lacks, such as pixels, pages, taken, keywords, name, lifetime, or an attribute's name.
+    #[prost(enumeration = "ReviewReason", tag = "10")]
+    #[serde(with = "crate::json::Named::<ReviewReason>")]
+    pub review_reason: i32,
+    /// With REVIEW_REASON_HAS_MORE: what the kept image lacks, such as pixels, pages, taken, keywords, name, lifetime, or an attribute's name.
     #[prost(string, repeated, tag = "11")]
     pub extras: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// If it is hidden: the image that stands in for it.
     #[prost(string, tag = "12")]
-    pub stand_in_id: ::prost::alloc::string::String,
+    pub kept_copy_id: ::prost::alloc::string::String,
 }
 impl ::prost::Name for DuplicateImage {
     const NAME: &'static str = "DuplicateImage";
@@ -11371,7 +11371,7 @@ pub struct DecideDuplicatesRequest {
     #[prost(string, repeated, tag = "5")]
     #[serde(deserialize_with = "crate::json::list")]
     pub reset: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// See PutImagesRequest.request_id.
+    /// See UpsertImagesRequest.request_id.
     #[prost(string, tag = "6")]
     pub request_id: ::prost::alloc::string::String,
     /// Only forget that these are kept or hidden.
@@ -11437,7 +11437,7 @@ pub struct SearchDuplicatesRequest {
     /// An encoded picture. See NewImage.picture.
     #[prost(bytes = "bytes", tag = "2")]
     #[serde(with = "crate::json::Base64")]
-    pub picture: ::prost::bytes::Bytes,
+    pub image: ::prost::bytes::Bytes,
     /// Instead of a picture: a stored image, which is not among the copies.
     #[prost(string, tag = "3")]
     pub image_id: ::prost::alloc::string::String,
@@ -11566,9 +11566,9 @@ pub enum Verdict {
     /// It is the best of its copies, it is no copy, or somebody has decided to keep it.
     Keep = 1,
     /// Nothing is lost with it: the kept image has all that it has.
-    Spare = 2,
+    Redundant = 2,
     /// Look for yourself. It is a copy, but something may be lost with it.
-    Look = 3,
+    Review = 3,
 }
 impl Verdict {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -11579,8 +11579,8 @@ impl Verdict {
         match self {
             Self::Unspecified => "VERDICT_UNSPECIFIED",
             Self::Keep => "VERDICT_KEEP",
-            Self::Spare => "VERDICT_SPARE",
-            Self::Look => "VERDICT_LOOK",
+            Self::Redundant => "VERDICT_REDUNDANT",
+            Self::Review => "VERDICT_REVIEW",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -11588,8 +11588,8 @@ impl Verdict {
         match value {
             "VERDICT_UNSPECIFIED" => Some(Self::Unspecified),
             "VERDICT_KEEP" => Some(Self::Keep),
-            "VERDICT_SPARE" => Some(Self::Spare),
-            "VERDICT_LOOK" => Some(Self::Look),
+            "VERDICT_REDUNDANT" => Some(Self::Redundant),
+            "VERDICT_REVIEW" => Some(Self::Review),
             _ => None,
         }
     }
@@ -11599,47 +11599,47 @@ impl Verdict {
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
-pub enum Doubt {
+pub enum ReviewReason {
     Unspecified = 0,
     /// One of the two is cropped, turned or otherwise changed, or has been through an editor.
     Edited = 1,
     /// See DuplicateImage.extras.
-    HasMore = 2,
+    ExtraData = 2,
     /// Either file may be the original: they are different encodings of one size, or neither is clearly downscaled from the other.
-    Even = 3,
+    Ambiguous = 3,
     /// It is a page of text or a medical picture, whose small differences thumbnails do not show.
     FineDetail = 4,
     /// It is a link, or one of several names of one file.
     SameFile = 5,
     /// The files of the better copies are missing or damaged, or their images are hidden.
-    OnlyOneLeft = 6,
+    LastCopy = 6,
 }
-impl Doubt {
+impl ReviewReason {
     /// String value of the enum field names used in the ProtoBuf definition.
     ///
     /// The values are not transformed in any way and thus are considered stable
     /// (if the ProtoBuf definition does not change) and safe for programmatic use.
     pub fn as_str_name(&self) -> &'static str {
         match self {
-            Self::Unspecified => "DOUBT_UNSPECIFIED",
-            Self::Edited => "DOUBT_EDITED",
-            Self::HasMore => "DOUBT_HAS_MORE",
-            Self::Even => "DOUBT_EVEN",
-            Self::FineDetail => "DOUBT_FINE_DETAIL",
-            Self::SameFile => "DOUBT_SAME_FILE",
-            Self::OnlyOneLeft => "DOUBT_ONLY_ONE_LEFT",
+            Self::Unspecified => "REVIEW_REASON_UNSPECIFIED",
+            Self::Edited => "REVIEW_REASON_EDITED",
+            Self::ExtraData => "REVIEW_REASON_EXTRA_DATA",
+            Self::Ambiguous => "REVIEW_REASON_AMBIGUOUS",
+            Self::FineDetail => "REVIEW_REASON_FINE_DETAIL",
+            Self::SameFile => "REVIEW_REASON_SAME_FILE",
+            Self::LastCopy => "REVIEW_REASON_LAST_COPY",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
-            "DOUBT_UNSPECIFIED" => Some(Self::Unspecified),
-            "DOUBT_EDITED" => Some(Self::Edited),
-            "DOUBT_HAS_MORE" => Some(Self::HasMore),
-            "DOUBT_EVEN" => Some(Self::Even),
-            "DOUBT_FINE_DETAIL" => Some(Self::FineDetail),
-            "DOUBT_SAME_FILE" => Some(Self::SameFile),
-            "DOUBT_ONLY_ONE_LEFT" => Some(Self::OnlyOneLeft),
+            "REVIEW_REASON_UNSPECIFIED" => Some(Self::Unspecified),
+            "REVIEW_REASON_EDITED" => Some(Self::Edited),
+            "REVIEW_REASON_EXTRA_DATA" => Some(Self::ExtraData),
+            "REVIEW_REASON_AMBIGUOUS" => Some(Self::Ambiguous),
+            "REVIEW_REASON_FINE_DETAIL" => Some(Self::FineDetail),
+            "REVIEW_REASON_SAME_FILE" => Some(Self::SameFile),
+            "REVIEW_REASON_LAST_COPY" => Some(Self::LastCopy),
             _ => None,
         }
     }
@@ -11661,12 +11661,12 @@ pub enum KeepReason {
     /// They are equally good, and its id is shorter or comes first.
     FirstId = 5,
     /// The other one has more pixels, but seems to be upscaled.
-    NotEnlarged = 6,
+    NotUpscaled = 6,
     NotDamaged = 7,
     /// The other one's file is missing.
     NotMissing = 8,
     /// It has metadata, or words in its file name, that the other one lacks.
-    MoreDescribed = 9,
+    MoreMetadata = 9,
 }
 impl KeepReason {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -11681,10 +11681,10 @@ impl KeepReason {
             Self::NotEdited => "KEEP_REASON_NOT_EDITED",
             Self::MorePixels => "KEEP_REASON_MORE_PIXELS",
             Self::FirstId => "KEEP_REASON_FIRST_ID",
-            Self::NotEnlarged => "KEEP_REASON_NOT_ENLARGED",
+            Self::NotUpscaled => "KEEP_REASON_NOT_UPSCALED",
             Self::NotDamaged => "KEEP_REASON_NOT_DAMAGED",
             Self::NotMissing => "KEEP_REASON_NOT_MISSING",
-            Self::MoreDescribed => "KEEP_REASON_MORE_DESCRIBED",
+            Self::MoreMetadata => "KEEP_REASON_MORE_METADATA",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -11696,10 +11696,10 @@ impl KeepReason {
             "KEEP_REASON_NOT_EDITED" => Some(Self::NotEdited),
             "KEEP_REASON_MORE_PIXELS" => Some(Self::MorePixels),
             "KEEP_REASON_FIRST_ID" => Some(Self::FirstId),
-            "KEEP_REASON_NOT_ENLARGED" => Some(Self::NotEnlarged),
+            "KEEP_REASON_NOT_UPSCALED" => Some(Self::NotUpscaled),
             "KEEP_REASON_NOT_DAMAGED" => Some(Self::NotDamaged),
             "KEEP_REASON_NOT_MISSING" => Some(Self::NotMissing),
-            "KEEP_REASON_MORE_DESCRIBED" => Some(Self::MoreDescribed),
+            "KEEP_REASON_MORE_METADATA" => Some(Self::MoreMetadata),
             _ => None,
         }
     }
@@ -12650,7 +12650,7 @@ pub struct RestoreImagesRequest {
     #[prost(message, repeated, tag = "2")]
     #[serde(deserialize_with = "crate::json::list")]
     pub images: ::prost::alloc::vec::Vec<BackupImage>,
-    /// See PutImagesRequest.request_id.
+    /// See UpsertImagesRequest.request_id.
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
     /// See IngestImagesRequest.collection_uid.

@@ -28,7 +28,7 @@ impl JsonSchema for Filter {
         json_schema!({
             "description": "A text, or an object with one of text, ids, all_of, any_of and not. Parameters are for each $name of its text.",
             "anyOf": [
-                { "type": "string", "examples": ["colour = 'red' and price < 10"] },
+                { "type": "string", "examples": ["color = 'red' and price < 10"] },
                 { "type": "object", "additionalProperties": false, "properties": {
                     "text": { "type": "string" },
                     "parameters": { "type": "object", "additionalProperties": { "anyOf": [value, { "type": "array", "items": value }] } },

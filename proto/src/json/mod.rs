@@ -107,7 +107,7 @@ mod tests {
             ..Default::default()
         };
         let group = GroupStatus {
-            agreement: Agreement::CatchingUp.into(),
+            sync_state: SyncState::CatchingUp.into(),
             replicas: vec![replica],
             ..Default::default()
         };

@@ -16,7 +16,7 @@ use omma_encoder::{Device, Encoder, EncoderConfig, Flow};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A JPEG with a colour gradient.
+/// A JPEG with a color gradient.
 fn picture(width: u32, height: u32) -> Bytes {
     let pixel = |x: u32, y: u32| image::Rgb([(x * 255 / width) as u8, (y * 255 / height) as u8, (x * y / 97) as u8]);
     let mut bytes = Cursor::new(Vec::new());

@@ -22,19 +22,19 @@ pub(super) fn not_decoded(error: DecodeError) -> ApiError {
         .take(MAX_MESSAGE_CHARACTERS)
         .collect();
     match error {
-        DecodeError::Invalid(_) => ApiError::new(Reason::InvalidPicture, message),
-        DecodeError::Unsupported(_) | DecodeError::Cancelled => ApiError::new(Reason::UnsupportedPicture, message),
-        DecodeError::TooLarge { limit: None, .. } => ApiError::new(Reason::PictureTooLarge, message),
+        DecodeError::Invalid(_) => ApiError::new(Reason::InvalidImage, message),
+        DecodeError::Unsupported(_) | DecodeError::Cancelled => ApiError::new(Reason::UnsupportedImage, message),
+        DecodeError::TooLarge { limit: None, .. } => ApiError::new(Reason::ImageTooLarge, message),
         DecodeError::TooLarge {
             limit: Some((limit, value)),
             ..
         } => {
             let name = if limit == Limit::Pixels {
-                "max-picture-pixels"
+                "max-image-pixels"
             } else {
                 "picture side"
             };
-            ApiError::new(Reason::PictureTooLarge, message).with_limit(name, value)
+            ApiError::new(Reason::ImageTooLarge, message).with_limit(name, value)
         }
     }
 }
@@ -75,9 +75,9 @@ mod tests {
             limit,
         };
         for (error, reason) in [
-            (DecodeError::Invalid("why".to_owned()), Reason::InvalidPicture),
-            (DecodeError::Unsupported("why".to_owned()), Reason::UnsupportedPicture),
-            (too_large(None), Reason::PictureTooLarge),
+            (DecodeError::Invalid("why".to_owned()), Reason::InvalidImage),
+            (DecodeError::Unsupported("why".to_owned()), Reason::UnsupportedImage),
+            (too_large(None), Reason::ImageTooLarge),
         ] {
             let error = not_decoded(error);
             assert_eq!(
@@ -86,11 +86,11 @@ mod tests {
             );
         }
         let error = not_decoded(too_large(Some((Limit::Pixels, 10_000))));
-        assert_eq!(error.reason, Reason::PictureTooLarge);
+        assert_eq!(error.reason, Reason::ImageTooLarge);
         assert_eq!(
             error.metadata,
             [
-                ("limit_name", "max-picture-pixels".to_owned()),
+                ("limit_name", "max-image-pixels".to_owned()),
                 ("limit", "10000".to_owned())
             ]
         );

@@ -19,7 +19,7 @@ use model::footprint::Footprint;
 use omma_common::deadline::Deadline;
 use omma_common::embeddings::Embeddings;
 use omma_common::error::ApiError;
-use omma_common::limits::{DEFAULT_MAX_PICTURE_BYTES, DEFAULT_MAX_PICTURE_PIXELS};
+use omma_common::limits::{DEFAULT_MAX_IMAGE_BYTES, DEFAULT_MAX_IMAGE_PIXELS};
 use omma_common::{boxes, telemetry};
 use omma_proto::v1::BoundingBox;
 use picture::decoder::{Decoder, Options};
@@ -56,7 +56,7 @@ pub use model::{BUILT_IN_NAME, ModelSource};
 pub use omma_decode::MAX_DECODE_BYTES_PER_PIXEL;
 pub use os::return_free_memory;
 pub use picture::framing::Framing;
-pub use pipeline::budget::max_picture_memory;
+pub use pipeline::budget::max_image_memory;
 pub use pipeline::choice::Load;
 pub use pipeline::fair_queue::Flow;
 pub use pipeline::helpers::Helper;
@@ -78,9 +78,9 @@ pub struct EncoderConfig {
     /// Path of ONNX Runtime's shared library. Default: searched for in the usual places.
     pub runtime_library: Option<PathBuf>,
     /// Largest encoded picture, in bytes.
-    pub max_picture_bytes: usize,
+    pub max_image_bytes: usize,
     /// Largest picture, in pixels.
-    pub max_picture_pixels: u64,
+    pub max_image_pixels: u64,
     /// Most pictures of one tenant in decoding at once; on a CPU, in decoding and inference together. The pool has one
     /// thread more. 0: the number of cores.
     pub decode_threads: usize,
@@ -93,7 +93,7 @@ pub struct EncoderConfig {
     pub queue: usize,
     /// Memory for decoding all pictures, in bytes.
     pub decode_memory: u64,
-    /// Most bytes of pictures that wait to be decoded; at least `max_picture_bytes`.
+    /// Most bytes of pictures that wait to be decoded; at least `max_image_bytes`.
     pub waiting_bytes: usize,
     /// Maximum CPU time for decoding one image.
     pub decode_timeout: Duration,
@@ -106,14 +106,14 @@ impl Default for EncoderConfig {
             device: Device::Auto,
             precision: None,
             runtime_library: None,
-            max_picture_bytes: DEFAULT_MAX_PICTURE_BYTES,
-            max_picture_pixels: DEFAULT_MAX_PICTURE_PIXELS,
+            max_image_bytes: DEFAULT_MAX_IMAGE_BYTES,
+            max_image_pixels: DEFAULT_MAX_IMAGE_PIXELS,
             decode_threads: 0,
             workers: 0,
             max_batch: 0,
             queue: 1024,
             decode_memory: 1 << 30,
-            waiting_bytes: 16 * DEFAULT_MAX_PICTURE_BYTES,
+            waiting_bytes: 16 * DEFAULT_MAX_IMAGE_BYTES,
             decode_timeout: Duration::from_secs(10),
         }
     }
@@ -147,14 +147,14 @@ impl Encoder {
         if config.decode_threads == 0 {
             config.decode_threads = cores();
         }
-        config.waiting_bytes = config.waiting_bytes.max(config.max_picture_bytes);
+        config.waiting_bytes = config.waiting_bytes.max(config.max_image_bytes);
         let budget = Arc::new(Budget::new(config.decode_memory));
         let requests = Pipeline::start(config.clone(), Purpose::Requests, Arc::clone(&budget))?;
         // The pictures of jobs are thumbnails, and they limit their number themselves.
         let queue = config.queue.max(EncoderConfig::default().queue);
         let for_jobs = EncoderConfig {
             queue,
-            waiting_bytes: 2 * DEFAULT_MAX_PICTURE_BYTES,
+            waiting_bytes: 2 * DEFAULT_MAX_IMAGE_BYTES,
             ..config.clone()
         };
         let jobs = Pipeline::start(for_jobs, Purpose::Jobs, budget)?;

@@ -3,7 +3,7 @@
 omma_common::metrics! {
     /// Pictures by outcome.
     PICTURES: Counters = Counters::of(
-        "omma_encoder_pictures_total",
+        "omma_encoder_images_total",
         "Pictures that left the encoder: ok, picture (invalid or unsupported), late, failed.",
         "outcome",
         &["ok", "picture", "late", "failed"],
@@ -27,6 +27,6 @@ omma_common::metrics! {
     INFERENCE_SECONDS: Histogram =
         Histogram::new("omma_encoder_inference_seconds", "One run of the model, over a whole batch.", SECONDS);
     /// Pictures per run.
-    BATCH_PICTURES: Histogram =
-        Histogram::new("omma_encoder_batch_pictures", "Pictures of one run of the model.", COUNTS);
+    BATCH_IMAGES: Histogram =
+        Histogram::new("omma_encoder_batch_images", "Pictures of one run of the model.", COUNTS);
 }

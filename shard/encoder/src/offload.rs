@@ -95,7 +95,7 @@ impl LoadedModel {
     }
 
     /// The highest rate that it has kept up on this node, without decoding. A model that crops needs two runs to see a whole picture.
-    pub fn pictures_per_second(&self) -> f64 {
+    pub fn images_per_second(&self) -> f64 {
         let interval = match self.gpu_failure() {
             None => self
                 .queue(false)

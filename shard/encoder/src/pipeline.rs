@@ -82,8 +82,8 @@ pub struct Encoded {
     pub thumbnail: Bytes,
     /// The picture itself; empty unless requested.
     pub pixels: image::RgbImage,
-    /// Names of the colours in the middle of the picture, the most common first.
-    pub colours: Vec<&'static str>,
+    /// Names of the colors in the middle of the picture, the most common first.
+    pub colors: Vec<&'static str>,
     /// What its file knows.
     pub file_attributes: Attributes,
     /// Time for decoding and preprocessing.
@@ -193,7 +193,7 @@ impl Pipeline {
             Ok(_) => PICTURES_OK.inc(),
             // The caller counts refused pictures.
             Err(Reason::Overloaded) => {}
-            Err(Reason::InvalidPicture | Reason::UnsupportedPicture | Reason::PictureTooLarge) => {
+            Err(Reason::InvalidImage | Reason::UnsupportedImage | Reason::ImageTooLarge) => {
                 PICTURES.with(&["picture"]).inc();
             }
             Err(Reason::DeadlineExceeded) => PICTURES.with(&["late"]).inc(),
@@ -214,15 +214,15 @@ impl Pipeline {
             flow,
             models: models.iter().fold(0, |lane, model| model.lane.wrapping_add(lane)),
         };
-        let limit = self.shared.config.max_picture_bytes;
+        let limit = self.shared.config.max_image_bytes;
         match picture.len() {
-            0 => return Err(ApiError::new(Reason::InvalidPicture, "the picture is empty")),
+            0 => return Err(ApiError::new(Reason::InvalidImage, "the picture is empty")),
             bytes if bytes > limit => {
                 let message = format!(
                     "the picture has {bytes} bytes; the server takes {limit}: send it smaller, or raise its \
-                     --max-picture-bytes"
+                     --max-image-bytes"
                 );
-                return Err(ApiError::new(Reason::PictureTooLarge, message).with_limit("max-picture-bytes", limit));
+                return Err(ApiError::new(Reason::ImageTooLarge, message).with_limit("max-image-bytes", limit));
             }
             _ if deadline.passed() => return Err(late()),
             _ => {}

@@ -63,7 +63,7 @@ fn cosine(a: &[f32], b: &[f32]) -> f32 {
 }
 
 #[tokio::test]
-async fn the_same_picture_is_near_and_another_is_not() {
+async fn the_same_image_is_near_and_another_is_not() {
     let encode = |bytes| async { encoder().embed(bytes).await.unwrap() };
     let png = encode(picture(1, ImageFormat::Png)).await;
     assert_eq!(png.len(), 1280);

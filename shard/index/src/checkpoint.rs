@@ -2,7 +2,7 @@
 //!
 //! `OMIX`, u32 version, u32 dimension, u32 quantization, the list of the numbers of [`Tuned`] (f32), u64 changes since then, u64 number of segments.
 //!
-//! A segment: the list of the centre (f32), which is empty unless its rows are codes; u64 number of rows and of linked ones. For each row
+//! A segment: the list of the center (f32), which is empty unless its rows are codes; u64 number of rows and of linked ones. For each row
 //! its key (u64), two scales (f32), high bytes or code, low bytes. Of the [`Graph`] the lists (u32) of the entry, the copies and the sorted nodes, the number
 //! of levels (u64), and the three lists (u32) of each. Then the list of the bytes of [`Builder::save`].
 
@@ -71,7 +71,7 @@ fn write_segment(segment: &Segment, out: &mut Output<impl Write>) -> std::io::Re
     let rows = &segment.rows;
     out.list(
         if let Codec::Codes(of) = &rows.codec {
-            &of.centre
+            &of.center
         } else {
             &[][..]
         },
@@ -158,9 +158,9 @@ pub(crate) fn read(export: impl Read, config: &IndexConfig) -> Result<(Vec<Arc<S
 
 fn read_segment(input: &mut Input<impl Read>, config: &IndexConfig) -> Result<Segment, IndexError> {
     let rows = Rows::new(match input.list(f32::from_le_bytes)? {
-        centre if centre.is_empty() => Codec::bytes(config),
-        centre if centre.len() == config.dimension && centre.iter().all(|x| x.abs() < 2.0) => Codec::codes(centre),
-        _ => return Err(damaged("an invalid centre")),
+        center if center.is_empty() => Codec::bytes(config),
+        center if center.len() == config.dimension && center.iter().all(|x| x.abs() < 2.0) => Codec::codes(center),
+        _ => return Err(damaged("an invalid center")),
     });
     let count = input.large()?;
     let linked = input.large()?;

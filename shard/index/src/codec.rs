@@ -87,9 +87,9 @@ impl Codec {
         Self::Bytes(config.dimension, config.quantization)
     }
 
-    /// Any `centre` gives right estimates, and the mean of the embeddings gives the best ones.
-    pub(crate) fn codes(centre: Vec<f32>) -> Self {
-        Self::Codes(Arc::new(Quantiser::new(centre)))
+    /// Any `center` gives right estimates, and the mean of the embeddings gives the best ones.
+    pub(crate) fn codes(center: Vec<f32>) -> Self {
+        Self::Codes(Arc::new(Quantiser::new(center)))
     }
 
     pub(crate) fn is_codes(&self) -> bool {
@@ -101,7 +101,7 @@ impl Codec {
         match self {
             Self::Bytes(dimension, Quantization::I16) => (*dimension, *dimension),
             Self::Bytes(dimension, Quantization::I8) => (*dimension, 0),
-            Self::Codes(of) => (code_bytes(of.centre.len()), 0),
+            Self::Codes(of) => (code_bytes(of.center.len()), 0),
         }
     }
 
@@ -118,7 +118,7 @@ impl Codec {
         })
     }
 
-    /// The embedding of a row. That of a code is a third of its distance from the centre off.
+    /// The embedding of a row. That of a code is a third of its distance from the center off.
     pub(crate) fn decode(&self, row: &Row) -> Vec<f32> {
         if let Self::Codes(of) = self {
             of.decode(row)

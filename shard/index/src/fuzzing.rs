@@ -16,7 +16,7 @@ pub fn config(byte: u8) -> IndexConfig {
 }
 
 /// The first byte chooses the [`config`]; the others are an exported index. If they are valid, searches it, inserts into
-/// it and exports it: a neighbour that does not exist would be read from foreign memory.
+/// it and exports it: a neighbor that does not exist would be read from foreign memory.
 ///
 /// # Panics
 /// If a valid index cannot be used.

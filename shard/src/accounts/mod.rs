@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use omma_common::error::ApiError;
 use omma_common::ids::NodeId;
 use omma_common::tenant;
-use omma_proto::internal::v1::{CollectionEntry, Overdraft};
+use omma_proto::internal::v1::{CollectionEntry, QuotaViolation};
 use parking_lot::Mutex;
 
 use crate::metadata::MetadataStateMachine;
@@ -23,7 +23,7 @@ use crate::metrics::REFUSED;
 const REPORT_LIFETIME: Duration = Duration::from_secs(15);
 
 /// The tenants that have reached a storage limit on a node, by name.
-pub(crate) type Overdrafts = BTreeMap<String, Overdraft>;
+pub(crate) type Overdrafts = BTreeMap<String, QuotaViolation>;
 
 /// A node's list of the tenants that have reached a storage limit.
 struct Report {

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use omma_common::error::{ApiError, Reason};
-use omma_proto::internal::v1::Overdraft;
-use omma_proto::internal::v1::overdraft::Limit;
+use omma_proto::internal::v1::QuotaViolation;
+use omma_proto::internal::v1::quota_violation::Limit;
 
 use super::Overdrafts;
 
@@ -59,8 +59,8 @@ impl Space {
                 }
                 _ => continue,
             };
-            let overdraft = Overdraft {
-                of_memory: self.is_memory,
+            let overdraft = QuotaViolation {
+                is_memory: self.is_memory,
                 used_bytes,
                 limit: Some(limit),
             };
@@ -71,8 +71,8 @@ impl Space {
 }
 
 /// Returns the error for a write by a tenant that has reached a limit.
-pub(super) fn limit_error(tenant: &str, overdraft: &Overdraft) -> ApiError {
-    let (resource, full_reason, quota_flag) = if overdraft.of_memory {
+pub(super) fn limit_error(tenant: &str, overdraft: &QuotaViolation) -> ApiError {
+    let (resource, full_reason, quota_flag) = if overdraft.is_memory {
         ("memory", Reason::MemoryFull, "max-tenant-memory-mib")
     } else {
         ("disk", Reason::DiskFull, "max-tenant-disk-mib")

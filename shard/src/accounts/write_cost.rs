@@ -4,7 +4,7 @@
 //! Its other commands wait outside the log, where they do not delay other tenants. One unit of cost is a KiB of data or one
 //! key in the store.
 
-use omma_proto::internal::v1::PutRecord;
+use omma_proto::internal::v1::UpsertRecord;
 use omma_proto::internal::v1::image_command::Command;
 
 /// The total cost that a tenant may have in flight in one group. It fits a few batches of embeddings, so that one can be
@@ -27,12 +27,12 @@ pub(crate) fn estimate(
     command_bytes: usize,
     (attribute_bytes, image_bytes): (usize, usize),
 ) -> usize {
-    let record_cost = |record: &PutRecord| {
+    let record_cost = |record: &UpsertRecord| {
         let rewritten_bytes = if record.update.is_some() { attribute_bytes } else { 0 };
         IMAGE_COST + EVENT_COST * record.matches.len() + rewritten_bytes / KIB
     };
     let store_cost = match command {
-        Some(Command::Put(put)) => put.records.iter().map(record_cost).sum(),
+        Some(Command::Upsert(put)) => put.records.iter().map(record_cost).sum(),
         Some(Command::Delete(delete)) => (IMAGE_COST + image_bytes / KIB) * delete.ids.len(),
         Some(Command::ForgetEvents(forget)) => EVENT_COST * (forget.expired.len() + forget.orphaned.len()),
         _ => 0,

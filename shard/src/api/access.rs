@@ -12,7 +12,7 @@ use tonic::service::Routes;
 use tower::ServiceExt;
 
 /// Limits the log lines about refused calls.
-static REFUSALS: LogLimit = LogLimit::new();
+static REJECTIONS: LogLimit = LogLimit::new();
 
 const NODES: &[PeerKind] = &[Shard];
 const ALL: &[PeerKind] = &[Shard, Coordinator];
@@ -50,18 +50,18 @@ const TABLE: &[(&str, &[PeerKind], &[&str])] = &[
     (
         "omma.internal.v1.ShardService",
         ALL,
-        &["PutImages", "RecallPut", "DeleteImages", "DropCollection"],
+        &["UpsertImages", "ReplayUpsert", "DeleteImages", "DropCollection"],
     ),
     (
         "omma.internal.v1.ShardService",
         ALL,
-        &["GetImages", "ListGroup", "CountGroup", "MatchPictures"],
+        &["GetImages", "ListGroup", "CountGroup", "MatchImages"],
     ),
     ("omma.internal.v1.ShardService", ALL, &["SearchGroup", "SearchGroups"]),
     (
         "omma.internal.v1.ShardService",
         ALL,
-        &["EncodePicture", "EncodeText", "GetNodeStatus", "GetDigests"],
+        &["EncodeImage", "EncodeText", "GetNodeStatus", "GetDigests"],
     ),
     (
         "omma.internal.v1.ShardService",
@@ -71,7 +71,7 @@ const TABLE: &[(&str, &[PeerKind], &[&str])] = &[
     (
         "omma.internal.v1.ShardService",
         ALL,
-        &["LocatePicture", "StoreModelFile", "PrepareModel"],
+        &["LocateImage", "StoreModelFile", "PrepareModel"],
     ),
     (
         "omma.internal.v1.ShardService",
@@ -89,7 +89,11 @@ const TABLE: &[(&str, &[PeerKind], &[&str])] = &[
         &["Announce", "ListGroupEvents", "PollEvents"],
     ),
     ("omma.internal.v1.ShardService", HELPERS, &["ReadModelFile"]),
-    ("omma.internal.v1.OffloadService", HELPERS, &["GetBriefing", "Help"]),
+    (
+        "omma.internal.v1.OffloadService",
+        HELPERS,
+        &["GetEncoderConfig", "Help"],
+    ),
     ("grpc.health.v1.Health", ALL, &["Check", "Watch"]),
     ("grpc.reflection.v1.ServerReflection", ALL, &["ServerReflectionInfo"]),
 ];
@@ -118,7 +122,7 @@ pub(super) async fn answer(
     }
     let address = info.map(|info| info.address);
     let holder = kind.map_or("no peer's", PeerKind::uri);
-    if let Some(LogPermit { skipped }) = REFUSALS.try_acquire() {
+    if let Some(LogPermit { skipped }) = REJECTIONS.try_acquire() {
         tracing::warn!(
             ?address,
             holder,
@@ -194,7 +198,7 @@ mod tests {
             .filter(|(service, method)| is_allowed(Encoder, &format!("/{service}/{method}")));
         let mut methods = Vec::from_iter(allowed.map(|(_, method)| method));
         methods.sort();
-        assert_eq!(methods, ["GetBriefing", "Help", "ReadModelFile"]);
+        assert_eq!(methods, ["GetEncoderConfig", "Help", "ReadModelFile"]);
     }
 
     #[test]
@@ -204,7 +208,7 @@ mod tests {
             "/",
             "omma.internal.v1.RaftService/Vote",
             "/omma.internal.v1.New/Do",
-            "/omma.v1.ImageService/PutImages",
+            "/omma.v1.ImageService/UpsertImages",
         ] {
             assert!(!is_allowed(Shard, path) && !is_allowed(Coordinator, path), "{path}");
         }

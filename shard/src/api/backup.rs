@@ -5,7 +5,7 @@ use omma_common::error::ApiError;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
     BeginGroupBackupRequest, BeginGroupBackupResponse, GroupRequestHeader, ImportRecordsRequest, ImportRecordsResponse,
-    PutMode, PutRecord, PutRecords, ReadGroupBackupRequest, ReadGroupBackupResponse,
+    ReadGroupBackupRequest, ReadGroupBackupResponse, UpsertMode, UpsertRecord, UpsertRecords,
 };
 
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
@@ -86,8 +86,8 @@ impl ShardApi {
                 format!("must have at most {RECORDS_PER_COMMAND} entries"),
             ));
         }
-        let restored = |record| PutRecord {
-            mode: PutMode::Restore.into(),
+        let restored = |record| UpsertRecord {
+            mode: UpsertMode::Restore.into(),
             ..record
         };
         let mut rest = Vec::from_iter(request.records.into_iter().map(restored));
@@ -97,12 +97,12 @@ impl ShardApi {
             .command_lengths(header.collection_uid, split::images_of(&empty, &rest))
             .await?
         {
-            let put = PutRecords {
+            let put = UpsertRecords {
                 records: rest.drain(..length).collect(),
                 is_partial: !rest.is_empty(),
                 ..empty.clone()
             };
-            let command = command_for(&header, &request.request_id, Command::Put(put));
+            let command = command_for(&header, &request.request_id, Command::Upsert(put));
             (_, applied_index) = if request.ignore_tenant_limits {
                 shard.propose_ignoring_tenant_limits(command, deadline).await?
             } else {

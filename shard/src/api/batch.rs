@@ -2,7 +2,7 @@
 
 use futures::StreamExt;
 use omma_common::error::{ApiError, Reason};
-use omma_proto::internal::v1::PutRecord;
+use omma_proto::internal::v1::UpsertRecord;
 use omma_proto::v1::{DuplicatesOfImage, NewImage};
 use tonic::Code;
 
@@ -16,7 +16,7 @@ const AT_ONCE: usize = 16;
 /// An entry for each image of a put.
 #[derive(Default)]
 pub(super) struct Batch {
-    pub(super) records: Vec<ApiResult<PutRecord>>,
+    pub(super) records: Vec<ApiResult<UpsertRecord>>,
     /// They are found before the write, so that two copies never name each other.
     pub(super) duplicates: Vec<DuplicatesOfImage>,
 }

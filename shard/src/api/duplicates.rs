@@ -7,8 +7,8 @@ use omma_common::schema::built_in::{FILE, THUMBNAIL};
 use omma_common::schema::values::{self, Values};
 use omma_encoder::Flow;
 use omma_proto::internal::v1::{
-    ChangeDuplicatesRequest, ChangeDuplicatesResponse, GetKeptCopiesRequest, GetKeptCopiesResponse,
-    LocatePictureRequest, LocatePictureResponse, MatchPicturesRequest, MatchPicturesResponse, PutRecord,
+    ChangeDuplicatesRequest, ChangeDuplicatesResponse, GetKeptCopiesRequest, GetKeptCopiesResponse, LocateImageRequest,
+    LocateImageResponse, MatchImagesRequest, MatchImagesResponse, UpsertRecord,
 };
 use omma_proto::v1::DuplicatesOfImage;
 
@@ -18,18 +18,18 @@ use crate::features::duplicates::{Finder, Subject, changes, kept_copies};
 use crate::features::on_write::RecordBuilder;
 use crate::group::GroupError;
 use crate::node::blocking;
-use crate::node::encode::count_refusal;
+use crate::node::encode::count_rejection;
 use crate::node::remote::Purpose;
 
 impl ShardApi {
-    pub(super) async fn match_pictures(
+    pub(super) async fn match_images(
         &self,
-        request: MatchPicturesRequest,
+        request: MatchImagesRequest,
         deadline: Deadline,
-    ) -> ApiResult<MatchPicturesResponse> {
-        let MatchPicturesRequest {
+    ) -> ApiResult<MatchImagesResponse> {
+        let MatchImagesRequest {
             header,
-            picture,
+            content: picture,
             images,
             are_stored,
             client,
@@ -55,7 +55,7 @@ impl ShardApi {
                 .encoder
                 .encode(picture, model.as_slice(), flow, deadline, true)
                 .await
-                .inspect_err(count_refusal)?;
+                .inspect_err(count_rejection)?;
             let mut values = Values::from([
                 (THUMBNAIL, encoded.thumbnail),
                 (FILE, values::of_attributes(encoded.file_attributes, Bytes::new())),
@@ -73,7 +73,7 @@ impl ShardApi {
             .await?
             .into_iter()
             .zip(images.into_iter().map(|image| image.id).chain([String::new()]));
-        Ok(MatchPicturesResponse {
+        Ok(MatchImagesResponse {
             found: found.map(|(result, id)| DuplicatesOfImage { id, ..result }).collect(),
         })
     }
@@ -116,16 +116,16 @@ impl ShardApi {
 
     pub(super) async fn locate(
         &self,
-        request: LocatePictureRequest,
+        request: LocateImageRequest,
         deadline: Deadline,
-    ) -> ApiResult<LocatePictureResponse> {
-        let LocatePictureRequest {
+    ) -> ApiResult<LocateImageResponse> {
+        let LocateImageRequest {
             part,
             thumbnails,
             client,
         } = request;
         let found = self.node.comparer.locate(part, thumbnails, client, deadline).await?;
-        Ok(LocatePictureResponse {
+        Ok(LocateImageResponse {
             boxes: (0..)
                 .zip(found)
                 .filter_map(|(position, at)| Some((position, at?)))
@@ -137,7 +137,7 @@ impl ShardApi {
 /// The stored copies of each record that `asks` for them.
 pub(super) async fn duplicates_of(
     put: &RecordBuilder<'_>,
-    records: &[ApiResult<PutRecord>],
+    records: &[ApiResult<UpsertRecord>],
     asks: &[bool],
 ) -> ApiResult<Vec<DuplicatesOfImage>> {
     if !asks.contains(&true) {
@@ -151,7 +151,7 @@ pub(super) async fn duplicates_of(
         },
         put.deadline,
     )?;
-    let subject = |(record, asks): (&ApiResult<PutRecord>, &bool)| match record {
+    let subject = |(record, asks): (&ApiResult<UpsertRecord>, &bool)| match record {
         Ok(record) if *asks => Subject::new(&record.id, &record.content_digest, &record.values, finder.field()),
         _ => Subject::default(),
     };

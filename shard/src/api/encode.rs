@@ -5,20 +5,20 @@ use omma_common::vector;
 use omma_encoder::TextEmbedding;
 use omma_proto::internal::v1::encode_text_response::Subject;
 use omma_proto::internal::v1::{
-    EncodePictureRequest, EncodePictureResponse, EncodeTextRequest, EncodeTextResponse, OnlyColours,
+    EncodeImageRequest, EncodeImageResponse, EncodeTextRequest, EncodeTextResponse, OnlyColors,
 };
 
 use super::shard_api::{ApiResult, ShardApi};
 use crate::features;
-use crate::node::encode::{count_refusal, not_loaded};
+use crate::node::encode::{count_rejection, not_loaded};
 
 impl ShardApi {
     pub(super) async fn encode_one_picture(
         &self,
-        request: EncodePictureRequest,
+        request: EncodeImageRequest,
         deadline: Deadline,
-    ) -> ApiResult<EncodePictureResponse> {
-        self.node.encode_picture(request, deadline).await
+    ) -> ApiResult<EncodeImageResponse> {
+        self.node.encode_image(request, deadline).await
     }
 
     /// The model limits how many texts wait.
@@ -36,16 +36,16 @@ impl ShardApi {
         let TextEmbedding {
             embedding,
             unknown,
-            colours,
+            colors,
         } = model
             .embed_text(&request.text, request.client, deadline)
             .await
-            .inspect_err(count_refusal)?;
-        let boost = features::colours::filter(&colours);
+            .inspect_err(count_rejection)?;
+        let boost = features::colors::filter(&colors);
         let common_words = omma_encoder::common_words(&request.text);
         let subject = match embedding {
             Some(embedding) => Subject::Embedding(vector::to_bytes(&embedding)),
-            None => Subject::OnlyColours(OnlyColours {}),
+            None => Subject::OnlyColors(OnlyColors {}),
         };
         Ok(EncodeTextResponse {
             subject: Some(subject),

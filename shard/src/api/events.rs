@@ -4,7 +4,7 @@ use omma_common::deadline::Deadline;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
     AnnounceRequest, AnnounceResponse, ListGroupEventsRequest, ListGroupEventsResponse, PollEventsRequest,
-    PollEventsResponse, PutRecords,
+    PollEventsResponse, UpsertRecords,
 };
 
 use super::errors;
@@ -20,11 +20,11 @@ impl ShardApi {
         let uid = header.collection_uid;
         // A group that knows of more than the metadata would refuse all puts.
         let watchlist = self.node.watchlist(uid, request.subscription_id, deadline).await?;
-        let put = PutRecords {
+        let put = UpsertRecords {
             last_subscription_id: Some(watchlist.last_id),
             ..put_of(&header, Vec::new())
         };
-        shard.propose("", uid, Command::Put(put), deadline).await?;
+        shard.propose("", uid, Command::Upsert(put), deadline).await?;
         Ok(AnnounceResponse {})
     }
 

@@ -8,7 +8,8 @@ use omma_proto::internal::v1::metadata_outcome::Outcome;
 use omma_proto::internal::v1::metadata_service_server::MetadataService;
 use omma_proto::internal::v1::{
     self as proto, DiscoverRequest, DiscoverResponse, GetMetadataRequest, GetMetadataResponse, JoinRequest,
-    JoinResponse, Metadata, MetadataCommand, MetadataRefusal, ProposeMetadataRequest, ProposeMetadataResponse, PutNode,
+    JoinResponse, Metadata, MetadataCommand, MetadataRejection, ProposeMetadataRequest, ProposeMetadataResponse,
+    PutNode,
 };
 use tonic::{Request, Response};
 
@@ -38,7 +39,9 @@ impl MetadataService for Node {
         Ok(Response::new(GetMetadataResponse {
             metadata: newer.then(|| for_coordinators(&metadata, request.backup_of)),
             sources: if newer { features::addable() } else { Vec::new() },
-            answer: request.answer_to.and_then(|request| answers::find(&metadata, &request)),
+            answer: request
+                .saved_response_for
+                .and_then(|request| answers::find(&metadata, &request)),
             leaders: self.leader_hints(),
             traits: self.models.traits(),
         }))
@@ -80,13 +83,13 @@ impl MetadataService for Node {
             command: Some(Command::PutNode(PutNode { node: Some(node) })),
             request: None,
         };
-        let Some(Outcome::Refusal(why)) = self.propose(put, deadline).await?.outcome else {
+        let Some(Outcome::Rejection(why)) = self.propose(put, deadline).await?.outcome else {
             return Ok(Response::new(JoinResponse {
                 cluster_id: metadata.cluster_id.clone(),
             }));
         };
-        let (reason, text) = match MetadataRefusal::try_from(why).unwrap_or_default() {
-            MetadataRefusal::NodeRemoved => {
+        let (reason, text) = match MetadataRejection::try_from(why).unwrap_or_default() {
+            MetadataRejection::NodeRemoved => {
                 let text = "this node was removed from the cluster, or another has taken its place: to use it again, stop \
                             it, empty its data folder and start it as a new node";
                 (Reason::NodeRemoved, text.to_owned())
@@ -104,7 +107,7 @@ impl MetadataService for Node {
 fn for_coordinators(metadata: &Metadata, backup_of: u64) -> Metadata {
     let mut metadata = Metadata {
         requests: Vec::new(),
-        answers: Vec::new(),
+        saved_responses: Vec::new(),
         ..metadata.clone()
     };
     metadata

@@ -13,7 +13,6 @@ mod metadata;
 mod models;
 mod offload;
 mod placement;
-mod put_result;
 mod read;
 mod recall;
 mod search;
@@ -21,6 +20,7 @@ mod search_groups;
 mod shard_api;
 mod update;
 mod write;
+mod write_result;
 
 use std::sync::Arc;
 
@@ -38,16 +38,16 @@ use omma_proto::internal::v1::shard_service_server::{ShardService, ShardServiceS
 use omma_proto::internal::v1::{
     AnnounceRequest, AnnounceResponse, BeginGroupBackupRequest, BeginGroupBackupResponse, ChangeDuplicatesRequest,
     ChangeDuplicatesResponse, CountGroupRequest, CountGroupResponse, DeleteImagesRequest, DeleteImagesResponse,
-    DropCollectionRequest, DropCollectionResponse, EncodePictureRequest, EncodePictureResponse, EncodeTextRequest,
+    DropCollectionRequest, DropCollectionResponse, EncodeImageRequest, EncodeImageResponse, EncodeTextRequest,
     EncodeTextResponse, GetDigestsRequest, GetDigestsResponse, GetImagesRequest, GetImagesResponse,
     GetKeptCopiesRequest, GetKeptCopiesResponse, GetNodeStatusRequest, GetNodeStatusResponse, ImportRecordsRequest,
     ImportRecordsResponse, ListGroupEventsRequest, ListGroupEventsResponse, ListGroupRequest, ListGroupResponse,
-    LocatePictureRequest, LocatePictureResponse, MatchPicturesRequest, MatchPicturesResponse, PollEventsRequest,
+    LocateImageRequest, LocateImageResponse, MatchImagesRequest, MatchImagesResponse, PollEventsRequest,
     PollEventsResponse, PrepareModelRequest, PrepareModelResponse, ProjectEmbeddingRequest, ProjectEmbeddingResponse,
-    PutImagesRequest, PutImagesResponse, ReadGroupBackupRequest, ReadGroupBackupResponse, ReadModelFileRequest,
-    ReadModelFileResponse, ReadProjectionRequest, ReadProjectionResponse, RecallPutRequest, RecallPutResponse,
-    SearchGroupRequest, SearchGroupResponse, SearchGroupsRequest, SearchGroupsResponse, StoreModelFileRequest,
-    StoreModelFileResponse,
+    ReadGroupBackupRequest, ReadGroupBackupResponse, ReadModelFileRequest, ReadModelFileResponse,
+    ReadProjectionRequest, ReadProjectionResponse, ReplayUpsertRequest, ReplayUpsertResponse, SearchGroupRequest,
+    SearchGroupResponse, SearchGroupsRequest, SearchGroupsResponse, StoreModelFileRequest, StoreModelFileResponse,
+    UpsertImagesRequest, UpsertImagesResponse,
 };
 use tokio::net::TcpListener;
 use tonic::Request;
@@ -151,17 +151,17 @@ macro_rules! shard_service {
 }
 
 shard_service! {
-    put_images(PutImagesRequest) -> PutImagesResponse = put_once;
-    recall_put(RecallPutRequest) -> RecallPutResponse = recall;
+    upsert_images(UpsertImagesRequest) -> UpsertImagesResponse = put_once;
+    replay_upsert(ReplayUpsertRequest) -> ReplayUpsertResponse = recall;
     delete_images(DeleteImagesRequest) -> DeleteImagesResponse = delete;
     get_images(GetImagesRequest) -> GetImagesResponse = get;
     search_group(SearchGroupRequest) -> SearchGroupResponse = search;
     search_groups(SearchGroupsRequest) -> SearchGroupsResponse = search_together;
-    match_pictures(MatchPicturesRequest) -> MatchPicturesResponse = match_pictures;
+    match_images(MatchImagesRequest) -> MatchImagesResponse = match_images;
     change_duplicates(ChangeDuplicatesRequest) -> ChangeDuplicatesResponse = change_duplicates;
     get_kept_copies(GetKeptCopiesRequest) -> GetKeptCopiesResponse = kept_copies;
-    locate_picture(LocatePictureRequest) -> LocatePictureResponse = locate;
-    encode_picture(EncodePictureRequest) -> EncodePictureResponse = encode_one_picture;
+    locate_image(LocateImageRequest) -> LocateImageResponse = locate;
+    encode_image(EncodeImageRequest) -> EncodeImageResponse = encode_one_picture;
     encode_text(EncodeTextRequest) -> EncodeTextResponse = encode_text;
     list_group(ListGroupRequest) -> ListGroupResponse = list;
     count_group(CountGroupRequest) -> CountGroupResponse = count;
@@ -202,7 +202,7 @@ impl ShardApi {
             marks,
             disk_nearly_full,
             memory_nearly_full,
-            overdrafts,
+            quota_violations: overdrafts,
         })
     }
 }

@@ -9,7 +9,9 @@ use omma_common::serve::ConnectInfo;
 use omma_common::shutdown::Shutdown;
 use omma_common::tls::PeerKind;
 use omma_proto::internal::v1::offload_service_server::OffloadService;
-use omma_proto::internal::v1::{self as internal, GetBriefingRequest, GetBriefingResponse, HelpRequest, HelpResponse};
+use omma_proto::internal::v1::{
+    self as internal, GetEncoderConfigRequest, GetEncoderConfigResponse, RunTasksRequest, RunTasksResponse,
+};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc};
 use tonic::{Request, Status, Streaming};
@@ -44,9 +46,9 @@ impl OffloadApi {
 
 #[tonic::async_trait]
 impl OffloadService for OffloadApi {
-    type HelpStream = BoxStream<'static, Result<HelpResponse, Status>>;
+    type HelpStream = BoxStream<'static, Result<RunTasksResponse, Status>>;
 
-    async fn get_briefing(&self, _: Request<GetBriefingRequest>) -> RpcResult<GetBriefingResponse> {
+    async fn get_encoder_config(&self, _: Request<GetEncoderConfigRequest>) -> RpcResult<GetEncoderConfigResponse> {
         let metadata = self.node.metadata.current();
         if metadata.nodes.is_empty() {
             return Err(cluster_forming().into());
@@ -63,14 +65,14 @@ impl OffloadService for OffloadApi {
             address: node.address.clone(),
             ..internal::Node::default()
         };
-        Ok(GetBriefingResponse {
+        Ok(GetEncoderConfigResponse {
             nodes: metadata.nodes.iter().map(outline).collect(),
             models,
         }
         .into())
     }
 
-    async fn help(&self, request: Request<Streaming<HelpRequest>>) -> RpcResult<Self::HelpStream> {
+    async fn help(&self, request: Request<Streaming<RunTasksRequest>>) -> RpcResult<Self::HelpStream> {
         let full = |_| ApiError::new(Reason::Overloaded, format!("a shard node takes {MAX_HELPERS} helpers"));
         let place = self.places.clone().try_acquire_owned().map_err(full)?;
         let kind = request.extensions().get::<ConnectInfo>().and_then(|info| info.kind);

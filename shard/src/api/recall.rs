@@ -3,14 +3,15 @@
 use omma_common::deadline::Deadline;
 use omma_common::schema::image::outline;
 use omma_proto::internal::v1::{
-    GroupRequestHeader, PutImagesRequest, PutImagesResponse, PutRecord, RecallPutRequest, RecallPutResponse,
+    GroupRequestHeader, ReplayUpsertRequest, ReplayUpsertResponse, UpsertImagesRequest, UpsertImagesResponse,
+    UpsertRecord,
 };
-use omma_proto::v1::PutResult;
+use omma_proto::v1::WriteResult;
 use tonic::Code;
 
-use super::put_result::result;
 use super::shard_api::{ApiResult, ShardApi};
 use super::update;
+use super::write_result::result;
 use crate::group::Barrier;
 use crate::group::state_machine::StateError;
 use crate::images::ImageState;
@@ -20,16 +21,16 @@ impl ShardApi {
     /// Puts the images that no earlier try has written. Applying the command recognises those of a try that is still under way.
     pub(super) async fn put_once(
         &self,
-        mut request: PutImagesRequest,
+        mut request: UpsertImagesRequest,
         deadline: Deadline,
-    ) -> ApiResult<PutImagesResponse> {
+    ) -> ApiResult<UpsertImagesResponse> {
         let mut updates = update::records(&mut request);
         let count = request.images.len() + updates.len();
-        let RecallPutResponse {
+        let ReplayUpsertResponse {
             results: mut known,
             applied_index,
         } = self.known(&request, &updates).await?;
-        let mut rest = PutImagesResponse::default();
+        let mut rest = UpsertImagesResponse::default();
         if !known.is_empty() {
             let all = (0..).zip(request.images.into_iter().zip(request.intents));
             (request.images, request.intents) = all
@@ -52,9 +53,9 @@ impl ShardApi {
                 // As the error of the whole call, it would say that nothing is stored.
                 Err(error) if error.reason.code() == Code::ResourceExhausted && !known.is_empty() => {
                     rest.results = vec![
-                        PutResult {
+                        WriteResult {
                             error: Some(error.to_rpc_status()),
-                            ..PutResult::default()
+                            ..WriteResult::default()
                         };
                         left
                     ];
@@ -66,15 +67,15 @@ impl ShardApi {
         let results = (0..count as u32)
             .filter_map(|at| known.remove(&at).or_else(|| new.next()))
             .collect();
-        Ok(PutImagesResponse {
+        Ok(UpsertImagesResponse {
             results,
             applied_index: applied_index.max(rest.applied_index),
         })
     }
 
-    async fn known(&self, request: &PutImagesRequest, updates: &[PutRecord]) -> ApiResult<RecallPutResponse> {
+    async fn known(&self, request: &UpsertImagesRequest, updates: &[UpsertRecord]) -> ApiResult<ReplayUpsertResponse> {
         if request.intents.len() != request.images.len() {
-            return Ok(RecallPutResponse::default());
+            return Ok(ReplayUpsertResponse::default());
         }
         let (shard, header) = self.local_replica(request.header.clone())?;
         shard.replica.check_leader()?;
@@ -83,7 +84,7 @@ impl ShardApi {
             .state
             .knows_request(header.request_scope, header.collection_uid, &request.request_id)?
         {
-            return Ok(RecallPutResponse::default());
+            return Ok(ReplayUpsertResponse::default());
         }
         let images = request
             .images
@@ -100,8 +101,12 @@ impl ShardApi {
             .await?)
     }
 
-    pub(super) async fn recall(&self, request: RecallPutRequest, deadline: Deadline) -> ApiResult<RecallPutResponse> {
-        let RecallPutRequest {
+    pub(super) async fn recall(
+        &self,
+        request: ReplayUpsertRequest,
+        deadline: Deadline,
+    ) -> ApiResult<ReplayUpsertResponse> {
+        let ReplayUpsertRequest {
             header,
             records,
             request_id,
@@ -119,8 +124,8 @@ fn recall(
     state: &ImageState,
     header: &GroupRequestHeader,
     request_id: &str,
-    records: &[PutRecord],
-) -> Result<RecallPutResponse, StateError> {
+    records: &[UpsertRecord],
+) -> Result<ReplayUpsertResponse, StateError> {
     let first = state.first_try(header, request_id, records)?;
     // The outcomes of moving slots may be here before reads find their images.
     if !first.effects.is_empty() && !state.may_write(&Vec::from_iter(records.iter().map(|record| record.id.clone()))) {
@@ -129,7 +134,7 @@ fn recall(
     let known = (0..).zip(records).zip(first.effects);
     let results =
         known.filter_map(|((at, record), effect)| Some((at, result(header, record, effect?, &first.outcome))));
-    Ok(RecallPutResponse {
+    Ok(ReplayUpsertResponse {
         results: results.collect(),
         applied_index: first.index,
     })

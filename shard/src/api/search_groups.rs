@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use omma_common::deadline::Deadline;
 use omma_proto::internal::v1::{
-    AskedGroup, GroupQuery, GroupRequestHeader, SearchGroupRequest, SearchGroupResponse, SearchGroupsRequest,
+    GroupQuery, GroupRequestHeader, RequestedGroup, SearchGroupRequest, SearchGroupResponse, SearchGroupsRequest,
     SearchGroupsResponse, SlotRange,
 };
 use parking_lot::Mutex;
@@ -46,7 +46,7 @@ impl ShardApi {
             groups,
         } = request;
         let fresh = groups.into_iter().map(
-            async |AskedGroup {
+            async |RequestedGroup {
                        group_id,
                        slots_index,
                        slots,
@@ -111,7 +111,7 @@ impl ShardApi {
         let mut joint = joint.lock();
         let budget = std::mem::replace(&mut joint.budget, ResponseBudget::new(&self.node, client));
         let answers = std::mem::take(&mut joint.answers);
-        Ok(budget.attach_to(SearchGroupsResponse { answers }))
+        Ok(budget.attach_to(SearchGroupsResponse { responses: answers }))
     }
 }
 

@@ -7,23 +7,27 @@ use omma_encoder::Flow;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
     DeleteImagesRequest, DeleteImagesResponse, DeleteRecords, DropCollectionRequest, DropCollectionResponse,
-    DropRecords, ImageOutcome, ImageRefusal, PutImagesRequest, PutImagesResponse, PutRecord, PutRecords,
+    DropRecords, ImageOutcome, ImageRejection, UpsertImagesRequest, UpsertImagesResponse, UpsertRecord, UpsertRecords,
 };
-use omma_proto::v1::new_image::Content;
+use omma_proto::v1::new_image::Data;
 
 use super::batch::Batch;
 use super::shard_api::{ApiResult, ShardApi};
-use super::{group_commit, put_result};
+use super::{group_commit, write_result};
 use crate::features::on_write::RecordBuilder;
 use crate::group::GroupError;
 use crate::group::state_machine::StateError;
 use crate::images::command::RECORDS_PER_COMMAND;
 use crate::images::schema_of;
-use crate::node::propose::{command_for, put_of, refusal};
+use crate::node::propose::{command_for, put_of, rejection};
 use crate::node::put::Put;
 
 impl ShardApi {
-    pub(super) async fn put(&self, request: PutImagesRequest, deadline: Deadline) -> ApiResult<PutImagesResponse> {
+    pub(super) async fn put(
+        &self,
+        request: UpsertImagesRequest,
+        deadline: Deadline,
+    ) -> ApiResult<UpsertImagesResponse> {
         let (shard, header) = self.local_replica(request.header)?;
         self.node
             .check_can_store(&shard, header.collection_uid, deadline)
@@ -44,16 +48,13 @@ impl ShardApi {
             .collection(header.collection_uid)
             .is_some_and(|c| schema_of(&c).last_id > header.last_field_id)
         {
-            return Err(refusal(ImageRefusal::StaleSchema, header.collection_uid));
+            return Err(rejection(ImageRejection::StaleSchema, header.collection_uid));
         }
         let flow = Flow {
             client: request.client,
             urgent: false,
         };
-        let encodes = request
-            .images
-            .iter()
-            .any(|i| matches!(i.content, Some(Content::Picture(_))));
+        let encodes = request.images.iter().any(|i| matches!(i.data, Some(Data::Content(_))));
         let builder = RecordBuilder {
             node: &self.node,
             state: &shard.state,
@@ -73,7 +74,7 @@ impl ShardApi {
         let mut intents = request.intents.into_iter();
         let records = Vec::from_iter(prepared.iter().zip(duplicates).filter_map(|(record, found)| {
             let intent = intents.next().unwrap_or_default();
-            Some(PutRecord {
+            Some(UpsertRecord {
                 intent,
                 duplicates: found.duplicates,
                 duplicates_incomplete: found.incomplete,
@@ -83,7 +84,7 @@ impl ShardApi {
         let (outcome, applied_index) = match records.is_empty() {
             true => (ImageOutcome::default(), shard.replica.status().applied),
             false => {
-                let command = PutRecords {
+                let command = UpsertRecords {
                     is_partial,
                     ..put_of(&header, records)
                 };
@@ -93,7 +94,7 @@ impl ShardApi {
                     command,
                     condition: None,
                 };
-                self.node.propose_put(&shard, put, deadline).await?
+                self.node.propose_upsert(&shard, put, deadline).await?
             }
         };
         let mut effects = outcome.effects.iter().copied();
@@ -101,10 +102,10 @@ impl ShardApi {
             .into_iter()
             .map(|record| ApiResult::Ok((record?, effects.next().ok_or_else(|| self.node.too_many_events())?)));
         let results = ids.into_iter().zip(with_effect).map(|(id, prepared)| match prepared {
-            Ok((record, effect)) => put_result::result(&header, &record, effect, &outcome),
-            Err(error) => put_result::failure(id, &error),
+            Ok((record, effect)) => write_result::result(&header, &record, effect, &outcome),
+            Err(error) => write_result::failure(id, &error),
         });
-        Ok(PutImagesResponse {
+        Ok(UpsertImagesResponse {
             results: results.collect(),
             applied_index,
         })

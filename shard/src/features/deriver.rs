@@ -15,7 +15,7 @@ use omma_common::schema::values::{self, Values};
 use omma_common::vector::to_bytes;
 use omma_encoder::{Encoded, Flow, RgbImage};
 use omma_proto::attributes::float;
-use omma_proto::internal::v1::{EncodePictureRequest, GroupHit, GroupRequestHeader, PictureParts};
+use omma_proto::internal::v1::{EncodeImageRequest, GroupHit, GroupRequestHeader, ImageParts};
 use omma_proto::v1::{AttributeValue, BoundingBox, FieldKind, Filter};
 
 use crate::node::Node;
@@ -80,8 +80,8 @@ pub(crate) enum Input {
     Thumbnail,
     /// The value of the field's input, in [`Draft::values`].
     Field,
-    /// [`Draft::neighbours`], which only a job has. So the field is in the background.
-    Neighbours,
+    /// [`Draft::neighbors`], which only a job has. So the field is in the background.
+    Neighbors,
 }
 
 /// What [`Deriver::derive`] returns. Under the bounds of `async_trait`, the compiler would prove for each deriver again that the whole
@@ -93,7 +93,7 @@ pub(crate) trait Deriver: Sync {
     fn input(&self) -> Input;
 
     /// How the field's model is to see the picture. A write then decodes it once for all models.
-    fn parts(&self) -> Option<PictureParts> {
+    fn parts(&self) -> Option<ImageParts> {
         None
     }
 
@@ -213,7 +213,7 @@ impl<'a> Draft<'a> {
     pub(crate) fn stored(&self) -> Result<(RemoteCollection<'a>, &'a str), ApiError> {
         let (header, id) = self
             .of_job
-            .ok_or_else(|| ApiError::new(Reason::Internal, "a new image has no neighbours yet"))?;
+            .ok_or_else(|| ApiError::new(Reason::Internal, "a new image has no neighbors yet"))?;
         Ok((
             RemoteCollection::new(self.node, header.clone(), Purpose::Job, self.deadline),
             id,
@@ -221,7 +221,7 @@ impl<'a> Draft<'a> {
     }
 
     /// The `k` nearest other images by the input of `field` that satisfy a filter, the nearest first.
-    pub(crate) async fn neighbours(
+    pub(crate) async fn neighbors(
         &self,
         field: FieldView<'_>,
         k: usize,
@@ -247,12 +247,12 @@ impl<'a> Draft<'a> {
     }
 
     /// What the model of a field makes of these `parts` of the picture. Any node may compute it.
-    pub(crate) async fn embed(&self, field: FieldView<'_>, parts: PictureParts) -> Result<Bytes, ApiError> {
+    pub(crate) async fn embed(&self, field: FieldView<'_>, parts: ImageParts) -> Result<Bytes, ApiError> {
         if let Some(embeddings) = self.embedded.get(&field.id) {
             return Ok(embeddings.to_value());
         }
-        let request = EncodePictureRequest {
-            picture: if self.picture.is_empty() {
+        let request = EncodeImageRequest {
+            content: if self.picture.is_empty() {
                 self.thumbnail()
             } else {
                 &self.picture
@@ -263,7 +263,7 @@ impl<'a> Draft<'a> {
             boxes: self.boxes(),
             client: self.flow.client,
             background: self.of_job.is_some(),
-            ..EncodePictureRequest::default()
+            ..EncodeImageRequest::default()
         };
         Ok(self.node.encode_anywhere(request, self.deadline).await?.to_value())
     }

@@ -1,7 +1,7 @@
 //! The sources of fields, each in a folder of its own with a row in [`SOURCES`]. `deriver` says what a source must do; `on_write`
 //! and the backfill job run it.
 
-pub(crate) mod colours;
+pub(crate) mod colors;
 mod darkness;
 pub(crate) mod deriver;
 pub(crate) mod duplicates;
@@ -9,7 +9,7 @@ mod embedding;
 mod emptiness;
 mod file;
 mod map;
-mod mislabelled;
+mod mislabeled;
 mod ocr;
 pub(crate) mod on_write;
 mod outlier;
@@ -28,14 +28,14 @@ use self::deriver::{Deriver, Input, Source};
 
 /// All sources that the nodes run.
 const SOURCES: &[Source] = &[
-    colours::SOURCE,
+    colors::SOURCE,
     darkness::SOURCE,
     duplicates::SOURCE,
     embedding::SOURCE,
     emptiness::SOURCE,
     file::SOURCE,
     map::SOURCE,
-    mislabelled::SOURCE,
+    mislabeled::SOURCE,
     ocr::SOURCE,
     outlier::SOURCE,
     overexposure::SOURCE,
@@ -78,8 +78,8 @@ pub(crate) fn addable() -> Vec<FieldSource> {
             kind: kind.into(),
             description: description.to_owned(),
             attributes: source.attributes.iter().map(|name| (*name).to_owned()).collect(),
-            has_input: matches!(input, Input::Field | Input::Neighbours),
-            has_neighbours: input == Input::Neighbours,
+            has_input: matches!(input, Input::Field | Input::Neighbors),
+            has_neighbors: input == Input::Neighbors,
             has_labels: source.has_labels,
         })
     };

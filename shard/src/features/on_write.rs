@@ -14,8 +14,8 @@ use omma_common::schema::values::{self, Values};
 use omma_common::schema::{FieldView, Schema};
 use omma_common::vector::normalise;
 use omma_encoder::{Encoded, Flow, LoadedModel};
-use omma_proto::internal::v1::{CarryOver, GroupRequestHeader, Origin, PutMode, PutRecord};
-use omma_proto::v1::new_image::Content;
+use omma_proto::internal::v1::{GroupRequestHeader, Origin, RenameToken, UpsertMode, UpsertRecord};
+use omma_proto::v1::new_image::Data;
 use omma_proto::v1::{Embedding, NewImage};
 use prost::Message;
 
@@ -24,7 +24,7 @@ use super::deriver_of;
 use crate::group::state_machine::StateError;
 use crate::images::ImageState;
 use crate::node::Node;
-use crate::node::encode::count_refusal;
+use crate::node::encode::count_rejection;
 
 /// Most pictures of one request that wait for the encoder at once. The limit leaves room for other requests.
 const MAX_CONCURRENT_PICTURES: usize = 32;
@@ -43,7 +43,7 @@ type Task<'a> = (FieldView<'a>, &'static dyn Deriver);
 
 impl<'a> RecordBuilder<'a> {
     /// The record of each image, or why it has none.
-    pub(crate) fn records(&self, images: Vec<NewImage>) -> impl Stream<Item = Result<PutRecord, ApiError>> {
+    pub(crate) fn records(&self, images: Vec<NewImage>) -> impl Stream<Item = Result<UpsertRecord, ApiError>> {
         let records = images
             .into_iter()
             .enumerate()
@@ -51,16 +51,16 @@ impl<'a> RecordBuilder<'a> {
         futures::stream::iter(records).buffered(MAX_CONCURRENT_PICTURES)
     }
 
-    async fn record(&self, position: usize, mut image: NewImage) -> Result<PutRecord, ApiError> {
+    async fn record(&self, position: usize, mut image: NewImage) -> Result<UpsertRecord, ApiError> {
         let mut draft = Draft::new(self.node, self.flow, self.deadline, self.sent_values(&mut image)?);
         let mut content_digest = Bytes::new();
         let mut tasks = self.tasks(|_, deriver| deriver.input() == Input::Field)?;
-        if let Some(Content::Picture(picture)) = image.content {
+        if let Some(Data::Content(picture)) = image.data {
             image.file_attributes.extend(file_attributes::of_boxes(&image.boxes));
             (draft.picture, draft.sent_file_attributes, draft.keep_gps) =
                 (picture, image.file_attributes, self.header.keep_gps);
             content_digest = self.recognise(&image.id, image.reencode, &mut draft).await?;
-            self.carry_over(&image.carry_over, &content_digest, &mut draft);
+            self.rename_token(&image.rename_token, &content_digest, &mut draft);
             tasks.splice(..0, self.decode(position, &mut draft).await?);
         }
         for (field, deriver) in tasks {
@@ -71,16 +71,16 @@ impl<'a> RecordBuilder<'a> {
             }
         }
         let mode = match (image.update_mask.is_empty(), image.reencode) {
-            (false, _) => PutMode::Update,
-            (true, true) => PutMode::Reencode,
-            (true, false) => PutMode::Unspecified,
+            (false, _) => UpsertMode::Update,
+            (true, true) => UpsertMode::Reencode,
+            (true, false) => UpsertMode::Unspecified,
         };
         let expected_etag = (image.if_absent || !image.if_match.is_empty()).then_some(image.if_match);
-        Ok(PutRecord {
+        Ok(UpsertRecord {
             id: image.id,
             mode: mode.into(),
             values: draft.values,
-            keeps_picture: content_digest.is_empty() && mode != PutMode::Update && !image.drop_picture,
+            keeps_content: content_digest.is_empty() && mode != UpsertMode::Update && !image.drop_content,
             content_digest,
             expected_etag,
             ..Default::default()
@@ -120,7 +120,7 @@ impl<'a> RecordBuilder<'a> {
                 .into_iter()
                 .map(|(name, one)| (schema.named(&name), one)),
         );
-        if let Some(Content::Embedding(unnamed)) = &mut image.content {
+        if let Some(Data::Embedding(unnamed)) = &mut image.data {
             sent.push((schema.embedding_field(), std::mem::take(unnamed)));
         }
         for (field, Embedding { values: mut numbers }) in sent {
@@ -138,7 +138,7 @@ impl<'a> RecordBuilder<'a> {
     async fn recognise(&self, id: &str, reencode: bool, draft: &mut Draft<'_>) -> Result<Bytes, ApiError> {
         let computed = Schema::from(self.header)
             .all()
-            .filter(|field| field.origin() == Origin::Picture && (!reencode || field.id == FILE));
+            .filter(|field| field.origin() == Origin::Content && (!reencode || field.id == FILE));
         let fields = Vec::from_iter(computed.map(|field| field.id));
         let picture = draft.picture.clone();
         let state = self.state.clone();
@@ -164,8 +164,8 @@ impl<'a> RecordBuilder<'a> {
     }
 
     /// Adds what a renamed image passes on, unless the put has a value of its own. The coordinator has checked it.
-    fn carry_over(&self, encoded: &[u8], content_digest: &[u8], draft: &mut Draft<'_>) {
-        let carried = CarryOver::decode(encoded)
+    fn rename_token(&self, encoded: &[u8], content_digest: &[u8], draft: &mut Draft<'_>) {
+        let carried = RenameToken::decode(encoded)
             .ok()
             .filter(|carried| carried.content_digest == content_digest);
         let Some(carried) = carried else { return };
@@ -228,7 +228,7 @@ impl<'a> RecordBuilder<'a> {
                 .encoder
                 .encode(picture.clone(), models, self.flow, self.deadline, thumbnail)
                 .await;
-            match encoded.inspect_err(count_refusal) {
+            match encoded.inspect_err(count_rejection) {
                 // While the encoder is full, only a request's first picture is refused. Later ones wait: otherwise finished
                 // work would be lost, and two requests could make each other fail again and again.
                 Err(e) if e.reason == Reason::Overloaded && position > 0 && backoff.sleep(self.deadline).await => {}

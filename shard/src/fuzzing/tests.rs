@@ -427,7 +427,7 @@ fn messages() -> Vec<Vec<u8>> {
         }
         .encode_to_vec(),
         node::TransferLeaderResponse {
-            refusal: Some(node::transfer_leader_response::Refusal::VoteChanged(changed)),
+            rejection: Some(node::transfer_leader_response::Rejection::VoteChanged(changed)),
         }
         .encode_to_vec(),
         entry(9, Payload::Membership(members)).encode_to_vec(),

@@ -340,38 +340,38 @@ pub(super) fn decode_transfer_request(
 }
 
 pub(super) fn encode_transfer_response(response: &TransferLeaderResponse<TypeConfig>) -> proto::TransferLeaderResponse {
-    use proto::transfer_leader_response::Refusal;
+    use proto::transfer_leader_response::Rejection;
 
-    let refusal = match response {
+    let rejection = match response {
         Ok(()) => None,
         Err(TransferLeaderError::VoteChanged { expected, actual }) => {
-            Some(Refusal::VoteChanged(proto::TransferVoteChanged {
+            Some(Rejection::VoteChanged(proto::TransferVoteChanged {
                 expected: Some(encode_vote(*expected)),
                 actual: Some(encode_vote(*actual)),
             }))
         }
         Err(TransferLeaderError::LogNotFlushed { expected, actual }) => {
-            Some(Refusal::LogNotFlushed(proto::TransferLogNotFlushed {
+            Some(Rejection::LogNotFlushed(proto::TransferLogNotFlushed {
                 expected: expected.map(encode_log_id),
                 actual: actual.map(encode_log_id),
             }))
         }
     };
-    proto::TransferLeaderResponse { refusal }
+    proto::TransferLeaderResponse { rejection }
 }
 
 pub(super) fn decode_transfer_response(
     response: &proto::TransferLeaderResponse,
 ) -> Result<TransferLeaderResponse<TypeConfig>, Malformed> {
-    use proto::transfer_leader_response::Refusal;
+    use proto::transfer_leader_response::Rejection;
 
-    Ok(match response.refusal {
+    Ok(match response.rejection {
         None => Ok(()),
-        Some(Refusal::VoteChanged(details)) => Err(TransferLeaderError::VoteChanged {
+        Some(Rejection::VoteChanged(details)) => Err(TransferLeaderError::VoteChanged {
             expected: decode_required_vote(details.expected)?,
             actual: decode_required_vote(details.actual)?,
         }),
-        Some(Refusal::LogNotFlushed(details)) => Err(TransferLeaderError::LogNotFlushed {
+        Some(Rejection::LogNotFlushed(details)) => Err(TransferLeaderError::LogNotFlushed {
             expected: details.expected.map(decode_log_id),
             actual: details.actual.map(decode_log_id),
         }),

@@ -30,7 +30,7 @@ pub use indexes::cache::RecordCache;
 pub use indexes::config::ImagesConfig;
 pub use read::count::MAX_DELETES;
 pub use read::list::ListOptions;
-pub(crate) use read::neighbours::{Nearest, Scope, best_part};
+pub(crate) use read::neighbors::{Nearest, Scope, best_part};
 pub use read::recall;
 pub(crate) use read::scan::{Scan, Scanned};
 pub(crate) use read::snapshot::{Selecting, Snapshot};

@@ -26,7 +26,7 @@ use omma_common::schema::built_in::THUMBNAIL;
 use omma_index::{Quantization, dot};
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{DeleteRecords, DropRecords, ImageOutcome};
-use omma_proto::v1::PutEffect;
+use omma_proto::v1::WriteEffect;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
@@ -239,7 +239,7 @@ fn a_dropped_collection_leaves_nothing_behind() {
     for replica in [state, follower] {
         let outcome = apply(&replica, 102, put(&[("i1".to_owned(), unit(&mut history.rng))]));
         assert!(
-            outcome.effects.is_empty() && outcome.refusal != 0,
+            outcome.effects.is_empty() && outcome.rejection != 0,
             "a write after the drop is rejected"
         );
     }
@@ -278,7 +278,7 @@ fn searches_find_an_image_once_while_it_is_replaced() {
             next[0] += 1e-3 * (index % 7) as f32;
             omma_common::vector::normalise(&mut next, DIMENSION).unwrap();
             let effects = apply(&state, index, put(&[("target".to_owned(), next.clone())])).effects;
-            assert_eq!(effects, [PutEffect::Replaced as i32]);
+            assert_eq!(effects, [WriteEffect::Updated as i32]);
             assert_eq!(
                 state.search(&next, 1).unwrap()[0].score,
                 dot(&next, &next).min(1.0),

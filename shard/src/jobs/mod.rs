@@ -30,7 +30,7 @@ use omma_common::slot::SlotSet;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{ComputedValue, GroupRequestHeader, JobEntry, JobPart, MatchingUpdate, SetFields};
-use omma_proto::v1::{JobState, PutEffect};
+use omma_proto::v1::{JobState, WriteEffect};
 use prost::Message;
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::Code;
@@ -301,7 +301,7 @@ impl Step<'_> {
         self.part.applied_index = index;
         Ok(outcome
             .effects()
-            .filter(|effect| *effect == PutEffect::Replaced)
+            .filter(|effect| *effect == WriteEffect::Updated)
             .count() as u64)
     }
 }

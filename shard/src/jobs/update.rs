@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
-use omma_proto::internal::v1::{GroupRequestHeader, MatchingUpdate, PutRecord, PutRecords, RecordProblem};
-use omma_proto::v1::PutEffect;
+use omma_proto::internal::v1::{GroupRequestHeader, MatchingUpdate, RecordProblem, UpsertRecord, UpsertRecords};
+use omma_proto::v1::WriteEffect;
 use omma_proto::v1::attribute_value::Kind;
 use prost::Message;
 
@@ -60,12 +60,12 @@ impl Step<'_> {
                 group_id: self.shard.replica.group(),
                 ..self.node.header_of(uid)?
             };
-            let record = |(_, id): &(_, String)| PutRecord {
+            let record = |(_, id): &(_, String)| UpsertRecord {
                 id: id.clone(),
                 update: Some(update.clone()),
-                ..PutRecord::default()
+                ..UpsertRecord::default()
             };
-            let command = PutRecords {
+            let command = UpsertRecords {
                 limits,
                 ..put_of(header, found.iter().map(record).collect())
             };
@@ -98,7 +98,10 @@ impl Step<'_> {
 
     /// Returns how many of the first records are dealt with.
     async fn propose_updates(&mut self, put: Put<'_>) -> Result<usize, ApiError> {
-        let (outcome, index) = self.node.propose_put(self.shard, put, Deadline::after(TIMEOUT)).await?;
+        let (outcome, index) = self
+            .node
+            .propose_upsert(self.shard, put, Deadline::after(TIMEOUT))
+            .await?;
         let skipped = outcome
             .remarks
             .values()
@@ -107,7 +110,7 @@ impl Step<'_> {
         self.part.skipped_count += skipped.count() as u64;
         self.done_count += outcome
             .effects()
-            .filter(|effect| *effect == PutEffect::Replaced)
+            .filter(|effect| *effect == WriteEffect::Updated)
             .count() as u64;
         Ok(outcome.effects.len())
     }

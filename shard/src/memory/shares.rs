@@ -1,6 +1,6 @@
 //! Divides `--memory-limit-mib`, the memory budget of a shard node, among its components.
 
-use omma_encoder::{EncoderConfig, MAX_DECODE_BYTES_PER_PIXEL, max_picture_memory};
+use omma_encoder::{EncoderConfig, MAX_DECODE_BYTES_PER_PIXEL, max_image_memory};
 
 /// The lowest supported memory limit. Below it, the shares would be too small.
 pub(crate) const MIN_MEMORY_MIB: u64 = 512;
@@ -50,8 +50,8 @@ impl MemoryShares {
 
     /// Returns the maximum number of pixels of an accepted image. The decoding share must fit such an image in any format.
     pub(crate) fn pixels(&self) -> u64 {
-        let decodable_pixels = max_picture_memory(self.decode) / MAX_DECODE_BYTES_PER_PIXEL;
-        decodable_pixels.min(EncoderConfig::default().max_picture_pixels)
+        let decodable_pixels = max_image_memory(self.decode) / MAX_DECODE_BYTES_PER_PIXEL;
+        decodable_pixels.min(EncoderConfig::default().max_image_pixels)
     }
 }
 

@@ -4,7 +4,7 @@
 //! existing collection.
 
 use omma_common::ids::check_collection_name;
-use omma_proto::internal::v1::{DeleteAlias, Metadata, MetadataRefusal, SetAlias};
+use omma_proto::internal::v1::{DeleteAlias, Metadata, MetadataRejection, SetAlias};
 use omma_proto::v1::{Alias, Collection};
 
 use super::effect::{CommandResult, Effect, collection_position, live_collection};
@@ -17,9 +17,9 @@ fn alias_position(metadata: &Metadata, name: &str) -> Result<usize, usize> {
 ///
 /// # Errors
 /// `IsAlias` if it is.
-pub(super) fn check_not_alias(metadata: &Metadata, name: &str) -> Result<(), MetadataRefusal> {
+pub(super) fn check_not_alias(metadata: &Metadata, name: &str) -> Result<(), MetadataRejection> {
     if alias_position(metadata, name).is_ok() {
-        return Err(MetadataRefusal::IsAlias);
+        return Err(MetadataRejection::IsAlias);
     }
     Ok(())
 }
@@ -36,10 +36,10 @@ pub(super) fn set(metadata: &mut Metadata, set: SetAlias) -> CommandResult {
         previous_collection,
     } = set;
     if check_collection_name(&name).is_err() {
-        return Err(MetadataRefusal::Invalid);
+        return Err(MetadataRejection::Invalid);
     }
     if collection_position(metadata, &name).is_ok() {
-        return Err(MetadataRefusal::CollectionExists);
+        return Err(MetadataRejection::CollectionExists);
     }
 
     let target = live_collection(metadata, &collection)?.clone();
@@ -53,7 +53,7 @@ pub(super) fn set(metadata: &mut Metadata, set: SetAlias) -> CommandResult {
         Err(position) if previous_collection.is_empty() => {
             metadata.aliases.insert(position, Alias { name, collection });
         }
-        _ => return Err(MetadataRefusal::StaleEpoch),
+        _ => return Err(MetadataRejection::StaleEpoch),
     }
     Ok(Effect::without_job(target, true))
 }
@@ -63,9 +63,9 @@ pub(super) fn set(metadata: &mut Metadata, set: SetAlias) -> CommandResult {
 /// # Errors
 /// Fails if the alias does not exist, or no longer points to the collection that the command expects.
 pub(super) fn delete(metadata: &mut Metadata, delete: &DeleteAlias) -> CommandResult {
-    let position = alias_position(metadata, &delete.name).map_err(|_| MetadataRefusal::AliasNotFound)?;
+    let position = alias_position(metadata, &delete.name).map_err(|_| MetadataRejection::AliasNotFound)?;
     if metadata.aliases[position].collection != delete.collection {
-        return Err(MetadataRefusal::StaleEpoch);
+        return Err(MetadataRejection::StaleEpoch);
     }
 
     metadata.aliases.remove(position);
@@ -81,11 +81,11 @@ mod tests {
     use super::*;
     use crate::metadata::testing;
 
-    fn run(metadata: &mut Metadata, command: Command) -> Result<Collection, MetadataRefusal> {
+    fn run(metadata: &mut Metadata, command: Command) -> Result<Collection, MetadataRejection> {
         let index = metadata.version + 1;
         match testing::apply_at(metadata, index, command).outcome.unwrap() {
             Outcome::Done(collection) => Ok(collection),
-            Outcome::Refusal(refusal) => Err(MetadataRefusal::try_from(refusal).unwrap()),
+            Outcome::Rejection(rejection) => Err(MetadataRejection::try_from(rejection).unwrap()),
         }
     }
 
@@ -126,26 +126,26 @@ mod tests {
         assert_eq!(run(&mut metadata, set("live", "v1", "")).unwrap().uid, 1, "a retry");
         assert_eq!(metadata.version, version);
 
-        for (command, refusal) in [
-            (create("live"), MetadataRefusal::IsAlias),
-            (set("v2", "v1", ""), MetadataRefusal::CollectionExists),
-            (set("other", "v3", ""), MetadataRefusal::CollectionNotFound),
-            (set("other", "live", ""), MetadataRefusal::CollectionNotFound),
-            (set("A b", "v1", ""), MetadataRefusal::Invalid),
-            (set("live", "v2", ""), MetadataRefusal::StaleEpoch),
-            (delete_collection("v1"), MetadataRefusal::HasAlias),
-            (delete_collection("live"), MetadataRefusal::IsAlias),
-            (delete("live", "v2"), MetadataRefusal::StaleEpoch),
-            (delete("other", "v1"), MetadataRefusal::AliasNotFound),
+        for (command, rejection) in [
+            (create("live"), MetadataRejection::IsAlias),
+            (set("v2", "v1", ""), MetadataRejection::CollectionExists),
+            (set("other", "v3", ""), MetadataRejection::CollectionNotFound),
+            (set("other", "live", ""), MetadataRejection::CollectionNotFound),
+            (set("A b", "v1", ""), MetadataRejection::Invalid),
+            (set("live", "v2", ""), MetadataRejection::StaleEpoch),
+            (delete_collection("v1"), MetadataRejection::HasAlias),
+            (delete_collection("live"), MetadataRejection::IsAlias),
+            (delete("live", "v2"), MetadataRejection::StaleEpoch),
+            (delete("other", "v1"), MetadataRejection::AliasNotFound),
         ] {
-            assert_eq!(run(&mut metadata, command.clone()), Err(refusal), "{command:?}");
+            assert_eq!(run(&mut metadata, command.clone()), Err(rejection), "{command:?}");
         }
 
         assert_eq!(run(&mut metadata, set("live", "v2", "v1")).unwrap().uid, 2);
         run(&mut metadata, delete_collection("v1")).unwrap();
         assert_eq!(
             run(&mut metadata, set("live", "v1", "v2")),
-            Err(MetadataRefusal::CollectionDeleting)
+            Err(MetadataRejection::CollectionDeleting)
         );
 
         run(&mut metadata, delete("live", "v2")).unwrap();

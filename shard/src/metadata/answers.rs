@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use omma_common::limits::MAX_REMEMBERED_REQUESTS;
-use omma_proto::internal::v1::{KeptAnswer, Metadata, MetadataRefusal, RequestIdentity};
+use omma_proto::internal::v1::{Metadata, MetadataRejection, RequestIdentity, SavedResponse};
 use prost::Message;
 
 use super::effect::ChangeResult;
@@ -19,34 +19,34 @@ const MIN_CHARGED_BYTES: usize = MAX_TOTAL_BYTES / MAX_REMEMBERED_REQUESTS;
 /// Returns the encoded response to `request`, if it is stored.
 pub(crate) fn find(metadata: &Metadata, request: &RequestIdentity) -> Option<Bytes> {
     metadata
-        .answers
+        .saved_responses
         .iter()
         .find(|stored| stored.request.as_ref() == Some(request))
-        .map(|stored| stored.answer.clone())
+        .map(|stored| stored.response.clone())
 }
 
 /// Stores a response, and evicts older ones if necessary.
 ///
 /// # Errors
 /// `Invalid` if the response names no request or is too large. `StaleEpoch` if the request already has a response.
-pub(super) fn store(metadata: &mut Metadata, response: KeptAnswer) -> ChangeResult {
-    let request = response.request.as_ref().ok_or(MetadataRefusal::Invalid)?;
+pub(super) fn store(metadata: &mut Metadata, response: SavedResponse) -> ChangeResult {
+    let request = response.request.as_ref().ok_or(MetadataRejection::Invalid)?;
     if response.encoded_len() > MAX_RESPONSE_BYTES {
-        return Err(MetadataRefusal::Invalid);
+        return Err(MetadataRejection::Invalid);
     }
     if find(metadata, request).is_some() {
-        return Err(MetadataRefusal::StaleEpoch);
+        return Err(MetadataRejection::StaleEpoch);
     }
 
-    metadata.answers.push(response);
-    evict(&mut metadata.answers);
+    metadata.saved_responses.push(response);
+    evict(&mut metadata.saved_responses);
     Ok(true)
 }
 
 /// Removes the oldest response of the caller that uses the most space, until the rest fit into [`MAX_TOTAL_BYTES`].
-fn evict(responses: &mut Vec<KeptAnswer>) {
-    let caller = |response: &KeptAnswer| response.request.as_ref().map(|request| request.caller);
-    let charged_bytes = |response: &KeptAnswer| response.encoded_len().max(MIN_CHARGED_BYTES);
+fn evict(responses: &mut Vec<SavedResponse>) {
+    let caller = |response: &SavedResponse| response.request.as_ref().map(|request| request.caller);
+    let charged_bytes = |response: &SavedResponse| response.encoded_len().max(MIN_CHARGED_BYTES);
 
     let mut bytes_by_caller: BTreeMap<Option<u64>, usize> = BTreeMap::new();
     for response in responses.iter() {
@@ -77,10 +77,10 @@ mod tests {
         }
     }
 
-    fn response(caller: u64, id: usize, bytes: usize) -> KeptAnswer {
-        KeptAnswer {
+    fn response(caller: u64, id: usize, bytes: usize) -> SavedResponse {
+        SavedResponse {
             request: Some(request(caller, id)),
-            answer: vec![7; bytes].into(),
+            response: vec![7; bytes].into(),
         }
     }
 
@@ -90,13 +90,13 @@ mod tests {
         assert_eq!(store(&mut metadata, response(1, 0, 1)), Ok(true));
         assert_eq!(
             store(&mut metadata, response(1, 0, 2)),
-            Err(MetadataRefusal::StaleEpoch)
+            Err(MetadataRejection::StaleEpoch)
         );
 
         for id in 0..1_010 {
             assert_eq!(store(&mut metadata, response(2, id, 0)), Ok(true));
         }
-        assert_eq!(metadata.answers.len(), MAX_REMEMBERED_REQUESTS);
+        assert_eq!(metadata.saved_responses.len(), MAX_REMEMBERED_REQUESTS);
 
         for id in 0..20 {
             assert_eq!(store(&mut metadata, response(3, id, 100_000)), Ok(true));

@@ -6,7 +6,7 @@
 use omma_common::ids::{FieldId, check_collection_name};
 use omma_common::schema::{self, Schema};
 use omma_proto::internal::v1::{
-    CollectionEntry, MarkCollectionDeleting, Metadata, MetadataRefusal, RemoveCollection, RestoreCollection,
+    CollectionEntry, MarkCollectionDeleting, Metadata, MetadataRejection, RemoveCollection, RestoreCollection,
     SubscriptionEntry, UpdateCollection,
 };
 use omma_proto::v1::{Collection, JobState};
@@ -20,14 +20,14 @@ use super::{aliases, fields, jobs, subscriptions};
 /// # Errors
 /// Fails if the name is invalid or taken, or if the fields are invalid or exceed a limit.
 pub(super) fn create(metadata: &mut Metadata, requested: Option<Collection>) -> CommandResult {
-    let requested = requested.ok_or(MetadataRefusal::Invalid)?;
+    let requested = requested.ok_or(MetadataRejection::Invalid)?;
     if check_collection_name(&requested.name).is_err() || requested.fields.is_empty() {
-        return Err(MetadataRefusal::Invalid);
+        return Err(MetadataRejection::Invalid);
     }
     let position = match collection_position(metadata, &requested.name) {
         Err(position) => position,
-        Ok(position) if metadata.collections[position].deleting => return Err(MetadataRefusal::CollectionDeleting),
-        Ok(_) => return Err(MetadataRefusal::CollectionExists),
+        Ok(position) if metadata.collections[position].deleting => return Err(MetadataRejection::CollectionDeleting),
+        Ok(_) => return Err(MetadataRejection::CollectionExists),
     };
     aliases::check_not_alias(metadata, &requested.name)?;
 
@@ -79,11 +79,11 @@ pub(super) fn restore(metadata: &mut Metadata, restore: RestoreCollection) -> Co
     let saved = restore.collection.unwrap_or_default();
 
     match create(&mut draft, Some(saved.clone())) {
-        Ok(_) | Err(MetadataRefusal::CollectionExists) => {}
-        Err(refusal) => return Err(refusal),
+        Ok(_) | Err(MetadataRejection::CollectionExists) => {}
+        Err(rejection) => return Err(rejection),
     }
     if !schema::differences(live_collection(&mut draft, &saved.name)?, &saved).is_empty() {
-        return Err(MetadataRefusal::CollectionExists);
+        return Err(MetadataRejection::CollectionExists);
     }
     fields::choose_default(live_entry(&mut draft, &saved.name)?, &saved.default_field)?;
 
@@ -99,7 +99,7 @@ pub(super) fn restore(metadata: &mut Metadata, restore: RestoreCollection) -> Co
 }
 
 /// Returns the id that a subscription's field has in `collection`, or 0 if the subscription has no embedding.
-fn subscribed_field_id(collection: &Collection, entry: &SubscriptionEntry) -> Result<FieldId, MetadataRefusal> {
+fn subscribed_field_id(collection: &Collection, entry: &SubscriptionEntry) -> Result<FieldId, MetadataRejection> {
     if entry.embedding.is_empty() {
         return Ok(0);
     }
@@ -107,7 +107,7 @@ fn subscribed_field_id(collection: &Collection, entry: &SubscriptionEntry) -> Re
         .subscription
         .as_ref()
         .and_then(|subscription| Schema::from(collection).named(&subscription.field))
-        .ok_or(MetadataRefusal::FieldNotFound)?;
+        .ok_or(MetadataRejection::FieldNotFound)?;
     Ok(field.id)
 }
 
@@ -126,8 +126,8 @@ pub(super) fn update(metadata: &mut Metadata, update: UpdateCollection) -> Comma
     if let Some(attribute) = update.expiry_attribute {
         collection.expiry_attribute = attribute;
     }
-    if let Some(url) = update.picture_url {
-        collection.picture_url = url;
+    if let Some(url) = update.image_url {
+        collection.image_url = url;
     }
     if let Some(tenant) = update.tenant {
         collection.tenant = tenant;
@@ -149,9 +149,9 @@ pub(super) fn mark_deleting(metadata: &mut Metadata, mark: &MarkCollectionDeleti
     let name = mark.name.as_str();
     aliases::check_not_alias(metadata, name)?;
     if metadata.aliases.iter().any(|alias| alias.collection == name) {
-        return Err(MetadataRefusal::HasAlias);
+        return Err(MetadataRejection::HasAlias);
     }
-    let position = collection_position(metadata, name).map_err(|_| MetadataRefusal::CollectionNotFound)?;
+    let position = collection_position(metadata, name).map_err(|_| MetadataRejection::CollectionNotFound)?;
 
     let entry = &mut metadata.collections[position];
     let changed = !entry.deleting;
@@ -189,7 +189,7 @@ pub(super) fn remove(metadata: &mut Metadata, remove: &RemoveCollection) -> Comm
         .iter()
         .any(|group| group.group_id > remove.last_group_id)
     {
-        return Err(MetadataRefusal::StaleEpoch);
+        return Err(MetadataRejection::StaleEpoch);
     }
 
     let collection = metadata.collections.remove(position).collection.unwrap_or_default();

@@ -1,6 +1,6 @@
 //! The result types of metadata commands, and the lookup of collections by name.
 
-use omma_proto::internal::v1::{CollectionEntry, Metadata, MetadataRefusal};
+use omma_proto::internal::v1::{CollectionEntry, Metadata, MetadataRejection};
 use omma_proto::v1::Collection;
 
 /// The effect of an accepted command.
@@ -24,10 +24,10 @@ impl Effect {
 }
 
 /// The effect of a command, or the reason why it was rejected.
-pub(super) type CommandResult = Result<Effect, MetadataRefusal>;
+pub(super) type CommandResult = Result<Effect, MetadataRejection>;
 
 /// The result of a command that returns no collection: whether the metadata changed, or why the command was rejected.
-pub(super) type ChangeResult = Result<bool, MetadataRefusal>;
+pub(super) type ChangeResult = Result<bool, MetadataRejection>;
 
 /// Searches the collections, which are sorted by name. As in [`slice::binary_search`], `Err` holds the insertion point.
 pub(super) fn collection_position(metadata: &Metadata, name: &str) -> Result<usize, usize> {
@@ -47,11 +47,11 @@ fn collection_name(entry: &CollectionEntry) -> &str {
 pub(super) fn live_entry<'a>(
     metadata: &'a mut Metadata,
     name: &str,
-) -> Result<&'a mut CollectionEntry, MetadataRefusal> {
-    let position = collection_position(metadata, name).map_err(|_| MetadataRefusal::CollectionNotFound)?;
+) -> Result<&'a mut CollectionEntry, MetadataRejection> {
+    let position = collection_position(metadata, name).map_err(|_| MetadataRejection::CollectionNotFound)?;
     let entry = &mut metadata.collections[position];
     if entry.deleting {
-        return Err(MetadataRefusal::CollectionDeleting);
+        return Err(MetadataRejection::CollectionDeleting);
     }
     Ok(entry)
 }
@@ -63,7 +63,7 @@ pub(super) fn live_entry<'a>(
 pub(super) fn live_collection<'a>(
     metadata: &'a mut Metadata,
     name: &str,
-) -> Result<&'a mut Collection, MetadataRefusal> {
+) -> Result<&'a mut Collection, MetadataRejection> {
     let entry = live_entry(metadata, name)?;
-    entry.collection.as_mut().ok_or(MetadataRefusal::CollectionNotFound)
+    entry.collection.as_mut().ok_or(MetadataRejection::CollectionNotFound)
 }

@@ -6,7 +6,7 @@ use omma_common::models::computes;
 use omma_common::schema::built_in::LAST_RESERVED;
 use omma_common::schema::{FieldView, Schema};
 use omma_proto::internal::v1::job_entry::Work;
-use omma_proto::internal::v1::{AddField, CollectionEntry, DropField, JobEntry, Metadata, MetadataRefusal, Origin};
+use omma_proto::internal::v1::{AddField, CollectionEntry, DropField, JobEntry, Metadata, MetadataRejection, Origin};
 use omma_proto::v1::{Collection, Field, FieldState, JobState, Model, Projection};
 
 use super::effect::{CommandResult, Effect, live_entry};
@@ -21,7 +21,7 @@ pub(super) fn insert(
     entry: &mut CollectionEntry,
     models: &[Model],
     mut new: Field,
-) -> Result<FieldId, MetadataRefusal> {
+) -> Result<FieldId, MetadataRejection> {
     new.id = 0;
     new.image_count = None;
     let collection = entry.collection.get_or_insert_default();
@@ -38,7 +38,7 @@ pub(super) fn insert(
             ..new.clone()
         };
         if *existing != identical {
-            return Err(MetadataRefusal::FieldExists);
+            return Err(MetadataRejection::FieldExists);
         }
         return Ok(existing.id);
     }
@@ -49,11 +49,11 @@ pub(super) fn insert(
         .filter(|field| field.has_embeddings())
         .count();
     if collection.fields.len() >= MAX_FIELDS || vector_field_count > MAX_VECTOR_FIELDS {
-        return Err(MetadataRefusal::TooManyFields);
+        return Err(MetadataRejection::TooManyFields);
     }
 
     let highest_id = entry.last_field_id.max(LAST_RESERVED);
-    let id = highest_id.checked_add(1).ok_or(MetadataRefusal::TooManyFields)?;
+    let id = highest_id.checked_add(1).ok_or(MetadataRejection::TooManyFields)?;
     entry.last_field_id = id;
     collection.fields.push(Field { id, ..new });
     Ok(id)
@@ -61,16 +61,16 @@ pub(super) fn insert(
 
 /// Checks the invariants that shard groups rely on. The coordinator has already validated the request, with detailed error
 /// messages, but its metadata may have been stale.
-fn validate(field: FieldView, models: &[Model], collection: &Collection) -> Result<(), MetadataRefusal> {
+fn validate(field: FieldView, models: &[Model], collection: &Collection) -> Result<(), MetadataRejection> {
     if !field.settings().input.is_empty() && field.input().is_none() {
-        return Err(MetadataRefusal::FieldNotFound);
+        return Err(MetadataRejection::FieldNotFound);
     }
 
     let needs_model = field.has_model() || (field.is_text() && field.is_computed());
     let matches_field =
         |model: &Model| model.name == field.model && field.vector_space.iter().all(|space| computes(model, space));
     if needs_model && !models.iter().any(matches_field) {
-        return Err(MetadataRefusal::ModelNotFound);
+        return Err(MetadataRejection::ModelNotFound);
     }
 
     let is_valid = check_collection_name(&field.name).is_ok()
@@ -82,7 +82,7 @@ fn validate(field: FieldView, models: &[Model], collection: &Collection) -> Resu
             .as_ref()
             .is_none_or(|projection| is_valid_projection(field, projection));
     if !is_valid {
-        return Err(MetadataRefusal::Invalid);
+        return Err(MetadataRejection::Invalid);
     }
     Ok(())
 }
@@ -120,7 +120,7 @@ fn has_base_vector_input(field: FieldView) -> bool {
 /// Whether the field can be computed after a write, from a stored embedding or thumbnail.
 fn can_run_in_background(field: FieldView, collection: &Collection) -> bool {
     field.describes_its_input()
-        || (field.origin() == Origin::Picture && !collection.without_thumbnails && !field.is_text())
+        || (field.origin() == Origin::Content && !collection.without_thumbnails && !field.is_text())
 }
 
 /// Whether the size of a projection matches its field. The weights themselves must not be in the metadata.
@@ -149,12 +149,12 @@ fn collection_projections(collection: &Collection) -> impl Iterator<Item = &Proj
 ///
 /// # Errors
 /// `TooManyProjections` if their total size exceeds [`MAX_PROJECTION_BYTES_OF_COLLECTION`].
-pub(super) fn check_projections(collection: &Collection) -> Result<(), MetadataRefusal> {
+pub(super) fn check_projections(collection: &Collection) -> Result<(), MetadataRejection> {
     let total_bytes: u64 = collection_projections(collection)
         .map(|projection| projection.size_bytes)
         .sum();
     if total_bytes > MAX_PROJECTION_BYTES_OF_COLLECTION {
-        return Err(MetadataRefusal::TooManyProjections);
+        return Err(MetadataRejection::TooManyProjections);
     }
     Ok(())
 }
@@ -164,7 +164,7 @@ pub(super) fn check_projections(collection: &Collection) -> Result<(), MetadataR
 /// # Errors
 /// Fails if the collection does not exist or is being deleted, or if [`insert`] or [`check_projections`] fails.
 pub(super) fn add(metadata: &mut Metadata, add: AddField) -> CommandResult {
-    let mut field = add.field.ok_or(MetadataRefusal::Invalid)?;
+    let mut field = add.field.ok_or(MetadataRejection::Invalid)?;
     field.id = 0;
     // Work on a copy, because a rejected command must change nothing.
     let mut entry = live_entry(metadata, &add.collection)?.clone();
@@ -206,7 +206,7 @@ pub(super) fn drop(metadata: &mut Metadata, drop: &DropField) -> CommandResult {
         .clone()
         .unwrap_or_default();
     let schema = Schema::from(&before);
-    let field = schema.named(&drop.field).ok_or(MetadataRefusal::FieldNotFound)?;
+    let field = schema.named(&drop.field).ok_or(MetadataRejection::FieldNotFound)?;
 
     let has_subscription = subscriptions::of_collection(metadata, before.uid)
         .iter()
@@ -216,7 +216,7 @@ pub(super) fn drop(metadata: &mut Metadata, drop: &DropField) -> CommandResult {
         .filter_map(FieldView::computed_from)
         .any(|input| input.id == field.id);
     if has_subscription || has_dependent_field {
-        return Err(MetadataRefusal::FieldNeeded);
+        return Err(MetadataRejection::FieldNeeded);
     }
 
     let mut collection = before.clone();
@@ -226,7 +226,7 @@ pub(super) fn drop(metadata: &mut Metadata, drop: &DropField) -> CommandResult {
         let next_default = field
             .computed_from()
             .or(schema.added().rfind(can_be_default))
-            .ok_or(MetadataRefusal::FieldInUse)?;
+            .ok_or(MetadataRejection::FieldInUse)?;
         set_default(&mut collection, &next_default.name)?;
     }
     if before.embedding_field == field.name {
@@ -247,11 +247,11 @@ pub(super) fn drop(metadata: &mut Metadata, drop: &DropField) -> CommandResult {
     Ok(Effect::without_job(collection, true))
 }
 
-fn set_default(collection: &mut Collection, name: &str) -> Result<(), MetadataRefusal> {
+fn set_default(collection: &mut Collection, name: &str) -> Result<(), MetadataRejection> {
     let field = Schema::from(&*collection)
         .named(name)
         .filter(|field| field.is_vector())
-        .ok_or(MetadataRefusal::FieldNotFound)?;
+        .ok_or(MetadataRejection::FieldNotFound)?;
     let vector_space = field.vector_space.clone();
     collection.default_field = field.name.clone();
     collection.vector_space = vector_space;
@@ -262,7 +262,7 @@ fn set_default(collection: &mut Collection, name: &str) -> Result<(), MetadataRe
 ///
 /// # Errors
 /// `FieldNotFound` if the collection has no vector field with this name.
-pub(super) fn choose_default(entry: &mut CollectionEntry, name: &str) -> Result<(), MetadataRefusal> {
+pub(super) fn choose_default(entry: &mut CollectionEntry, name: &str) -> Result<(), MetadataRejection> {
     set_default(entry.collection.get_or_insert_default(), name)?;
     entry.default_chosen_at = entry.last_field_id;
     Ok(())

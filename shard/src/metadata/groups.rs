@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use omma_common::ids::GroupId;
 use omma_common::slot::{SLOTS, SlotSet};
 use omma_proto::internal::v1::{
-    AddGroup, BeginSlotMove, Group, Metadata, MetadataRefusal, RetireGroup, SetGroups, SlotMove, SwitchSlots,
+    AddGroup, BeginSlotMove, Group, Metadata, MetadataRejection, RetireGroup, SetGroups, SlotMove, SwitchSlots,
 };
 
 use super::effect::ChangeResult;
@@ -24,17 +24,17 @@ const MAX_RETIRED_IDS: usize = 10_000;
 /// `Invalid` unless the number is between 1 and the number of slots.
 pub(super) fn set_target_count(metadata: &mut Metadata, set: &SetGroups) -> ChangeResult {
     if set.groups == 0 || set.groups > u32::from(SLOTS) {
-        return Err(MetadataRefusal::Invalid);
+        return Err(MetadataRejection::Invalid);
     }
 
-    let changed = metadata.wanted_groups != set.groups;
-    metadata.wanted_groups = set.groups;
+    let changed = metadata.target_groups != set.groups;
+    metadata.target_groups = set.groups;
     Ok(changed)
 }
 
 /// Returns the number of groups that the cluster should have. Until a target is set, this is the current number.
 pub(crate) fn target_group_count(metadata: &Metadata) -> usize {
-    match metadata.wanted_groups {
+    match metadata.target_groups {
         0 => metadata.groups.len(),
         count => count as usize,
     }
@@ -52,9 +52,9 @@ pub(crate) fn has_slot_move(metadata: &Metadata, group_id: GroupId) -> bool {
 ///
 /// # Errors
 /// `StaleEpoch` if `epoch` is not the map's current epoch.
-pub(super) fn check_epoch(metadata: &Metadata, epoch: u64) -> Result<(), MetadataRefusal> {
+pub(super) fn check_epoch(metadata: &Metadata, epoch: u64) -> Result<(), MetadataRejection> {
     if metadata.epoch != epoch {
-        return Err(MetadataRefusal::StaleEpoch);
+        return Err(MetadataRejection::StaleEpoch);
     }
     Ok(())
 }
@@ -77,7 +77,7 @@ pub(super) fn add(metadata: &mut Metadata, add: AddGroup) -> ChangeResult {
     let has_valid_count =
         distinct_nodes.len() == replication_factor(metadata) && distinct_nodes.len() == add.replicas.len();
     if !has_valid_count || !distinct_nodes.iter().all(is_known) {
-        return Err(MetadataRefusal::Invalid);
+        return Err(MetadataRejection::Invalid);
     }
 
     let group_id = highest_group_id(metadata) + 1;
@@ -95,12 +95,12 @@ pub(super) fn add(metadata: &mut Metadata, add: AddGroup) -> ChangeResult {
 ///
 /// # Errors
 /// `Invalid` if there is no such group.
-pub(super) fn group_mut(metadata: &mut Metadata, id: GroupId) -> Result<&mut Group, MetadataRefusal> {
+pub(super) fn group_mut(metadata: &mut Metadata, id: GroupId) -> Result<&mut Group, MetadataRejection> {
     metadata
         .groups
         .iter_mut()
         .find(|group| group.group_id == id)
-        .ok_or(MetadataRefusal::Invalid)
+        .ok_or(MetadataRejection::Invalid)
 }
 
 /// Begins a slot move. The source group owns the slots until [`switch_slots`].
@@ -124,7 +124,7 @@ pub(super) fn begin_slot_move(metadata: &mut Metadata, begin: BeginSlotMove) -> 
     let source_slots = slot_set(&group_mut(metadata, from_group_id)?.slots);
     let is_busy = has_slot_move(metadata, from_group_id) || has_slot_move(metadata, to_group_id);
     if from_group_id == to_group_id || is_busy || moved_slots.is_empty() || !moved_slots.is_subset(&source_slots) {
-        return Err(MetadataRefusal::Invalid);
+        return Err(MetadataRejection::Invalid);
     }
 
     metadata.last_move_id += 1;
@@ -149,7 +149,7 @@ pub(super) fn switch_slots(metadata: &mut Metadata, switch: &SwitchSlots) -> Cha
         .slot_moves
         .iter_mut()
         .find(|slot_move| slot_move.move_id == switch.move_id)
-        .ok_or(MetadataRefusal::Invalid)?;
+        .ok_or(MetadataRejection::Invalid)?;
     if slot_move.switched {
         return Ok(false);
     }
@@ -183,7 +183,7 @@ pub(super) fn end_slot_move(metadata: &mut Metadata, move_id: u64) -> ChangeResu
         .slot_moves
         .iter()
         .position(|slot_move| slot_move.move_id == move_id && slot_move.switched)
-        .ok_or(MetadataRefusal::Invalid)?;
+        .ok_or(MetadataRejection::Invalid)?;
 
     metadata.slot_moves.remove(position);
     metadata.epoch += 1;
@@ -200,10 +200,10 @@ pub(super) fn retire(metadata: &mut Metadata, retire: &RetireGroup) -> ChangeRes
         .groups
         .iter()
         .position(|group| group.group_id == retire.group_id)
-        .ok_or(MetadataRefusal::Invalid)?;
+        .ok_or(MetadataRejection::Invalid)?;
     let is_empty = metadata.groups[position].slots.is_empty() && !has_slot_move(metadata, retire.group_id);
     if !is_empty || metadata.groups.len() == 1 {
-        return Err(MetadataRefusal::Invalid);
+        return Err(MetadataRejection::Invalid);
     }
 
     metadata.last_group_id = highest_group_id(metadata);
@@ -271,14 +271,14 @@ mod tests {
 
     #[test]
     fn a_group_can_be_retired_after_all_its_slots_have_moved() {
-        const INVALID: ChangeResult = Err(MetadataRefusal::Invalid);
+        const INVALID: ChangeResult = Err(MetadataRejection::Invalid);
 
         let mut metadata = cluster();
         assert_eq!(add_group(&mut metadata, &[1, 2], 5), INVALID);
         assert_eq!(add_group(&mut metadata, &[1, 2, 9], 5), INVALID);
         assert_eq!(
             add_group(&mut metadata, &[1, 2, 3], 4),
-            Err(MetadataRefusal::StaleEpoch)
+            Err(MetadataRejection::StaleEpoch)
         );
         assert_eq!(add_group(&mut metadata, &[3, 1, 2], 5), Ok(true));
 

@@ -10,8 +10,8 @@ use omma_common::ids::FieldId;
 use omma_common::slot::{SLOTS, SlotSet};
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{
-    CompleteDuplicates, DuplicatesStage, FailJob, JobEntry, JobPart, Metadata, MetadataRefusal, ReportJob, SetJobState,
-    SlotRange, StartDeletion, StartDuplicates, StartUpdate,
+    CompleteDuplicates, DuplicatesStage, FailJob, JobEntry, JobPart, Metadata, MetadataRejection, ReportJob,
+    SetJobState, SlotRange, StartDeletion, StartDuplicates, StartUpdate,
 };
 use omma_proto::v1::{Collection, JobState};
 use prost::Message;
@@ -47,22 +47,22 @@ fn finds_duplicates(job: &JobEntry) -> bool {
     matches!(job.work, Some(Work::FindDuplicates(_)))
 }
 
-fn live_collection(metadata: &Metadata, uid: u64) -> Result<&Collection, MetadataRefusal> {
+fn live_collection(metadata: &Metadata, uid: u64) -> Result<&Collection, MetadataRejection> {
     metadata
         .collections
         .iter()
         .filter(|entry| !entry.deleting)
         .flat_map(|entry| &entry.collection)
         .find(|collection| collection.uid == uid)
-        .ok_or(MetadataRefusal::CollectionNotFound)
+        .ok_or(MetadataRejection::CollectionNotFound)
 }
 
-fn job_mut(metadata: &mut Metadata, id: u64) -> Result<&mut JobEntry, MetadataRefusal> {
+fn job_mut(metadata: &mut Metadata, id: u64) -> Result<&mut JobEntry, MetadataRejection> {
     metadata
         .jobs
         .iter_mut()
         .find(|job| job.id == id)
-        .ok_or(MetadataRefusal::JobNotFound)
+        .ok_or(MetadataRejection::JobNotFound)
 }
 
 /// Queues a job that deletes the images matching a filter.
@@ -74,7 +74,7 @@ pub(super) fn start_deletion(metadata: &mut Metadata, start: StartDeletion) -> C
     let filter = start
         .filter
         .filter(|filter| filter.condition.is_some())
-        .ok_or(MetadataRefusal::Invalid)?;
+        .ok_or(MetadataRejection::Invalid)?;
     let work = Work::DeleteMatching(filter.encode_to_vec().into());
     start_by_filter(metadata, start.collection_uid, work, start.time)
 }
@@ -219,7 +219,7 @@ pub(super) fn set_state(metadata: &mut Metadata, set: &SetJobState) -> ChangeRes
     let job = job_mut(metadata, set.job_id)?;
     match (job.state(), set.state()) {
         (JobState::Cancelled, JobState::Cancelled) | (JobState::Failed, JobState::Paused) => return Ok(false),
-        (JobState::Done | JobState::Cancelled, _) => return Err(MetadataRefusal::JobEnded),
+        (JobState::Done | JobState::Cancelled, _) => return Err(MetadataRejection::JobEnded),
         (_, JobState::Cancelled) => end_all(metadata, |job| job.id == set.job_id, JobState::Cancelled, set.time),
         (_, JobState::Paused) => {
             job.set_state(JobState::Paused);
@@ -233,7 +233,7 @@ pub(super) fn set_state(metadata: &mut Metadata, set: &SetJobState) -> ChangeRes
             queue::advance(metadata);
             update_state_from_parts(metadata, set.job_id, set.time);
         }
-        _ => return Err(MetadataRefusal::Invalid),
+        _ => return Err(MetadataRejection::Invalid),
     }
     Ok(true)
 }
@@ -281,7 +281,7 @@ pub(super) fn report(metadata: &mut Metadata, report: ReportJob) -> ChangeResult
         return if may_step(job) {
             Ok(false)
         } else {
-            Err(MetadataRefusal::JobEnded)
+            Err(MetadataRejection::JobEnded)
         };
     };
 

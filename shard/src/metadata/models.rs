@@ -2,7 +2,7 @@
 
 use omma_common::ids::check_collection_name;
 use omma_common::limits::{MAX_DIMENSION, MAX_MODELS};
-use omma_proto::internal::v1::{Metadata, MetadataRefusal};
+use omma_proto::internal::v1::{Metadata, MetadataRejection};
 use omma_proto::v1::{Model, VectorSpace};
 
 use super::effect::ChangeResult;
@@ -14,7 +14,7 @@ use super::effect::ChangeResult;
 /// cluster has [`MAX_MODELS`] models.
 pub(super) fn put(metadata: &mut Metadata, model: Model) -> ChangeResult {
     if check_collection_name(&model.name).is_err() || !model.vector_space.as_ref().is_some_and(is_valid_space) {
-        return Err(MetadataRefusal::Invalid);
+        return Err(MetadataRejection::Invalid);
     }
 
     for existing in &metadata.models {
@@ -24,11 +24,11 @@ pub(super) fn put(metadata: &mut Metadata, model: Model) -> ChangeResult {
             return Ok(false);
         }
         if same_name || same_space {
-            return Err(MetadataRefusal::ModelExists);
+            return Err(MetadataRejection::ModelExists);
         }
     }
     if metadata.models.len() >= MAX_MODELS {
-        return Err(MetadataRefusal::TooManyModels);
+        return Err(MetadataRejection::TooManyModels);
     }
 
     let position = metadata.models.partition_point(|existing| existing.name < model.name);
@@ -45,7 +45,7 @@ pub(super) fn delete(metadata: &mut Metadata, name: &str) -> ChangeResult {
         .models
         .iter()
         .position(|model| model.name == name)
-        .ok_or(MetadataRefusal::ModelNotFound)?;
+        .ok_or(MetadataRejection::ModelNotFound)?;
 
     let is_default = metadata.models[position].vector_space == metadata.encoder_space;
     let is_used = metadata
@@ -55,7 +55,7 @@ pub(super) fn delete(metadata: &mut Metadata, name: &str) -> ChangeResult {
         .flat_map(|collection| &collection.fields)
         .any(|field| field.model == name);
     if is_default || is_used {
-        return Err(MetadataRefusal::ModelInUse);
+        return Err(MetadataRejection::ModelInUse);
     }
 
     metadata.models.remove(position);

@@ -2,7 +2,7 @@
 //!
 //! Each command carries the epoch of the map that it was planned for, so delayed and duplicated commands have no effect.
 
-use omma_proto::internal::v1::{BeginMove, EndMove, Metadata, MetadataRefusal, PreferLeader};
+use omma_proto::internal::v1::{BeginMove, EndMove, Metadata, MetadataRejection, PreferLeader};
 
 use super::effect::ChangeResult;
 use super::groups::{check_epoch, group_mut};
@@ -13,7 +13,7 @@ use super::groups::{check_epoch, group_mut};
 /// `StaleEpoch` if the map has changed. `Invalid` if the group is unknown or already has a move, if the source has no
 /// replica, or if the target is unknown or already has one.
 pub(super) fn begin(metadata: &mut Metadata, begin: BeginMove) -> ChangeResult {
-    let replica_move = begin.r#move.ok_or(MetadataRefusal::Invalid)?;
+    let replica_move = begin.r#move.ok_or(MetadataRejection::Invalid)?;
     check_epoch(metadata, begin.epoch)?;
 
     let target_exists = metadata
@@ -25,7 +25,7 @@ pub(super) fn begin(metadata: &mut Metadata, begin: BeginMove) -> ChangeResult {
         && group.replicas.contains(&replica_move.from_node_id)
         && !group.replicas.contains(&replica_move.to_node_id);
     if !is_valid || group.r#move.is_some() {
-        return Err(MetadataRefusal::Invalid);
+        return Err(MetadataRejection::Invalid);
     }
 
     group.r#move = Some(replica_move);
@@ -43,7 +43,7 @@ pub(super) fn end(metadata: &mut Metadata, end: &EndMove) -> ChangeResult {
     let ended = group
         .r#move
         .take_if(|replica_move| replica_move.to_node_id == end.to_node_id)
-        .ok_or(MetadataRefusal::Invalid)?;
+        .ok_or(MetadataRejection::Invalid)?;
 
     if end.done {
         group.finished_moves += 1;
@@ -68,7 +68,7 @@ pub(super) fn prefer_leader(metadata: &mut Metadata, prefer: &PreferLeader) -> C
         .replicas
         .iter()
         .position(|replica| *replica == prefer.node_id)
-        .ok_or(MetadataRefusal::Invalid)?;
+        .ok_or(MetadataRejection::Invalid)?;
 
     group.replicas.swap(0, position);
     metadata.epoch += 1;
@@ -152,11 +152,11 @@ mod tests {
     #[test]
     fn stale_and_invalid_commands_are_rejected() {
         let mut metadata = cluster();
-        assert_eq!(begin_move(&mut metadata, 1, 4, 4), Err(MetadataRefusal::StaleEpoch));
+        assert_eq!(begin_move(&mut metadata, 1, 4, 4), Err(MetadataRejection::StaleEpoch));
         for (from, to) in [(1, 2), (4, 4), (1, 9)] {
             assert_eq!(
                 begin_move(&mut metadata, from, to, 5),
-                Err(MetadataRefusal::Invalid),
+                Err(MetadataRejection::Invalid),
                 "{from} {to}"
             );
         }
@@ -164,15 +164,15 @@ mod tests {
         begin_move(&mut metadata, 1, 4, 5).unwrap();
         assert_eq!(
             begin_move(&mut metadata, 1, 4, 5),
-            Err(MetadataRefusal::StaleEpoch),
+            Err(MetadataRejection::StaleEpoch),
             "twice"
         );
         assert_eq!(
             begin_move(&mut metadata, 2, 4, 6),
-            Err(MetadataRefusal::Invalid),
+            Err(MetadataRejection::Invalid),
             "one at a time"
         );
-        assert_eq!(end_move(&mut metadata, 3, true, 6), Err(MetadataRefusal::Invalid));
+        assert_eq!(end_move(&mut metadata, 3, true, 6), Err(MetadataRejection::Invalid));
 
         let prefer = |metadata: &mut Metadata, node_id, epoch| {
             prefer_leader(
@@ -184,7 +184,7 @@ mod tests {
                 },
             )
         };
-        assert_eq!(prefer(&mut metadata, 4, 6), Err(MetadataRefusal::Invalid));
+        assert_eq!(prefer(&mut metadata, 4, 6), Err(MetadataRejection::Invalid));
         assert_eq!(prefer(&mut metadata, 3, 6), Ok(true));
         assert_eq!(metadata.groups[0].replicas, [3, 2, 1]);
     }

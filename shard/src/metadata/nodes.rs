@@ -3,7 +3,7 @@
 //! A node normally goes from active to draining to drained, and is then removed. It becomes replaced when a node with a
 //! different id announces its address.
 
-use omma_proto::internal::v1::{Group, Metadata, MetadataRefusal, Node, PutNode, SetNodeState};
+use omma_proto::internal::v1::{Group, Metadata, MetadataRejection, Node, PutNode, SetNodeState};
 use omma_proto::v1::NodeState;
 
 use super::effect::ChangeResult;
@@ -39,12 +39,12 @@ fn node_position(metadata: &Metadata, node_id: u64) -> Result<usize, usize> {
 /// # Errors
 /// `NodeRemoved` if the node was removed or replaced. `Invalid` if it has no id or no address.
 pub(super) fn put(metadata: &mut Metadata, put: PutNode) -> ChangeResult {
-    let mut node = put.node.ok_or(MetadataRefusal::Invalid)?;
+    let mut node = put.node.ok_or(MetadataRejection::Invalid)?;
     if node.node_id == 0 || node.address.is_empty() {
-        return Err(MetadataRefusal::Invalid);
+        return Err(MetadataRejection::Invalid);
     }
     if metadata.removed_node_ids.contains(&node.node_id) {
-        return Err(MetadataRefusal::NodeRemoved);
+        return Err(MetadataRejection::NodeRemoved);
     }
 
     let node_id = node.node_id;
@@ -53,7 +53,7 @@ pub(super) fn put(metadata: &mut Metadata, put: PutNode) -> ChangeResult {
         Ok(position) => {
             let existing = &mut metadata.nodes[position];
             if existing.state() == NodeState::Replaced {
-                return Err(MetadataRefusal::NodeRemoved);
+                return Err(MetadataRejection::NodeRemoved);
             }
             // A node announces itself again after every restart.
             if existing.address == node.address && existing.zone == node.zone {
@@ -83,10 +83,10 @@ pub(super) fn put(metadata: &mut Metadata, put: PutNode) -> ChangeResult {
 /// `TooFewNodes` if draining would leave fewer active nodes than the replication factor. `NodeInUse` if a node that is not
 /// draining or still has replicas would become drained. `NodeNotFound` if the node is unknown or replaced.
 pub(super) fn set_state(metadata: &mut Metadata, set: &SetNodeState) -> ChangeResult {
-    let position = node_position(metadata, set.node_id).map_err(|_| MetadataRefusal::NodeNotFound)?;
+    let position = node_position(metadata, set.node_id).map_err(|_| MetadataRejection::NodeNotFound)?;
 
     match (metadata.nodes[position].state(), set.state()) {
-        (NodeState::Replaced, _) => return Err(MetadataRefusal::NodeNotFound),
+        (NodeState::Replaced, _) => return Err(MetadataRejection::NodeNotFound),
         (current, requested) if current == requested => return Ok(false),
         (_, NodeState::Active) => {}
         // A drained node stays drained.
@@ -98,12 +98,12 @@ pub(super) fn set_state(metadata: &mut Metadata, set: &SetNodeState) -> ChangeRe
                 .filter(|node| node.node_id != set.node_id && is_active(node))
                 .count();
             if other_active_nodes < replication_factor(metadata) {
-                return Err(MetadataRefusal::TooFewNodes);
+                return Err(MetadataRejection::TooFewNodes);
             }
         }
         (NodeState::Draining, NodeState::Drained) if !holds_replicas(metadata, set.node_id) => {}
-        (_, NodeState::Drained) => return Err(MetadataRefusal::NodeInUse),
-        _ => return Err(MetadataRefusal::Invalid),
+        (_, NodeState::Drained) => return Err(MetadataRejection::NodeInUse),
+        _ => return Err(MetadataRejection::Invalid),
     }
 
     metadata.nodes[position].state = set.state;
@@ -130,14 +130,14 @@ pub(super) fn remove(metadata: &mut Metadata, node_id: u64) -> ChangeResult {
         if metadata.removed_node_ids.contains(&node_id) {
             return Ok(false);
         }
-        return Err(MetadataRefusal::NodeNotFound);
+        return Err(MetadataRejection::NodeNotFound);
     };
     let has_left = matches!(
         metadata.nodes[position].state(),
         NodeState::Drained | NodeState::Replaced
     );
     if !has_left || holds_replicas(metadata, node_id) {
-        return Err(MetadataRefusal::NodeInUse);
+        return Err(MetadataRejection::NodeInUse);
     }
 
     metadata.nodes.remove(position);
@@ -189,13 +189,13 @@ mod tests {
         let mut metadata = cluster(4, &[1, 2, 3]);
         assert_eq!(
             set(&mut metadata, 9, NodeState::Draining),
-            Err(MetadataRefusal::NodeNotFound)
+            Err(MetadataRejection::NodeNotFound)
         );
         assert_eq!(set(&mut metadata, 3, NodeState::Draining), Ok(true));
         assert_eq!(set(&mut metadata, 3, NodeState::Draining), Ok(false));
         assert_eq!(
             set(&mut metadata, 2, NodeState::Draining),
-            Err(MetadataRefusal::TooFewNodes)
+            Err(MetadataRejection::TooFewNodes)
         );
         assert_eq!(set(&mut metadata, 3, NodeState::Active), Ok(true));
         assert_eq!(set(&mut metadata, 2, NodeState::Draining), Ok(true));
@@ -208,27 +208,31 @@ mod tests {
         set(&mut metadata, 3, NodeState::Draining).unwrap();
         assert_eq!(
             set(&mut metadata, 3, NodeState::Drained),
-            Err(MetadataRefusal::NodeInUse)
+            Err(MetadataRejection::NodeInUse)
         );
-        assert_eq!(remove(&mut metadata, 3), Err(MetadataRefusal::NodeInUse));
+        assert_eq!(remove(&mut metadata, 3), Err(MetadataRejection::NodeInUse));
 
         metadata.groups[0].replicas = vec![1, 2, 4];
         assert_eq!(
             remove(&mut metadata, 3),
-            Err(MetadataRefusal::NodeInUse),
+            Err(MetadataRejection::NodeInUse),
             "not drained yet"
         );
         assert_eq!(set(&mut metadata, 3, NodeState::Drained), Ok(true));
         assert_eq!(
             set(&mut metadata, 4, NodeState::Drained),
-            Err(MetadataRefusal::NodeInUse)
+            Err(MetadataRejection::NodeInUse)
         );
 
         assert_eq!(remove(&mut metadata, 3), Ok(true));
         assert_eq!(remove(&mut metadata, 3), Ok(false));
-        assert_eq!(remove(&mut metadata, 9), Err(MetadataRefusal::NodeNotFound));
+        assert_eq!(remove(&mut metadata, 9), Err(MetadataRejection::NodeNotFound));
         let rejoined = announce(&mut metadata, node(3));
-        assert_eq!(rejoined, Err(MetadataRefusal::NodeRemoved), "an id is never used again");
+        assert_eq!(
+            rejoined,
+            Err(MetadataRejection::NodeRemoved),
+            "an id is never used again"
+        );
     }
 
     fn announce(metadata: &mut Metadata, node: Node) -> ChangeResult {
@@ -248,10 +252,10 @@ mod tests {
         assert_eq!(metadata.nodes[1].state(), NodeState::Replaced);
         assert_eq!(metadata.nodes[3].state(), NodeState::Active);
 
-        assert_eq!(announce(&mut metadata, node(2)), Err(MetadataRefusal::NodeRemoved));
+        assert_eq!(announce(&mut metadata, node(2)), Err(MetadataRejection::NodeRemoved));
         assert_eq!(
             set(&mut metadata, 2, NodeState::Active),
-            Err(MetadataRefusal::NodeNotFound)
+            Err(MetadataRejection::NodeNotFound)
         );
     }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use omma_common::limits::MAX_REMEMBERED_REQUESTS;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{
-    Metadata, MetadataCommand, MetadataRefusal, RememberedRequest, RequestIdentity, RestoreCollection,
+    Metadata, MetadataCommand, MetadataRejection, RememberedRequest, RequestIdentity, RestoreCollection,
     SubscriptionEntry,
 };
 
@@ -24,7 +24,7 @@ fn identity(remembered: &RememberedRequest) -> Option<&RequestIdentity> {
 pub(super) fn find_original(
     metadata: &Metadata,
     command: &MetadataCommand,
-) -> Result<Option<RememberedRequest>, MetadataRefusal> {
+) -> Result<Option<RememberedRequest>, MetadataRejection> {
     let Some(request) = &command.request else {
         return Ok(None);
     };
@@ -38,7 +38,7 @@ pub(super) fn find_original(
     match original {
         None => Ok(None),
         Some(original) if identity(original) == Some(request) => Ok(Some(original.clone())),
-        Some(_) => Err(MetadataRefusal::RequestIdReused),
+        Some(_) => Err(MetadataRejection::RequestIdReused),
     }
 }
 
@@ -140,7 +140,7 @@ mod tests {
             run(&mut metadata, 1, "a", pause(true)).first_command.unwrap().command,
             Some(pause(true))
         );
-        let reused = Outcome::Refusal(MetadataRefusal::RequestIdReused.into());
+        let reused = Outcome::Rejection(MetadataRejection::RequestIdReused.into());
         assert_eq!(run(&mut metadata, 1, "b", pause(true)).outcome, Some(reused));
         assert_eq!(metadata, before);
 
@@ -198,7 +198,7 @@ mod tests {
             keep_gps: true,
             target_recall: Some(0.9),
             text_attributes: vec![padded_name("t", number, max_text_attribute_bytes); max_text_attributes],
-            picture_url: padded_name("u", number, MAX_PICTURE_URL_BYTES),
+            image_url: padded_name("u", number, MAX_IMAGE_URL_BYTES),
             expiry_attribute: padded_name("e", number, MAX_ATTRIBUTE_NAME_BYTES),
             ..testing::collection_of(name, (0..MAX_FIELDS).map(field).collect())
         }

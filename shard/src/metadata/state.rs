@@ -2,7 +2,7 @@
 
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
-use omma_proto::internal::v1::{FormCluster, Metadata, MetadataCommand, MetadataOutcome, MetadataRefusal};
+use omma_proto::internal::v1::{FormCluster, Metadata, MetadataCommand, MetadataOutcome, MetadataRejection};
 use omma_proto::v1::{Collection, Model};
 
 use super::effect::{ChangeResult, CommandResult, Effect};
@@ -26,7 +26,7 @@ pub(super) fn apply(metadata: &mut Metadata, index: u64, command: MetadataComman
             })
         }
         Ok(None) => execute_and_remember(metadata, command),
-        Err(refusal) => Err(refusal),
+        Err(rejection) => Err(rejection),
     };
 
     let (outcome, job_id) = match result {
@@ -36,7 +36,7 @@ pub(super) fn apply(metadata: &mut Metadata, index: u64, command: MetadataComman
             }
             (Outcome::Done(effect.collection), effect.job_id)
         }
-        Err(refusal) => (Outcome::Refusal(refusal as i32), 0),
+        Err(rejection) => (Outcome::Rejection(rejection as i32), 0),
     };
     MetadataOutcome {
         outcome: Some(outcome),
@@ -57,7 +57,7 @@ fn execute_and_remember(metadata: &mut Metadata, command: MetadataCommand) -> Co
 fn execute(metadata: &mut Metadata, command: Option<Command>) -> CommandResult {
     match command {
         Some(Command::FormCluster(form)) => without_collection(form_cluster(metadata, form)),
-        Some(_) if metadata.cluster_id.is_empty() => Err(MetadataRefusal::NoCluster),
+        Some(_) if metadata.cluster_id.is_empty() => Err(MetadataRejection::NoCluster),
         Some(Command::PutNode(put)) => without_collection(nodes::put(metadata, put)),
         Some(Command::CreateCollection(create)) => collections::create(metadata, create.collection),
         Some(Command::RestoreCollection(restore)) => collections::restore(metadata, restore),
@@ -85,7 +85,7 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> CommandResult {
         Some(Command::SetAlias(set)) => aliases::set(metadata, set),
         Some(Command::DeleteAlias(delete)) => aliases::delete(metadata, &delete),
         Some(Command::UpdateCollection(update)) => collections::update(metadata, update),
-        Some(Command::KeepAnswer(response)) => without_collection(answers::store(metadata, response)),
+        Some(Command::SaveResponse(response)) => without_collection(answers::store(metadata, response)),
         Some(Command::RememberRequest(_)) => without_collection(Ok(false)),
         Some(Command::PutModel(model)) => without_collection(models::put(metadata, model)),
         Some(Command::DeleteModel(delete)) => without_collection(models::delete(metadata, &delete.name)),
@@ -100,7 +100,7 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> CommandResult {
         Some(Command::ReportJob(report)) => without_collection(jobs::report(metadata, report)),
         Some(Command::CreateSubscription(new)) => without_collection(subscriptions::create(metadata, new)),
         Some(Command::DeleteSubscription(delete)) => without_collection(subscriptions::delete(metadata, &delete)),
-        None => Err(MetadataRefusal::Invalid),
+        None => Err(MetadataRejection::Invalid),
     }
 }
 
@@ -111,10 +111,10 @@ fn without_collection(changed: ChangeResult) -> CommandResult {
 /// Initializes the metadata of a new cluster. Only the first such command is accepted.
 fn form_cluster(metadata: &mut Metadata, form: FormCluster) -> ChangeResult {
     if !metadata.cluster_id.is_empty() {
-        return Err(MetadataRefusal::ClusterExists);
+        return Err(MetadataRejection::ClusterExists);
     }
     if form.cluster_id.is_empty() || form.nodes.is_empty() || form.groups.is_empty() {
-        return Err(MetadataRefusal::Invalid);
+        return Err(MetadataRejection::Invalid);
     }
 
     metadata.cluster_id = form.cluster_id;

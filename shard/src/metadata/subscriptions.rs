@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use omma_common::ids::check_collection_name;
 use omma_common::limits::{MAX_SUBSCRIPTION_BYTES, MAX_SUBSCRIPTIONS};
-use omma_proto::internal::v1::{CollectionEntry, DeleteSubscription, Metadata, MetadataRefusal, SubscriptionEntry};
+use omma_proto::internal::v1::{CollectionEntry, DeleteSubscription, Metadata, MetadataRejection, SubscriptionEntry};
 use prost::Message;
 
 use super::effect::ChangeResult;
@@ -76,7 +76,7 @@ pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> ChangeR
         .collections
         .iter()
         .position(|entry| has_uid(entry, uid) && !entry.deleting)
-        .ok_or(MetadataRefusal::CollectionNotFound)?;
+        .ok_or(MetadataRejection::CollectionNotFound)?;
     validate(&new, &metadata.collections[position])?;
 
     let existing = of_collection(metadata, uid);
@@ -84,11 +84,11 @@ pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> ChangeR
         .iter()
         .any(|other| subscription_name(other) == subscription_name(&new))
     {
-        return Err(MetadataRefusal::SubscriptionExists);
+        return Err(MetadataRejection::SubscriptionExists);
     }
     let total_bytes: usize = existing.iter().chain([&new]).map(size).sum();
     if existing.len() >= MAX_SUBSCRIPTIONS || total_bytes > MAX_SUBSCRIPTION_BYTES {
-        return Err(MetadataRefusal::TooManySubscriptions);
+        return Err(MetadataRejection::TooManySubscriptions);
     }
 
     metadata.collections[position].last_subscription_id += 1;
@@ -100,7 +100,7 @@ pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> ChangeR
 
 /// Checks the name, the retention and the query of a subscription. The query is either only a filter, or has an embedding
 /// with the dimension of its field.
-fn validate(new: &SubscriptionEntry, entry: &CollectionEntry) -> Result<(), MetadataRefusal> {
+fn validate(new: &SubscriptionEntry, entry: &CollectionEntry) -> Result<(), MetadataRejection> {
     let has_valid_query = if new.field_id == 0 {
         new.embedding.is_empty() && !new.filter.is_empty()
     } else {
@@ -109,7 +109,7 @@ fn validate(new: &SubscriptionEntry, entry: &CollectionEntry) -> Result<(), Meta
             .iter()
             .flat_map(|collection| &collection.fields)
             .find(|field| field.id == new.field_id)
-            .ok_or(MetadataRefusal::FieldNotFound)?;
+            .ok_or(MetadataRejection::FieldNotFound)?;
         field
             .vector_space
             .as_ref()
@@ -122,7 +122,7 @@ fn validate(new: &SubscriptionEntry, entry: &CollectionEntry) -> Result<(), Meta
         .is_some_and(|retention| RETENTION_SECONDS.contains(&retention.seconds));
 
     if !has_valid_query || !has_valid_retention || check_collection_name(subscription_name(new)).is_err() {
-        return Err(MetadataRefusal::Invalid);
+        return Err(MetadataRejection::Invalid);
     }
     Ok(())
 }
@@ -151,7 +151,7 @@ pub(super) fn restore(metadata: &mut Metadata, new: SubscriptionEntry) -> Change
 pub(super) fn delete(metadata: &mut Metadata, delete: &DeleteSubscription) -> ChangeResult {
     let position = positions(metadata, delete.collection_uid)
         .find(|position| subscription_name(&metadata.subscriptions[*position]) == delete.name)
-        .ok_or(MetadataRefusal::SubscriptionNotFound)?;
+        .ok_or(MetadataRejection::SubscriptionNotFound)?;
     metadata.subscriptions.remove(position);
     Ok(true)
 }

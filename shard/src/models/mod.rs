@@ -29,7 +29,7 @@ use omma_common::metrics::Scrape;
 use omma_common::model_files::{self, Digest};
 use omma_common::models::own_space_id;
 use omma_encoder::{Calibration, Framing, LoadedModel, ScoreScale};
-use omma_proto::internal::v1::{self as internal, Metadata, ModelTraits, PictureParts};
+use omma_proto::internal::v1::{self as internal, ImageParts, Metadata, ModelTraits};
 use omma_proto::v1::{BoundingBox, Model, ModelFile, ModelStatus, VectorSpace};
 use parking_lot::RwLock;
 use projections::Projections;
@@ -86,18 +86,18 @@ impl Models {
 
     /// Returns the loaded model for a vector space, with the framing that applies to query images.
     pub(crate) fn get(&self, space_id: &str) -> Option<LoadedModel> {
-        self.for_parts(space_id, PictureParts::Unspecified, &[])
+        self.for_parts(space_id, ImageParts::Unspecified, &[])
     }
 
     /// Returns the loaded model for a vector space, with the framing that embeds these `parts` of an image. `boxes` are the
     /// regions that the client has specified.
-    pub(crate) fn for_parts(&self, space_id: &str, parts: PictureParts, boxes: &[BoundingBox]) -> Option<LoadedModel> {
+    pub(crate) fn for_parts(&self, space_id: &str, parts: ImageParts, boxes: &[BoundingBox]) -> Option<LoadedModel> {
         let model_space_id = own_space_id(space_id);
         let framing = match parts {
-            PictureParts::Regions => Framing::regions(boxes),
+            ImageParts::Regions => Framing::regions(boxes),
             _ if model_space_id == space_id => Framing::Published,
-            PictureParts::Views => Framing::Views,
-            PictureParts::Unspecified => Framing::Whole,
+            ImageParts::Views => Framing::Views,
+            ImageParts::Unspecified => Framing::Whole,
         };
 
         let has_space = |model: &LoadedModel| model.info().space_id == model_space_id;
@@ -155,10 +155,10 @@ impl Models {
     pub(crate) fn scrape(&self, out: &mut Scrape) {
         for model in self.status(&self.metadata()).iter().filter(|model| model.loaded) {
             out.gauge(
-                "omma_model_pictures_per_second",
+                "omma_model_images_per_second",
                 "The highest rate that a model has kept up.",
                 &[("model", &*model.name)],
-                model.pictures_per_second,
+                model.images_per_second,
             );
         }
     }
@@ -199,14 +199,14 @@ impl Models {
             (_, Some(loaded)) => {
                 status.loaded = true;
                 status.device = loaded.device().to_string();
-                status.pictures_per_second = loaded.pictures_per_second();
+                status.images_per_second = loaded.images_per_second();
                 status.images_encoded = loaded.counters().images;
             }
             _ if model.vector_space == metadata.encoder_space => {
-                status.problem = "the node was started with another --model".to_owned();
+                status.error = "the node was started with another --model".to_owned();
             }
-            (Some(Err(error)), None) => status.problem = error.message,
-            _ => status.problem = "the node is getting its files and loading it".to_owned(),
+            (Some(Err(error)), None) => status.error = error.message,
+            _ => status.error = "the node is getting its files and loading it".to_owned(),
         }
         status
     }
@@ -329,15 +329,18 @@ fn is_registered(entry: &Entry, metadata: &Metadata) -> bool {
 }
 
 fn model_traits(model: &LoadedModel) -> ModelTraits {
-    let to_proto = |ScoreScale { unrelated, alike }| internal::ScoreScale { unrelated, alike };
+    let to_proto = |ScoreScale { unrelated, alike }| internal::ScoreScale {
+        unrelated,
+        match_threshold: alike,
+    };
     let info = model.info();
     let Calibration { pictures, texts } = info.calibration;
     ModelTraits {
         calibration: Some(internal::Calibration {
-            pictures: pictures.map(to_proto),
+            images: pictures.map(to_proto),
             texts: texts.map(to_proto),
         }),
-        takes_words: info.takes_words,
+        supports_text: info.takes_words,
     }
 }
 

@@ -70,7 +70,7 @@ async fn compare_group(node: &Node, replica: &Replica, round: &mut DigestRound) 
             true => node.memory_nearly_full.lock().insert(peer, Instant::now()),
             false => node.memory_nearly_full.lock().remove(&peer),
         };
-        node.accounts.report(peer, response.overdrafts);
+        node.accounts.report(peer, response.quota_violations);
         all.push((peer, response.marks));
     }
     // This node's digests are read last, so that they more likely include the newest indexes of the others.

@@ -4,18 +4,18 @@ use omma_common::boxes;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_encoder::Flow;
-use omma_proto::internal::v1::{EncodePictureRequest, EncodePictureResponse};
+use omma_proto::internal::v1::{EncodeImageRequest, EncodeImageResponse};
 
 use crate::metrics::REFUSED;
 use crate::node::Node;
 
 impl Node {
     /// Embeds a picture with one of this node's models.
-    pub(crate) async fn encode_picture(
+    pub(crate) async fn encode_image(
         &self,
-        request: EncodePictureRequest,
+        request: EncodeImageRequest,
         deadline: Deadline,
-    ) -> Result<EncodePictureResponse, ApiError> {
+    ) -> Result<EncodeImageResponse, ApiError> {
         for given in request.boxes.iter().chain(&request.crop) {
             boxes::check(*given).map_err(|problem| ApiError::field("box", problem))?;
         }
@@ -24,8 +24,8 @@ impl Node {
             .for_parts(&request.vector_space_id, request.parts(), &request.boxes);
         let encoder = &self.encoder;
         let model = model.ok_or_else(|| not_loaded(self, &request.vector_space_id))?;
-        let EncodePictureRequest {
-            picture,
+        let EncodeImageRequest {
+            content: picture,
             client,
             background,
             crop,
@@ -39,7 +39,7 @@ impl Node {
                     .await?
                     .to_message(false),
             );
-            return Ok(EncodePictureResponse {
+            return Ok(EncodeImageResponse {
                 embeddings,
                 ..Default::default()
             });
@@ -49,8 +49,8 @@ impl Node {
         let encoded = encoder
             .encode_part(picture, crop, &models, flow, deadline, thumbnail)
             .await
-            .inspect_err(count_refusal)?;
-        Ok(EncodePictureResponse {
+            .inspect_err(count_rejection)?;
+        Ok(EncodeImageResponse {
             embeddings: encoded
                 .embeddings
                 .first()
@@ -78,7 +78,7 @@ pub(crate) fn not_loaded(node: &Node, space_id: &str) -> ApiError {
 }
 
 /// Counts a picture that the encoder refused because it is overloaded.
-pub(crate) fn count_refusal(error: &ApiError) {
+pub(crate) fn count_rejection(error: &ApiError) {
     if error.reason == Reason::Overloaded {
         REFUSED.with(&["encoder"]).inc();
     }

@@ -11,7 +11,7 @@ use omma_common::ids::NodeId;
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::retry::Backoff;
 use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
-use omma_proto::internal::v1::{self as internal, EncodePictureRequest, EncodePictureResponse};
+use omma_proto::internal::v1::{self as internal, EncodeImageRequest, EncodeImageResponse};
 use omma_proto::v1::NodeState;
 use parking_lot::Mutex;
 use tonic::Code;
@@ -82,7 +82,7 @@ impl Node {
     /// At once if the picture is unusable.
     pub(crate) async fn encode_anywhere(
         &self,
-        request: EncodePictureRequest,
+        request: EncodeImageRequest,
         deadline: Deadline,
     ) -> Result<Embeddings, ApiError> {
         let mut backoff = Backoff::in_cluster();
@@ -130,11 +130,11 @@ impl Node {
     async fn encode_at(
         &self,
         node: &internal::Node,
-        request: EncodePictureRequest,
+        request: EncodeImageRequest,
         deadline: Deadline,
-    ) -> Result<EncodePictureResponse, ApiError> {
+    ) -> Result<EncodeImageResponse, ApiError> {
         if node.node_id == self.node_id {
-            return self.encode_picture(request, deadline).await;
+            return self.encode_image(request, deadline).await;
         }
         let failed = |reason: Option<Reason>, why: &str| {
             ApiError::new(
@@ -146,7 +146,7 @@ impl Node {
         let answer = deadline
             .run(
                 "encoding on another node",
-                client.encode_picture(deadline.request(request)),
+                client.encode_image(deadline.request(request)),
             )
             .await?;
         let late = deadline.passed().then_some(Reason::DeadlineExceeded);

@@ -14,7 +14,7 @@ use omma_proto::internal::v1::change_members_request::Change;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
 use omma_proto::internal::v1::{
-    Metadata, MetadataCommand, MetadataOutcome, MetadataRefusal, ObserveNodeResponse, ObservedReplica,
+    Metadata, MetadataCommand, MetadataOutcome, MetadataRejection, ObserveNodeResponse, ObservedReplica,
 };
 use prost::Message;
 use tokio::time::Instant;
@@ -275,7 +275,7 @@ pub(super) async fn propose(node: &Node, command: Command) -> Result<(), String>
         .map_err(|e| e.message)?;
     match outcome.outcome {
         Some(Outcome::Done(_)) => Ok(()),
-        Some(Outcome::Refusal(why)) => Err(format!("{:?}", MetadataRefusal::try_from(why).unwrap_or_default())),
+        Some(Outcome::Rejection(why)) => Err(format!("{:?}", MetadataRejection::try_from(why).unwrap_or_default())),
         None => Err("no outcome".to_owned()),
     }
 }

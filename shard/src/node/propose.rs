@@ -8,7 +8,9 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::schema::built_in::DUPLICATES;
 use omma_common::schema::stored;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{GroupRequestHeader, ImageCommand, ImageOutcome, ImageRefusal, PutRecord, PutRecords};
+use omma_proto::internal::v1::{
+    GroupRequestHeader, ImageCommand, ImageOutcome, ImageRejection, UpsertRecord, UpsertRecords,
+};
 use prost::Message;
 
 use super::{LocalReplica, blocking};
@@ -42,13 +44,13 @@ pub(crate) fn command_for(header: &GroupRequestHeader, request_id: &str, command
 }
 
 /// The put of `records` that makes no events.
-pub(crate) fn put_of(header: &GroupRequestHeader, records: Vec<PutRecord>) -> PutRecords {
+pub(crate) fn put_of(header: &GroupRequestHeader, records: Vec<UpsertRecord>) -> UpsertRecords {
     let schema = Some(stored::of(header));
     let expiry_attribute = header.expiry_attribute.clone();
-    PutRecords {
+    UpsertRecords {
         schema,
         records,
-        put_micros: now_micros(),
+        write_micros: now_micros(),
         expiry_attribute,
         last_subscription_id: None,
         group_id: header.group_id,
@@ -58,7 +60,7 @@ pub(crate) fn put_of(header: &GroupRequestHeader, records: Vec<PutRecord>) -> Pu
 }
 
 /// Whether a record is more than a mark on a stored image.
-fn is_sent_image(record: &PutRecord) -> bool {
+fn is_sent_image(record: &UpsertRecord) -> bool {
     record.update.is_some() || record.values.keys().any(|field| *field != DUPLICATES)
 }
 
@@ -111,7 +113,7 @@ impl LocalReplica {
         let uid = command.collection_uid;
         self.try_propose(command, deadline)
             .await?
-            .ok_or_else(|| refusal(ImageRefusal::Raced, uid))
+            .ok_or_else(|| rejection(ImageRejection::Raced, uid))
     }
 
     /// As [`LocalReplica::propose_command`]. `None` if the command relies on values that have changed: read them again.
@@ -131,7 +133,7 @@ impl LocalReplica {
     ) -> Result<(ImageOutcome, u64), ApiError> {
         let uid = command.collection_uid;
         let applied = self.submit(command, TenantLimits::Ignore, deadline).await?;
-        applied.ok_or_else(|| refusal(ImageRefusal::Raced, uid))
+        applied.ok_or_else(|| rejection(ImageRejection::Raced, uid))
     }
 
     async fn submit(
@@ -157,7 +159,7 @@ impl LocalReplica {
         {
             cost = cost.max(write_cost::BUDGET as usize / 2);
         }
-        let stores = matches!(&command.command, Some(Command::Put(put)) if put.records.iter().any(is_sent_image));
+        let stores = matches!(&command.command, Some(Command::Upsert(put)) if put.records.iter().any(is_sent_image));
         drop(command);
         let turn = self.write_budgets.acquire(self.accounts.client_of(uid), cost);
         let turn = deadline.run("waiting for the tenant's earlier writes", turn).await?;
@@ -175,38 +177,38 @@ impl LocalReplica {
             .propose_with_permit(bytes.into(), Arc::new(turn), deadline)
             .await?;
         let outcome = command::decode_outcome(&proposed.outcome);
-        match outcome.refusal() {
-            ImageRefusal::Unspecified => Ok(Some((outcome, proposed.index))),
-            ImageRefusal::Raced => Ok(None),
-            why => Err(refusal(why, uid)),
+        match outcome.rejection() {
+            ImageRejection::Unspecified => Ok(Some((outcome, proposed.index))),
+            ImageRejection::Raced => Ok(None),
+            why => Err(rejection(why, uid)),
         }
     }
 }
 
 /// A command was refused and had no effect.
-pub(crate) fn refusal(why: ImageRefusal, uid: u64) -> ApiError {
+pub(crate) fn rejection(why: ImageRejection, uid: u64) -> ApiError {
     match why {
-        ImageRefusal::CollectionDropped => {
+        ImageRejection::CollectionDropped => {
             ApiError::new(Reason::CollectionNotFound, format!("collection {uid} was deleted")).with("uid", uid)
         }
-        ImageRefusal::Dimension => ApiError::new(
+        ImageRejection::Dimension => ApiError::new(
             Reason::InvalidEmbedding,
             format!("collection {uid} has embeddings of another dimension; refresh the collection"),
         ),
-        ImageRefusal::RequestIdReused => ApiError::field(
+        ImageRejection::RequestIdReused => ApiError::field(
             "request_id",
             "was used before, for another write or in a collection that is deleted now: use a new one for each write",
         ),
-        ImageRefusal::StaleSchema => ApiError::new(
+        ImageRejection::StaleSchema => ApiError::new(
             Reason::SchemaChanged,
             format!("collection {uid} has got another field just now: try again"),
         ),
-        ImageRefusal::SlotsMoved => StateError::SlotsMoved.into(),
-        ImageRefusal::OutOfStep => ApiError::new(
+        ImageRejection::SlotsMoved => StateError::SlotsMoved.into(),
+        ImageRejection::OutOfStep => ApiError::new(
             Reason::MembersChanged,
             "the move of slots is at another step than the request expects",
         ),
-        ImageRefusal::Raced | ImageRefusal::Invalid | ImageRefusal::Unspecified => {
+        ImageRejection::Raced | ImageRejection::Invalid | ImageRejection::Unspecified => {
             ApiError::new(Reason::Internal, "a replicated command was not understood")
         }
     }

@@ -15,7 +15,7 @@ use omma_common::schema::update::updated;
 use omma_common::schema::{stored, values};
 use omma_index::attributes::matches;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{GroupRequestHeader, ImageOutcome, PutRecords};
+use omma_proto::internal::v1::{GroupRequestHeader, ImageOutcome, UpsertRecords};
 use omma_proto::v1::Filter;
 
 use super::propose::command_for;
@@ -33,14 +33,14 @@ pub(crate) struct Put<'a> {
     pub(crate) header: &'a GroupRequestHeader,
     pub(crate) request_id: &'a str,
     /// Its updates still have their conditions.
-    pub(crate) command: PutRecords,
+    pub(crate) command: UpsertRecords,
     /// For all updates that have none.
     pub(crate) condition: Option<Arc<Filter>>,
 }
 
 impl Node {
     /// Proposes the first records of a put, as far as their events fit. Returns their outcome and the log index.
-    pub(crate) async fn propose_put(
+    pub(crate) async fn propose_upsert(
         &self,
         shard: &LocalReplica,
         mut put: Put<'_>,
@@ -108,7 +108,7 @@ impl Node {
             command.last_subscription_id = Some(watchlist.last_id);
             if watchlist.is_empty() && !has_conditions {
                 return shard
-                    .propose_command(command_for(header, request_id, Command::Put(command)), deadline)
+                    .propose_command(command_for(header, request_id, Command::Upsert(command)), deadline)
                     .await;
             }
             // It costs as much as a search for each image.
@@ -124,7 +124,7 @@ impl Node {
             let put = command.clone();
             let put = blocking(move || (evaluation.run(&state, put), permit).0).await?;
             if let Some(applied) = shard
-                .try_propose(command_for(header, request_id, Command::Put(put)), deadline)
+                .try_propose(command_for(header, request_id, Command::Upsert(put)), deadline)
                 .await?
             {
                 return Ok(applied);
@@ -133,7 +133,7 @@ impl Node {
         }
     }
 
-    /// The error of the records that [`Node::propose_put`] has left out.
+    /// The error of the records that [`Node::propose_upsert`] has left out.
     pub(crate) fn too_many_events(&self) -> ApiError {
         let most = self.config.flags.tenants.max_put_events;
         let text = format!(
@@ -154,12 +154,12 @@ struct Evaluation {
 impl Evaluation {
     /// Decides the conditions of records, and gives them their matches. For those, the image counts that each one will make, with all
     /// that it inherits. Leaves out the last records if there would be too many events, or if they take too long. Blocks.
-    fn run(&self, state: &ImageState, mut put: PutRecords) -> Result<PutRecords, StateError> {
+    fn run(&self, state: &ImageState, mut put: UpsertRecords) -> Result<UpsertRecords, StateError> {
         let snapshot = state.snapshot_of(self.header.collection_uid)?;
         let schema = stored::of(&self.header);
         let expiry = Expiry {
             attribute: put.expiry_attribute.clone(),
-            until: timestamp(put.put_micros),
+            until: timestamp(put.write_micros),
         };
         let all = Vec::from_iter(schema.fields.keys().copied());
         let compared = schema

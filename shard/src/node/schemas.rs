@@ -50,7 +50,7 @@ pub(super) async fn remove_dropped(node: &Node) {
 impl LocalReplica {
     /// Tells the group of a schema. From then on it refuses puts that were prepared without one of its fields.
     pub(crate) async fn announce_schema(&self, header: &GroupRequestHeader) -> Result<(), ApiError> {
-        let put = Command::Put(put_of(header, Vec::new()));
+        let put = Command::Upsert(put_of(header, Vec::new()));
         self.propose("", header.collection_uid, put, Deadline::after(PROPOSAL_TIMEOUT))
             .await
             .map(drop)

@@ -5,7 +5,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::schema::stored;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{DeleteRecords, ImageCommand, ImageOutcome, PutRecord, PutRecords};
+use omma_proto::internal::v1::{DeleteRecords, ImageCommand, ImageOutcome, UpsertRecord, UpsertRecords};
 
 use super::{LocalReplica, blocking};
 use crate::group::state_machine::StateError;
@@ -31,9 +31,9 @@ fn runs(sizes: impl IntoIterator<Item = usize>) -> Vec<usize> {
 }
 
 /// The images of a put, for [`LocalReplica::command_lengths`].
-pub(crate) fn images_of(put: &PutRecords, records: &[PutRecord]) -> Vec<(String, usize)> {
+pub(crate) fn images_of(put: &UpsertRecords, records: &[UpsertRecord]) -> Vec<(String, usize)> {
     let fields = Vec::from_iter(put.schema.iter().flat_map(stored::filterable));
-    let sent = |record: &PutRecord| {
+    let sent = |record: &UpsertRecord| {
         fields
             .iter()
             .filter_map(|id| record.values.get(id))

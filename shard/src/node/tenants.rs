@@ -66,7 +66,7 @@ impl Node {
         })
         .await;
         let expected = expected?;
-        if is_dry_run || matches!(expected.outcome, Some(Outcome::Refusal(_))) {
+        if is_dry_run || matches!(expected.outcome, Some(Outcome::Rejection(_))) {
             return Ok(expected);
         }
         read_outcome(

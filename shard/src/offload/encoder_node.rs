@@ -13,7 +13,7 @@ use omma_common::tls::Dialer;
 use omma_common::tls::args::{PeerTlsArgs, peer_dialer};
 use omma_encoder::{Device, Encoder, EncoderConfig, Precision};
 use omma_proto::internal::v1::offload_service_client::OffloadServiceClient;
-use omma_proto::internal::v1::{GetBriefingRequest, GetBriefingResponse, Metadata};
+use omma_proto::internal::v1::{GetEncoderConfigRequest, GetEncoderConfigResponse, Metadata};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tonic::Status;
@@ -205,8 +205,9 @@ impl EncoderNode {
             .map_err(|e| Status::unavailable(e.to_string()))?;
         let mut node = OffloadServiceClient::new(channel);
         loop {
-            let asked = Deadline::after(BRIEFING_TIME).run("asking", node.get_briefing(GetBriefingRequest {}));
-            let GetBriefingResponse { mut nodes, models } = asked.await??.into_inner();
+            let asked =
+                Deadline::after(BRIEFING_TIME).run("asking", node.get_encoder_config(GetEncoderConfigRequest {}));
+            let GetEncoderConfigResponse { mut nodes, models } = asked.await??.into_inner();
             // An only node may advertise 0.0.0.0, or be behind a tunnel.
             if let [only] = &mut nodes[..] {
                 address.clone_into(&mut only.address);

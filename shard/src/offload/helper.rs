@@ -12,9 +12,9 @@ use omma_common::retry::Backoff;
 use omma_common::tls::Dialer;
 use omma_common::vector;
 use omma_encoder::{Encoder, LoadedModel};
-use omma_proto::internal::v1::help_request::Message;
 use omma_proto::internal::v1::offload_service_client::OffloadServiceClient;
-use omma_proto::internal::v1::{HelpRequest, HelpResponse, HelperAnswer, HelperModel, HelperReport};
+use omma_proto::internal::v1::run_tasks_request::Message;
+use omma_proto::internal::v1::{EncoderModel, EncoderReport, RunTasksRequest, RunTasksResponse, TaskResult};
 use omma_proto::v1::EncoderNodeStatus;
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
@@ -31,7 +31,7 @@ const PING_TIMEOUT: Duration = Duration::from_secs(10);
 /// The first and the longest pause before a node is called again.
 const RETRY_AFTER: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(5)];
 /// The pause after a node has refused this one.
-const AFTER_REFUSAL: Duration = Duration::from_secs(60);
+const AFTER_REJECTION: Duration = Duration::from_secs(60);
 /// Most messages that wait to be sent to one node.
 const MAX_UNSENT: usize = 256;
 
@@ -102,7 +102,12 @@ impl Helper<'_> {
                 );
             }
             let is_refused = matches!(error.code(), Code::FailedPrecondition | Code::Unimplemented);
-            tokio::time::sleep(if is_refused { AFTER_REFUSAL } else { backoff.next_wait() }).await;
+            tokio::time::sleep(if is_refused {
+                AFTER_REJECTION
+            } else {
+                backoff.next_wait()
+            })
+            .await;
         }
         address
     }
@@ -122,7 +127,7 @@ impl Helper<'_> {
         let mut running = FuturesUnordered::new();
         let mut ticks = tokio::time::interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut last = HelperReport::default();
+        let mut last = EncoderReport::default();
         let mut last_time = Instant::now();
         loop {
             let message = tokio::select! {
@@ -131,7 +136,7 @@ impl Helper<'_> {
                     running.push(self.answer(task));
                     continue;
                 }
-                Some(answer) = running.next() => Message::Answer(answer),
+                Some(answer) = running.next() => Message::Result(answer),
                 _ = ticks.tick() => {
                     let report = self.report();
                     if report == last && last_time.elapsed() + TICK < HEARTBEAT {
@@ -142,11 +147,11 @@ impl Helper<'_> {
                 }
             };
             // It fails if the call has ended, and the next turn finds out why.
-            let _ = unsent.send(HelpRequest { message: Some(message) }).await;
+            let _ = unsent.send(RunTasksRequest { message: Some(message) }).await;
         }
     }
 
-    fn report(&self) -> HelperReport {
+    fn report(&self) -> EncoderReport {
         let mut node = EncoderNodeStatus {
             node_id: self.node_id,
             ..EncoderNodeStatus::default()
@@ -155,29 +160,29 @@ impl Helper<'_> {
             (node.name, node.version) = (name.to_owned(), env!("CARGO_PKG_VERSION").to_owned());
             node.models = self.models.status(&self.models.metadata());
         }
-        let offer = |model: LoadedModel| HelperModel {
+        let offer = |model: LoadedModel| EncoderModel {
             vector_space_id: model.info().space_id.clone(),
-            of_requests: Some(load_message(model.load(false))),
-            of_jobs: Some(load_message(model.load(true))),
+            request_load: Some(load_message(model.load(false))),
+            job_load: Some(load_message(model.load(true))),
         };
-        HelperReport {
+        EncoderReport {
             node: Some(node),
             models: self.models.listed().map(offer).collect(),
         }
     }
 
-    async fn answer(&self, task: HelpResponse) -> HelperAnswer {
+    async fn answer(&self, task: RunTasksResponse) -> TaskResult {
         let task_id = task.task_id;
         let background = task.background;
         let begun = Instant::now();
         let Some(model) = self.models.get(&task.vector_space_id) else {
-            return HelperAnswer {
+            return TaskResult {
                 task_id,
                 ..Default::default()
             };
         };
         let embedded = self.encoder.infer(inference_of(task), &model).await;
-        HelperAnswer {
+        TaskResult {
             task_id,
             embedding: embedded
                 .map(|embedding| vector::to_bytes(&embedding))

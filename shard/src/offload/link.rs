@@ -8,8 +8,8 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_MODELS;
 use omma_common::vector;
 use omma_encoder::{Helper, LoadedModel, Loan};
-use omma_proto::internal::v1::help_request::Message;
-use omma_proto::internal::v1::{HelpRequest, HelpResponse, HelperAnswer, HelperModel, HelperReport};
+use omma_proto::internal::v1::run_tasks_request::Message;
+use omma_proto::internal::v1::{EncoderModel, EncoderReport, RunTasksRequest, RunTasksResponse, TaskResult};
 use omma_proto::v1::EncoderNodeStatus;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::{Sender, UnboundedSender, unbounded_channel};
@@ -41,7 +41,7 @@ pub(crate) struct Link<'a> {
     /// The caller's certificate does not say otherwise.
     pub(crate) may_be_shard_node: bool,
     /// If it is full, the helper does not read, and the call ends.
-    pub(crate) tasks: Sender<Result<HelpResponse, Status>>,
+    pub(crate) tasks: Sender<Result<RunTasksResponse, Status>>,
 }
 
 /// What the helper may do with a model.
@@ -72,7 +72,7 @@ struct Call<'a> {
 
 impl Link<'_> {
     /// Serves a helper until it leaves or fails.
-    pub(crate) async fn serve(self, mut messages: Streaming<HelpRequest>) -> Result<(), Status> {
+    pub(crate) async fn serve(self, mut messages: Streaming<RunTasksRequest>) -> Result<(), Status> {
         let (lend, mut lent) = unbounded_channel();
         let (standings, unanswered) = Default::default();
         let mut call = Call {
@@ -92,7 +92,7 @@ impl Link<'_> {
                     heard_at = Instant::now();
                     match message?.map(|request| request.message) {
                         Some(Some(Message::Report(report))) => call.note(report),
-                        Some(Some(Message::Answer(answer))) => call.receive(answer)?,
+                        Some(Some(Message::Result(answer))) => call.receive(answer)?,
                         Some(None) => {}
                         None => return Ok(()),
                     }
@@ -113,7 +113,7 @@ impl Link<'_> {
 }
 
 impl Call<'_> {
-    fn note(&mut self, HelperReport { node, mut models }: HelperReport) {
+    fn note(&mut self, EncoderReport { node, mut models }: EncoderReport) {
         let node = node.unwrap_or_default();
         let own = self.link.models;
         let is_shard_node = self.link.may_be_shard_node && node.name.is_empty();
@@ -139,8 +139,8 @@ impl Call<'_> {
         }
     }
 
-    fn helpers(&self, known: Option<Standing>, model: &LoadedModel, offer: &HelperModel) -> [Helper; 2] {
-        let loads = [offer.of_requests, offer.of_jobs].map(|load| load_of(load.unwrap_or_default()));
+    fn helpers(&self, known: Option<Standing>, model: &LoadedModel, offer: &EncoderModel) -> [Helper; 2] {
+        let loads = [offer.request_load, offer.job_load].map(|load| load_of(load.unwrap_or_default()));
         let helpers = match known {
             Some(Standing::Helps(helpers)) if model.has_helper(&helpers[0]) => helpers,
             _ => [false, true].map(|is_of_job| {
@@ -154,11 +154,11 @@ impl Call<'_> {
         helpers
     }
 
-    fn send(&mut self, message: HelpResponse, task: Task) {
+    fn send(&mut self, message: RunTasksResponse, task: Task) {
         self.last_task_id += 1;
         self.unanswered.insert(self.last_task_id, task);
         // If it fails, the call is about to end.
-        let _ = self.link.tasks.try_send(Ok(HelpResponse {
+        let _ = self.link.tasks.try_send(Ok(RunTasksResponse {
             task_id: self.last_task_id,
             ..message
         }));
@@ -166,12 +166,12 @@ impl Call<'_> {
 
     fn receive(
         &mut self,
-        HelperAnswer {
+        TaskResult {
             task_id,
             embedding,
             held_micros,
             ahead,
-        }: HelperAnswer,
+        }: TaskResult,
     ) -> Result<(), ApiError> {
         let embedding = (!embedding.is_empty()).then(|| vector::from_bytes(&embedding).unwrap_or_default());
         match (self.unanswered.remove(&task_id), embedding) {

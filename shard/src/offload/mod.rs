@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use omma_common::deadline::Deadline;
 use omma_encoder::{Flow, Inference, Load, Speed};
-use omma_proto::internal::v1::{HelpResponse, HelperLoad};
+use omma_proto::internal::v1::{EncoderLoad, RunTasksResponse};
 
 /// A helper reports at least so often.
 const HEARTBEAT: Duration = Duration::from_secs(1);
@@ -20,9 +20,9 @@ fn micros(time: Duration) -> u32 {
     u32::try_from(time.as_micros()).unwrap_or(u32::MAX)
 }
 
-fn load_message(Load { speed, ahead }: Load) -> HelperLoad {
+fn load_message(Load { speed, ahead }: Load) -> EncoderLoad {
     let [latency_micros, interval_micros] = [speed.latency, speed.interval].map(|seconds| (seconds * 1e6) as u32);
-    HelperLoad {
+    EncoderLoad {
         latency_micros,
         interval_micros,
         ahead: ahead as u32,
@@ -30,11 +30,11 @@ fn load_message(Load { speed, ahead }: Load) -> HelperLoad {
 }
 
 fn load_of(
-    HelperLoad {
+    EncoderLoad {
         latency_micros,
         interval_micros,
         ahead,
-    }: HelperLoad,
+    }: EncoderLoad,
 ) -> Load {
     let [latency, interval] = [latency_micros, interval_micros].map(|micros| f64::from(micros.max(1)) / 1e6);
     Load {
@@ -44,7 +44,7 @@ fn load_of(
 }
 
 /// Without its id.
-fn task_message(inference: Inference, vector_space_id: String) -> HelpResponse {
+fn task_message(inference: Inference, vector_space_id: String) -> RunTasksResponse {
     let Inference {
         pixels,
         flow: Flow { client, urgent },
@@ -53,7 +53,7 @@ fn task_message(inference: Inference, vector_space_id: String) -> HelpResponse {
         deadline,
     } = inference;
     let timeout_millis = u32::try_from(deadline.left().as_millis()).unwrap_or(u32::MAX);
-    HelpResponse {
+    RunTasksResponse {
         task_id: 0,
         vector_space_id,
         pixels,
@@ -65,8 +65,8 @@ fn task_message(inference: Inference, vector_space_id: String) -> HelpResponse {
     }
 }
 
-fn inference_of(task: HelpResponse) -> Inference {
-    let HelpResponse {
+fn inference_of(task: RunTasksResponse) -> Inference {
+    let RunTasksResponse {
         pixels,
         client,
         background: is_of_job,

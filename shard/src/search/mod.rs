@@ -44,7 +44,7 @@ pub fn answer(state: &ImageState, reading: Reading, query: &GroupQuery) -> Resul
     for (at, id) in query.excluded_ids.iter().enumerate() {
         let doc = snapshot.doc_of(id)?;
         selected.scope.skipped.extend(doc);
-        if query.leave_one_out && at == 0 {
+        if query.treat_as_unseen && at == 0 {
             selected.scope.left_out = doc;
         }
     }

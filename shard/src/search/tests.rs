@@ -8,7 +8,7 @@ use omma_common::plan::{self, fusion};
 use omma_common::vector::to_bytes;
 use omma_common::words::{self, score};
 use omma_index::dot;
-use omma_proto::internal::v1::{Bonus, Fusion, GroupHit, GroupQuery, PutRecord, Retriever, Signal, Word, Words};
+use omma_proto::internal::v1::{Bonus, Fusion, GroupHit, GroupQuery, Retriever, Signal, UpsertRecord, Word, Words};
 use omma_proto::v1::BoundingBox;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -49,15 +49,15 @@ fn embeddings(picture: u64) -> [Embeddings; 2] {
     [whole, parts]
 }
 
-fn record(id: &str, picture: u64) -> PutRecord {
+fn record(id: &str, picture: u64) -> UpsertRecord {
     let values = [FIRST, PARTS]
         .into_iter()
         .zip(embeddings(picture).map(|all| all.to_value()))
         .collect();
-    let record = PutRecord {
+    let record = UpsertRecord {
         id: id.to_owned(),
         values,
-        ..PutRecord::default()
+        ..UpsertRecord::default()
     };
     with_attributes(
         record,

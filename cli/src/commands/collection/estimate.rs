@@ -12,7 +12,7 @@ pub(super) fn sentence(status: &GetClusterStatusResponse, model: &str, images: u
     let of_shard_nodes = status.nodes.iter().flat_map(|node| &node.models);
     let all = of_shard_nodes.chain(status.encoder_nodes.iter().flat_map(|node| &node.models));
     let own = all.filter(|own| own.name == model && own.loaded);
-    let rate = own.clone().map(|own| own.pictures_per_second).sum::<f64>();
+    let rate = own.clone().map(|own| own.images_per_second).sum::<f64>();
     let seconds = Some(images as f64 / rate).filter(|seconds| seconds.is_finite() && *seconds >= 1.0)?;
     let advice = match own.clone().all(|own| own.device == "cpu") {
         _ if seconds < LONG => "",
@@ -45,13 +45,13 @@ mod tests {
 
     #[test]
     fn the_rates_of_all_nodes_add_up() {
-        let on = |device: &str, pictures_per_second| {
+        let on = |device: &str, images_per_second| {
             let name = "siglip2".into();
             let device = device.into();
             vec![ModelStatus {
                 name,
                 device,
-                pictures_per_second,
+                images_per_second,
                 loaded: true,
                 ..Default::default()
             }]

@@ -61,10 +61,10 @@ pub(crate) struct AddFieldArgs {
     /// For tags: the lowest score with which a word fits, -1 to 1. With -1, each picture gets one.
     #[arg(long, value_name = "SCORE", requires = "words", allow_negative_numbers = true, value_parser = number(-1.0, 1.0))]
     min_score: Option<f32>,
-    /// For mislabelled: the attribute with the labels, such as folder.
+    /// For mislabeled: the attribute with the labels, such as folder.
     #[arg(long, value_name = "ATTRIBUTE", conflicts_with = "dimension")]
     labels: Option<String>,
-    /// For tags, map, outlier and mislabelled: the model or field to go by; the default one if left out.
+    /// For tags, map, outlier and mislabeled: the model or field to go by; the default one if left out.
     #[arg(long, visible_alias = "model", value_name = "FIELD", conflicts_with = "dimension")]
     input: Option<String>,
     /// Writes do not wait for its values: a job follows them.

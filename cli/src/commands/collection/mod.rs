@@ -92,7 +92,7 @@ pub(crate) struct CreateArgs {
     regions: Regions,
     /// URL of the original pictures, with {id} for an image's id: https://example.org/photos/{id}.
     #[arg(long, value_name = "URL")]
-    picture_url: Option<String>,
+    image_url: Option<String>,
     /// Attribute with the time at which an image expires. From then on it is no longer found, and soon after it is
     /// deleted.
     #[arg(long, value_name = "ATTRIBUTE")]
@@ -121,7 +121,7 @@ pub(crate) struct Changes {
     no_expiry: bool,
     /// URL of the original pictures; see `omma collection create --help`.
     #[arg(long, value_name = "URL")]
-    picture_url: Option<String>,
+    image_url: Option<String>,
     /// Keep where pictures were taken, from now on and for good. `omma index --reencode` adds it to stored images.
     #[arg(long)]
     keep_gps: bool,
@@ -190,7 +190,7 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
             let no_wait = changes.no_wait;
             let changes = CollectionChanges {
                 expiry_attribute: changes.expiry_attribute.or(changes.no_expiry.then(String::new)),
-                picture_url: changes.picture_url,
+                image_url: changes.image_url,
                 keep_gps: changes.keep_gps,
                 default_field: changes.default_model,
                 tenant: changes.tenant,
@@ -245,7 +245,7 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
         quantization: args.quantization.unwrap_or_default(),
         without_thumbnails: args.without_thumbnails,
         keep_gps: args.keep_gps,
-        picture_url: args.picture_url.unwrap_or_default(),
+        image_url: args.image_url.unwrap_or_default(),
         expiry_attribute: args.expiry_attribute.unwrap_or_default(),
         tenant: args.tenant.unwrap_or_default(),
         text_attributes: names(&args.text_attributes),

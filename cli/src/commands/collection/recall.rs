@@ -56,11 +56,11 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
     }));
     let bar = progress::bar(queries.len() as u64, "recall");
     let mut recalls = Vec::new();
-    let mut refusal = None;
+    let mut rejection = None;
     for query in queries {
         let query = Query {
             fields: fields.clone(),
-            leave_one_out: true,
+            treat_as_unseen: true,
             ..query
         };
         let both = [None, Some(EXACT_ACCURACY)].map(|accuracy| Query {
@@ -73,13 +73,13 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
         // An image may have been deleted since, or lack the field.
         match answers.into_iter().collect::<Result<Vec<_>, _>>().as_deref() {
             Ok([usual, exact]) => recalls.extend(recall(&usual.hits, &exact.hits)),
-            failed => refusal = failed.err().map(ToString::to_string),
+            failed => rejection = failed.err().map(ToString::to_string),
         }
         bar.inc(1);
     }
     bar.finish_and_clear();
     if recalls.is_empty() {
-        return Err(CliError::Failed(refusal.unwrap_or_else(|| {
+        return Err(CliError::Failed(rejection.unwrap_or_else(|| {
             "no search has found anything, so there is no recall".into()
         })));
     }

@@ -1,7 +1,7 @@
 //! Lists the copies of one picture, and those of a collection's images in another collection.
 
 use omma_client::Omma;
-use omma_client::proto::term::Target as Part;
+use omma_client::proto::weighted_target::Target as Part;
 use omma_client::proto::{Duplicate, DuplicatesOfImage};
 use omma_common::duplicates::relation::is_copy;
 use serde_json::json;
@@ -25,7 +25,7 @@ pub(in crate::commands) async fn search_duplicates(
     parts: Vec<(Part, f32)>,
 ) -> Result<(), CliError> {
     let response = match &parts[..] {
-        [(Part::Picture(picture), 1.0)] => {
+        [(Part::Image(picture), 1.0)] => {
             context
                 .connect()
                 .await?

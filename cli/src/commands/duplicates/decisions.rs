@@ -154,8 +154,8 @@ fn is_meant(image: &DuplicateImage, group: &DuplicateGroup, kind: Option<Kind>, 
             Decision::Hidden => !hides,
             Decision::Kept => false,
             Decision::Unspecified if kind.is_some() => {
-                hides && (image.verdict() != Verdict::Keep || kind == Some(Kind::AnotherShot))
+                hides && (image.verdict() != Verdict::Keep || kind == Some(Kind::SimilarShot))
             }
-            Decision::Unspecified => hides && image.verdict() == Verdict::Spare,
+            Decision::Unspecified => hides && image.verdict() == Verdict::Redundant,
         }
 }

@@ -133,7 +133,7 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: FreeArgs) -> Resul
 async fn list_pairs(omma: &Omma, collection: &str, args: &FreeArgs) -> Result<Vec<Pair>, CliError> {
     let mut kinds = vec![DuplicateKind::Unspecified];
     if args.hidden {
-        kinds.push(DuplicateKind::AnotherShot);
+        kinds.push(DuplicateKind::SimilarShot);
     }
 
     let mut pairs = BTreeMap::new();
@@ -154,7 +154,7 @@ async fn list_pairs(omma: &Omma, collection: &str, args: &FreeArgs) -> Result<Ve
 
 /// Returns the pair for `image` if the arguments select it. `group` has the IDs of all images in its group.
 fn propose(image: &DuplicateImage, group: &Arc<HashSet<String>>, args: &FreeArgs) -> Option<Pair> {
-    let is_redundant = image.verdict() == Verdict::Spare;
+    let is_redundant = image.verdict() == Verdict::Redundant;
     let is_selected = if args.hidden {
         image.decision() == Decision::Hidden
     } else {
@@ -165,9 +165,9 @@ fn propose(image: &DuplicateImage, group: &Arc<HashSet<String>>, args: &FreeArgs
     }
 
     let kept_id = if is_redundant {
-        &image.kept_id
+        &image.preferred_id
     } else {
-        &image.stand_in_id
+        &image.kept_copy_id
     };
     Some(Pair {
         redundant_id: image.id.clone(),

@@ -90,13 +90,13 @@ impl Listed {
     fn add(&mut self, group: DuplicateGroup, limit: usize) {
         for image in &group.images {
             let file = File(&image.file_attributes);
-            if image.verdict() == Verdict::Spare && !file.is_further_part() && !file.flag(MISSING) {
+            if image.verdict() == Verdict::Redundant && !file.is_further_part() && !file.flag(MISSING) {
                 self.spare_files += 1;
                 self.spare_bytes = self
                     .spare_bytes
                     .saturating_add(file.integer("bytes").map_or(0, i64::unsigned_abs));
             }
-            self.to_look_at += u64::from(image.verdict() == Verdict::Look && image.keep);
+            self.to_look_at += u64::from(image.verdict() == Verdict::Review && image.keep);
         }
         self.more |= self.groups.len() == limit;
         self.groups.extend((!self.more).then_some(group));
@@ -152,7 +152,7 @@ fn row(group: &DuplicateGroup, image: &DuplicateImage) -> [String; 16] {
     let group = group.group_id.clone();
     let id = image.id.clone();
     let keep = image.keep.to_string();
-    let kept = image.kept_id.clone();
+    let kept = image.preferred_id.clone();
     let extras = image.extras.join(" ");
     [
         group,

@@ -68,14 +68,14 @@ enum Kind {
     /// The same bytes
     Identical,
     /// Recompressed, resized, turned, mirrored, grey, or with a caption
-    #[value(alias = "same_picture")]
-    SamePicture,
+    #[value(alias = "same_image")]
+    SameImage,
     /// A crop, or pasted into another picture
     #[value(alias = "part_of")]
     PartOf,
     /// No copy: the same scene, a moment later or a step aside
-    #[value(alias = "another_shot")]
-    AnotherShot,
+    #[value(alias = "similar_shot")]
+    SimilarShot,
 }
 
 /// `Unspecified` stands for all copies.
@@ -83,9 +83,9 @@ fn copy_kind(kind: Option<Kind>) -> DuplicateKind {
     match kind {
         None => DuplicateKind::Unspecified,
         Some(Kind::Identical) => DuplicateKind::Identical,
-        Some(Kind::SamePicture) => DuplicateKind::SamePicture,
+        Some(Kind::SameImage) => DuplicateKind::SameImage,
         Some(Kind::PartOf) => DuplicateKind::PartOf,
-        Some(Kind::AnotherShot) => DuplicateKind::AnotherShot,
+        Some(Kind::SimilarShot) => DuplicateKind::SimilarShot,
     }
 }
 

@@ -1,6 +1,6 @@
 //! Relations and reasons in words.
 
-use omma_client::proto::{BoundingBox, Doubt, DuplicateImage, DuplicateKind, KeepReason, Relation};
+use omma_client::proto::{BoundingBox, DuplicateImage, DuplicateKind, KeepReason, Relation, ReviewReason};
 use serde::Serialize;
 
 use crate::json;
@@ -29,30 +29,30 @@ pub(super) fn describe(relation: &Relation) -> String {
 /// Why an image is spare, or needs a look.
 pub(super) fn why(image: &DuplicateImage) -> String {
     let words = match (image.doubt(), image.reason()) {
-        (Doubt::HasMore, KeepReason::NotEnlarged) => "it has more pixels, but seems to be enlarged",
-        (Doubt::HasMore, _) if image.extras == ["pixels"] => "it has more pixels, which may be real",
-        (Doubt::HasMore, _) => {
+        (ReviewReason::ExtraData, KeepReason::NotUpscaled) => "it has more pixels, but seems to be enlarged",
+        (ReviewReason::ExtraData, _) if image.extras == ["pixels"] => "it has more pixels, which may be real",
+        (ReviewReason::ExtraData, _) => {
             return format!(
                 "the kept one lacks its {}",
                 image.extras.join(", ").replace('_', " ").replace("taken", "date")
             );
         }
-        (Doubt::Edited, KeepReason::NotDamaged) => "it is damaged",
-        (Doubt::Edited, KeepReason::NotCropped) => "it is cropped",
-        (Doubt::Edited, KeepReason::NotEdited) => "it is edited",
-        (Doubt::Edited, _) => "one of the two is edited",
-        (Doubt::Even, _) => "either may be the original",
-        (Doubt::FineDetail, _) => "small print or detail may differ",
-        (Doubt::SameFile, _) => "it is a link, or has another name",
-        (Doubt::OnlyOneLeft, _) => "no sound copy is left to stay for it",
+        (ReviewReason::Edited, KeepReason::NotDamaged) => "it is damaged",
+        (ReviewReason::Edited, KeepReason::NotCropped) => "it is cropped",
+        (ReviewReason::Edited, KeepReason::NotEdited) => "it is edited",
+        (ReviewReason::Edited, _) => "one of the two is edited",
+        (ReviewReason::Ambiguous, _) => "either may be the original",
+        (ReviewReason::FineDetail, _) => "small print or detail may differ",
+        (ReviewReason::SameFile, _) => "it is a link, or has another name",
+        (ReviewReason::LastCopy, _) => "no sound copy is left to stay for it",
         (_, KeepReason::Unspecified | KeepReason::NotCropped | KeepReason::NotEdited) => "",
         (_, KeepReason::Decided) => "another one was chosen",
         (_, KeepReason::MorePixels) => "the kept one has more pixels",
         (_, KeepReason::FirstId) => "the kept one is as good",
-        (_, KeepReason::NotEnlarged) => "it is enlarged",
+        (_, KeepReason::NotUpscaled) => "it is enlarged",
         (_, KeepReason::NotDamaged) => "it is damaged",
         (_, KeepReason::NotMissing) => "its file is missing",
-        (_, KeepReason::MoreDescribed) => "the kept one is better described",
+        (_, KeepReason::MoreMetadata) => "the kept one is better described",
     };
     words.to_owned()
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use omma_sync::{ContainerKind, Doubt, Examples, Failure, LeftOutReason, Tally};
+use omma_sync::{ContainerKind, Examples, Failure, LeftOutReason, ReviewReason, Tally};
 use serde_json::{Value, json};
 
 use crate::exit::CliError;
@@ -21,7 +21,7 @@ fn for_programs(collection: &str, tally: &Tally) -> Value {
     let seconds = tally.took.as_secs_f64().max(1e-6);
     let left_out =
         |(why, left): (&LeftOutReason, &Examples)| json!({ "why": why, "count": left.count, "example": left.example });
-    let [(films, frames), (archives, members), (_, further_pages)] = containers(tally);
+    let [(videos, frames), (archives, members), (_, further_pages)] = containers(tally);
     json!({
         "collection": collection,
         "pictures": tally.total,
@@ -37,7 +37,7 @@ fn for_programs(collection: &str, tally: &Tally) -> Value {
         "no_pictures": tally.left_out.count(LeftOutReason::NoPicture),
         "left_out": tally.left_out.0.iter().map(left_out).collect::<Vec<_>>(),
         "scaled_down": tally.scaled.len(),
-        "films": films.count,
+        "videos": videos.count,
         "frames": frames,
         "archives": archives.count,
         "members": members,
@@ -59,9 +59,9 @@ fn for_programs(collection: &str, tally: &Tally) -> Value {
     })
 }
 
-/// The films, the archives, and the files with pages; each with the number of their parts.
+/// The videos, the archives, and the files with pages; each with the number of their parts.
 fn containers(tally: &Tally) -> [(Examples, u64); 3] {
-    [ContainerKind::Film, ContainerKind::Archive, ContainerKind::Pages].map(|kind| {
+    [ContainerKind::Video, ContainerKind::Archive, ContainerKind::Pages].map(|kind| {
         let mut files = Examples::default();
         let mut parts = 0;
         let has_parts = |count: u64| count > 0 || kind != ContainerKind::Pages;
@@ -133,12 +133,12 @@ fn for_people(collection: &str, tally: &Tally) -> String {
         );
     }
     add("new attributes:", &tally.updated, "image", "images", "");
-    let [(films, frames), (archives, members), (paged, further_pages)] = containers(tally);
+    let [(videos, frames), (archives, members), (paged, further_pages)] = containers(tally);
     add(
-        &format!("films: {} of", count(frames, "frame", "frames")),
-        &films,
-        "film",
-        "films",
+        &format!("videos: {} of", count(frames, "frame", "frames")),
+        &videos,
+        "video",
+        "videos",
         "",
     );
     add(
@@ -216,25 +216,25 @@ fn for_people(collection: &str, tally: &Tally) -> String {
 }
 
 /// Why images stay although their files are missing, and what deletes them.
-fn explain(doubt: Doubt) -> (&'static str, &'static str) {
+fn explain(doubt: ReviewReason) -> (&'static str, &'static str) {
     match doubt {
-        Doubt::EmptyFolder => (
+        ReviewReason::EmptyFolder => (
             "their folder is there but has no pictures",
             " (is a disk missing? If not, delete the folder or name it in --exclude)",
         ),
-        Doubt::Renamed => (
+        ReviewReason::Renamed => (
             "their files may have new names that are not stored yet",
             " (--prune waits for that)",
         ),
-        Doubt::OutOfSight => (
+        ReviewReason::OutOfSight => (
             "they have attributes, and their files may be in a folder that this run could not see",
             " (index the whole folder; make each subfolder readable, or name it in --exclude)",
         ),
-        Doubt::OnlyAttributes => (
+        ReviewReason::OnlyAttributes => (
             "they have attributes, which the other files with their pictures lack",
             " (give those files attributes with --attributes, or delete the images with `omma delete`)",
         ),
-        Doubt::OtherFolder => (
+        ReviewReason::OtherFolder => (
             "another folder has them, too",
             " (--prune=all deletes them; use --moved-from if this folder had another path)",
         ),

@@ -37,7 +37,7 @@ Attributes from a file (--attributes):
 
 /// The attributes of one image, by name.
 pub type Attributes = BTreeMap<String, AttributeValue>;
-/// Attributes by the id of a picture or film.
+/// Attributes by the id of a picture or video.
 pub type AttributesById = HashMap<String, Attributes>;
 
 /// Columns that are text whatever their cells look like, each with the reason. A name may still say another type.

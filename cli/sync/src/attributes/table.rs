@@ -169,7 +169,7 @@ pub(super) fn id_column(headers: &StringRecord, rows: &[StringRecord]) -> Result
 
 fn names_picture(cell: &str) -> bool {
     let name = Path::new(cell);
-    name.extension().is_some() && matches!(of_name(name), Kind::Picture | Kind::Film | Kind::Archive)
+    name.extension().is_some() && matches!(of_name(name), Kind::Picture | Kind::Video | Kind::Archive)
 }
 
 /// All columns except that of the ids, and the number of columns without a name.

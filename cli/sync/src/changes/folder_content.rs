@@ -11,9 +11,9 @@ use crate::sources::stamp::Stamp;
 /// Files that are in a folder now.
 #[derive(Debug, Default)]
 pub(crate) struct FolderContent {
-    /// Ids of pictures and films.
+    /// Ids of pictures and videos.
     ids: HashSet<String>,
-    /// Stamps of all files that are or may be pictures or films, with their ids.
+    /// Stamps of all files that are or may be pictures or videos, with their ids.
     stamps: Vec<(String, Stamp)>,
     /// See [`Listing::others`].
     others: HashSet<String>,
@@ -70,7 +70,7 @@ impl FolderContent {
         self.empty_folders.extend(listing.empty_folders.iter().cloned());
     }
 
-    /// Whether the folder has no picture and no film.
+    /// Whether the folder has no picture and no video.
     pub(crate) fn is_empty(&self) -> bool {
         self.ids.is_empty()
     }
@@ -80,7 +80,7 @@ impl FolderContent {
         !self.just_gone.is_empty()
     }
 
-    /// Whether the picture or film of this id is there.
+    /// Whether the picture or video of this id is there.
     pub(crate) fn has(&self, id: &str) -> bool {
         self.ids.contains(id) || self.ids.contains(file_of(id))
     }

@@ -36,7 +36,7 @@ struct Changes {
 }
 
 impl FormerIds {
-    /// `files`: all pictures and films of the folder. `record`: what earlier runs have indexed.
+    /// `files`: all pictures and videos of the folder. `record`: what earlier runs have indexed.
     pub(crate) fn of(record: &IndexRecord, folder_content: &FolderContent, files: &[PictureFile]) -> Self {
         let is_there_since = |file: &&PictureFile| record.stamp(&file.id) != Some(file.stamp);
         let mut by_stamp = HashMap::<_, Vec<&PictureFile>>::new();

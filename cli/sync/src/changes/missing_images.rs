@@ -15,7 +15,7 @@ use crate::error::SyncError;
 use crate::ids::file_of;
 use crate::lookup::LOOKUP_IMAGES;
 use crate::record::index_record::IndexRecord;
-use crate::tally::{Doubt, MissingImages};
+use crate::tally::{MissingImages, ReviewReason};
 
 /// How much `--prune` may delete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -65,17 +65,17 @@ pub(crate) async fn find(
             continue;
         };
         let doubt = if content.was_in_empty_folder(&id) {
-            Some(Doubt::EmptyFolder)
+            Some(ReviewReason::EmptyFolder)
         } else if is_unstored(stamp) {
-            Some(Doubt::Renamed)
+            Some(ReviewReason::Renamed)
         } else if !with_attributes.contains(&digest) || passed_on.contains(&digest) {
             None
         } else if there.contains(&digest) {
-            Some(Doubt::OnlyAttributes)
+            Some(ReviewReason::OnlyAttributes)
         } else {
-            content.is_partial.then_some(Doubt::OutOfSight)
+            content.is_partial.then_some(ReviewReason::OutOfSight)
         };
-        let has_moved = there.contains(&digest) && !is_unstored(stamp) && doubt != Some(Doubt::OnlyAttributes);
+        let has_moved = there.contains(&digest) && !is_unstored(stamp) && doubt != Some(ReviewReason::OnlyAttributes);
         record.mark_leftovers(has_moved.then_some(&id));
         match doubt {
             _ if !etags.contains_key(&id) => {
@@ -86,7 +86,7 @@ pub(crate) async fn find(
             }
             Some(doubt) => images.kept.entry(doubt).or_default().push(id),
             None if record.other_folder_has(&id, digest.as_bytes()).await => {
-                images.kept.entry(Doubt::OtherFolder).or_default().push(id);
+                images.kept.entry(ReviewReason::OtherFolder).or_default().push(id);
             }
             None => {
                 lost.extend((!there.contains(&digest)).then(|| file_of(&id).to_owned()));
@@ -143,7 +143,7 @@ pub(crate) async fn mark(
     let doubtful = images
         .kept
         .iter()
-        .filter(|(doubt, _)| **doubt != Doubt::OtherFolder)
+        .filter(|(doubt, _)| **doubt != ReviewReason::OtherFolder)
         .flat_map(|(_, ids)| ids);
     let is_due = |id: &&String| images.unmarked.contains(*id) && record.indexed.contains_key(*id);
     let ids = Vec::from_iter(images.ids.iter().chain(doubtful).filter(is_due));
@@ -172,11 +172,11 @@ pub(crate) async fn delete(
     images: &mut MissingImages,
     prune: Prune,
 ) -> Result<u64, SyncError> {
-    if let Some(refusal) = refusal(prune, images, content) {
-        return Err(SyncError::Failed(refusal));
+    if let Some(rejection) = rejection(prune, images, content) {
+        return Err(SyncError::Failed(rejection));
     }
     // The last folder that loses such a file deletes its image.
-    let shared = images.kept.get(&Doubt::OtherFolder).into_iter().flatten();
+    let shared = images.kept.get(&ReviewReason::OtherFolder).into_iter().flatten();
     record.forget(shared.chain(&images.expired).filter(|_| !content.is_empty()));
     let etags: Vec<(String, String)> = match prune {
         Prune::Few | Prune::Most => images
@@ -187,8 +187,8 @@ pub(crate) async fn delete(
         Prune::All => {
             images
                 .kept
-                .retain(|doubt, _| ![Doubt::OtherFolder, Doubt::OnlyAttributes].contains(doubt));
-            let renamed = [Doubt::Renamed, Doubt::OutOfSight].map(|doubt| images.kept.get(&doubt));
+                .retain(|doubt, _| ![ReviewReason::OtherFolder, ReviewReason::OnlyAttributes].contains(doubt));
+            let renamed = [ReviewReason::Renamed, ReviewReason::OutOfSight].map(|doubt| images.kept.get(&doubt));
             let renamed: HashSet<&String> = renamed.into_iter().flatten().flatten().collect();
             let mut all = Vec::new();
             let options = ListOptions {
@@ -204,7 +204,9 @@ pub(crate) async fn delete(
             };
             omma.each_image(collection, &options, take).await?;
             let kept = all.extract_if(.., |(id, _)| content.was_in_empty_folder(id));
-            images.kept.insert(Doubt::EmptyFolder, kept.map(|(id, _)| id).collect());
+            images
+                .kept
+                .insert(ReviewReason::EmptyFolder, kept.map(|(id, _)| id).collect());
             all
         }
     };
@@ -221,7 +223,7 @@ pub(crate) async fn delete(
 }
 
 /// Explains why nothing is deleted, if it would be too much.
-fn refusal(prune: Prune, missing_images: &MissingImages, folder_content: &FolderContent) -> Option<String> {
+fn rejection(prune: Prune, missing_images: &MissingImages, folder_content: &FolderContent) -> Option<String> {
     let lost = missing_images.lost;
     let stayed = folder_content.stayed;
     let question = match folder_content.has_excluded {
@@ -257,7 +259,7 @@ mod tests {
         };
         let mut content = FolderContent::of(&listing, "", &IndexRecord::default(), true);
         content.stayed = stayed;
-        refusal(
+        rejection(
             prune,
             &MissingImages {
                 ids: vec!["b.jpg".into(); lost],

@@ -15,7 +15,7 @@ use crate::error::SyncError;
 use crate::ids::{container_of, file_of};
 use crate::kind::may_have_pages;
 use crate::lookup::LOOKUP_IMAGES;
-use crate::send::carry_over;
+use crate::send::rename_token;
 use crate::sources::container::frame_attributes;
 
 /// A [`Pair`] with the current state of its images.
@@ -49,11 +49,11 @@ pub(super) async fn fetch_pairs(
         let mut stored = omma
             .batch_get_images(collection, batch.to_vec(), &ReadOptions::default())
             .await?;
-        carry_over::fetch(omma, collection, stored.iter_mut().collect()).await?;
+        rename_token::fetch(omma, collection, stored.iter_mut().collect()).await?;
 
         for mut image in stored {
-            let encoded = std::mem::take(&mut image.carry_over);
-            let supplied = Supplied::from_carry_over(&encoded).ok_or_else(|| {
+            let encoded = std::mem::take(&mut image.rename_token);
+            let supplied = Supplied::from_rename_token(&encoded).ok_or_else(|| {
                 SyncError::Usage(format!(
                     "cannot read the supplied values of {}: use the same version of omma as the server",
                     image.id

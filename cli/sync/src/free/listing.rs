@@ -222,7 +222,7 @@ fn is_live_photo_video(path: &Path) -> bool {
     let Ok(metadata) = path.metadata() else {
         return false;
     };
-    live_photo::is_film_of_one(&PictureFile {
+    live_photo::is_video_of_one(&PictureFile {
         path: path.to_owned(),
         name: path.to_owned(),
         stamp: Stamp::from(&metadata),

@@ -63,7 +63,7 @@ fn date_in_name(path: &Path) -> Option<i64> {
 
 /// Returns the metadata in an image file. The result is empty for a file that is not an image, such as a video.
 fn read_embedded_metadata(renderer: &mut Renderer, file: &Snapshot) -> Result<Attributes, SkipReason> {
-    if kind::of_name(&file.path) == Kind::Film {
+    if kind::of_name(&file.path) == Kind::Video {
         return Ok(Attributes::new());
     }
     let rendered = renderer.render(&file.read_content()?, false, 0, Limits::default().into());

@@ -7,7 +7,7 @@ use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
 use omma_common::schema::built_in::{FILE, LAST_RESERVED};
 use omma_common::schema::values::{self, Values};
-use omma_proto::internal::v1::CarryOver;
+use omma_proto::internal::v1::RenameToken;
 use prost::Message;
 
 /// The values of an image that a caller has supplied, apart from its attributes.
@@ -20,9 +20,9 @@ pub(super) struct Supplied {
 }
 
 impl Supplied {
-    /// Reads the values from `Image.carry_over`. Returns `None` if that cannot be decoded.
-    pub(super) fn from_carry_over(carry_over: &[u8]) -> Option<Self> {
-        let values: Values = CarryOver::decode(carry_over).ok()?.values;
+    /// Reads the values from `Image.rename_token`. Returns `None` if that cannot be decoded.
+    pub(super) fn from_rename_token(rename_token: &[u8]) -> Option<Self> {
+        let values: Values = RenameToken::decode(rename_token).ok()?.values;
         let added_fields = values.iter().filter(|(field, _)| **field > LAST_RESERVED);
 
         Some(Self {

@@ -19,8 +19,8 @@ use crate::record::record_folder::indexed_folders;
 use crate::send::{IfStored, store};
 use crate::sources::container::frame_attributes;
 use crate::sources::failure::Failure;
-use crate::sources::films::Ffmpeg;
 use crate::sources::picture_file::{FileSelection, Inputs, PictureFile, list_files};
+use crate::sources::videos::Ffmpeg;
 use crate::tally::Tally;
 
 /// The longest time that ffmpeg may take for one video.

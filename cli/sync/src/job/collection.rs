@@ -36,7 +36,7 @@ pub(super) async fn ensure_collection(
 /// The id of the newest field that is computed from pictures, and that some images lack; `None` if there is none. Only then can an image
 /// need its picture again.
 pub(super) fn newest_incomplete_model(collection: &Collection) -> Option<FieldId> {
-    let is_incomplete = |field: &FieldView| field.needs_pictures() && field.image_count() < collection.image_count();
+    let is_incomplete = |field: &FieldView| field.needs_content() && field.image_count() < collection.image_count();
     Schema::from(collection)
         .added()
         .filter(is_incomplete)

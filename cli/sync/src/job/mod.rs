@@ -31,11 +31,11 @@ use crate::options::Options;
 use crate::record::index_record::IndexRecord;
 use crate::send::{IfStored, RecordTrust, Settings, index};
 use crate::sources::container::ContainerKind;
-use crate::sources::films::Ffmpeg;
 use crate::sources::left_out::{Examples, LeftOutReason};
 use crate::sources::origin::Origin;
-use crate::sources::picture_file::{FileSelection, Inputs, Listing, take_films};
+use crate::sources::picture_file::{FileSelection, Inputs, Listing, take_videos};
 use crate::sources::source::Source;
+use crate::sources::videos::Ffmpeg;
 use crate::tally::Tally;
 
 pub(crate) struct Job<'a> {
@@ -260,25 +260,25 @@ impl<'a> Job<'a> {
             && (inputs.files.len(), inputs.containers.len()) == (listing.files.len(), listing.containers.len());
         let keeps_times = matches!(self.origin, Origin::Disk);
         let mut folder_content = FolderContent::of(&listing, &self.selection.prefix, &self.record, keeps_times);
-        let has_films = listing
+        let has_videos = listing
             .containers
             .iter()
-            .any(|file| ContainerKind::of(file) == ContainerKind::Film);
-        let ffmpeg = if has_films {
-            Ffmpeg::find(self.args.film_timeout).await
+            .any(|file| ContainerKind::of(file) == ContainerKind::Video);
+        let ffmpeg = if has_videos {
+            Ffmpeg::find(self.args.video_timeout).await
         } else {
             None
         };
         let (given, unmatched) = self.given(&listing);
         if ffmpeg.is_none() {
-            let films = take_films(&mut inputs.containers);
-            // The user has asked for these films, or for nothing else.
+            let videos = take_videos(&mut inputs.containers);
+            // The user has asked for these videos, or for nothing else.
             match matches!(self.source, Source::Files(_)) || listing.files.is_empty() {
-                true => listing.fail_films(
-                    films,
-                    "needs ffmpeg: install it and index again (--no-films leaves films out)",
+                true => listing.fail_videos(
+                    videos,
+                    "needs ffmpeg: install it and index again (--no-videos leaves videos out)",
                 ),
-                false => listing.leave_out_films(films, LeftOutReason::NoFfmpeg),
+                false => listing.leave_out_videos(videos, LeftOutReason::NoFfmpeg),
             }
         }
         let former = FormerIds::of(
@@ -323,7 +323,7 @@ impl<'a> Job<'a> {
         (tally, cleaned)
     }
 
-    /// Attributes by id of a picture or film. Also the names in the table, if not one of them names a picture.
+    /// Attributes by id of a picture or video. Also the names in the table, if not one of them names a picture.
     fn given(&mut self, listing: &Listing) -> (AttributesById, Examples) {
         if self.table == Table::default() {
             return Default::default();

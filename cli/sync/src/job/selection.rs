@@ -77,7 +77,7 @@ pub(super) async fn select(
         prefix,
         exclude,
         base,
-        no_films: args.no_films,
+        no_videos: args.no_videos,
     })
 }
 

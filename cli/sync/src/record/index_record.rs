@@ -32,7 +32,7 @@ use crate::tally::Tally;
 /// down, as that changes their digests.
 const HEADER: &str = "omma indexed 2";
 /// Beginning of the lines of containers.
-const FILM: &str = "film ";
+const VIDEO: &str = "video ";
 /// Beginning of the third line, which has the prefix of the ids.
 pub(crate) const PREFIX: &str = "prefix ";
 /// Beginning of the fourth line, which names the folder.
@@ -54,7 +54,7 @@ pub(crate) struct IndexRecord {
     pub(crate) indexed: HashMap<String, IndexedFile>,
     /// The collection's attribute that says when images expire; empty if they never do.
     pub(crate) expiry_attribute: String,
-    /// Films that were decoded, each with its number of frames.
+    /// Videos that were decoded, each with its number of frames.
     containers: HashMap<String, (Stamp, u64)>,
     /// Size and time of the file when it was last read or written. Other runs over the folder write it, too.
     on_disk: Option<Stamp>,
@@ -180,21 +180,21 @@ impl IndexRecord {
     pub(crate) fn parts(&self) -> PartsByContainer {
         let mut frames = PartsByContainer::new();
         for (id, indexed) in &self.indexed {
-            if let Some(film) = container_of(id).filter(|_| indexed.is_reliable())
+            if let Some(video) = container_of(id).filter(|_| indexed.is_reliable())
                 && self
                     .containers
-                    .get(film)
+                    .get(video)
                     .is_some_and(|(stamp, _)| *stamp == indexed.stamp)
             {
                 frames
-                    .entry(film.to_owned())
+                    .entry(video.to_owned())
                     .or_default()
                     .push((id.clone(), indexed.digest));
             }
         }
-        frames.retain(|film, frames| {
+        frames.retain(|video, frames| {
             self.containers
-                .get(film)
+                .get(video)
                 .is_some_and(|(_, count)| *count == frames.len() as u64)
         });
         frames
@@ -206,15 +206,15 @@ impl IndexRecord {
     }
 
     /// Whether a container has not changed since it was recorded.
-    pub(crate) fn has_container(&self, film: &PictureFile) -> bool {
-        film.stamp.modified != 0
+    pub(crate) fn has_container(&self, video: &PictureFile) -> bool {
+        video.stamp.modified != 0
             && self
                 .containers
-                .get(&film.id)
-                .is_some_and(|(stamp, _)| *stamp == film.stamp)
+                .get(&video.id)
+                .is_some_and(|(stamp, _)| *stamp == video.stamp)
     }
 
-    /// Size and time of a picture or film when it was indexed.
+    /// Size and time of a picture or video when it was indexed.
     pub(crate) fn stamp(&self, id: &str) -> Option<Stamp> {
         self.indexed
             .get(id)
@@ -278,7 +278,7 @@ impl IndexRecord {
         let decoded = tally
             .containers
             .iter()
-            .filter_map(|(id, film)| Some((id.clone(), (film.decoded?, film.parts))));
+            .filter_map(|(id, video)| Some((id.clone(), (video.decoded?, video.parts))));
         self.containers.extend(decoded);
         for failure in &tally.failures {
             self.read_again(&failure.id);
@@ -340,7 +340,7 @@ impl IndexRecord {
         replace(&journal, &self.journal.print())
     }
 
-    /// The header, the digest of the collection, the prefix, the folder, a line for each film and file, and a checksum. Ids contain
+    /// The header, the digest of the collection, the prefix, the folder, a line for each video and file, and a checksum. Ids contain
     /// no line breaks.
     fn print(&self) -> String {
         let mut text = format!("{HEADER}\n{}\n{PREFIX}{}\n", hex(&self.collection_digest), self.prefix);
@@ -348,7 +348,7 @@ impl IndexRecord {
             text += &format!("{FOLDER}{folder}\n");
         }
         for (id, (Stamp { bytes, modified }, frames)) in &self.containers {
-            text += &format!("{FILM}{bytes} {modified} {frames} {id}\n");
+            text += &format!("{VIDEO}{bytes} {modified} {frames} {id}\n");
         }
         text.extend(self.indexed.iter().map(|(id, indexed)| indexed.print(id)));
         let checksum = blake3::hash(text.as_bytes());
@@ -363,8 +363,8 @@ pub(crate) fn has_checksum(text: &str) -> bool {
     text.rsplit_once(CHECKSUM).is_some_and(is_right)
 }
 
-fn film_line(line: &str) -> Option<(String, (Stamp, u64))> {
-    let mut parts = line.strip_prefix(FILM)?.splitn(4, ' ');
+fn video_line(line: &str) -> Option<(String, (Stamp, u64))> {
+    let mut parts = line.strip_prefix(VIDEO)?.splitn(4, ' ');
     let stamp = Stamp {
         bytes: parts.next()?.parse().ok()?,
         modified: parts.next()?.parse().ok()?,
@@ -381,7 +381,7 @@ fn parse(text: &str) -> Option<IndexRecord> {
         // Without this digest, the next run checks the lines that are left, and writes the record again.
         collection_digest: collection_digest.filter(|_| has_checksum(text)).unwrap_or_default(),
         indexed: lines.lines().filter_map(IndexedFile::parse).collect(),
-        containers: lines.lines().filter_map(film_line).collect(),
+        containers: lines.lines().filter_map(video_line).collect(),
         ..IndexRecord::default()
     })
 }

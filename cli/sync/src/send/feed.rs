@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use indicatif::ProgressBar;
 use omma_client::attributes::boolean;
-use omma_client::proto::new_image::Content;
+use omma_client::proto::new_image::Data;
 use omma_client::proto::{Image, NewImage};
 use omma_client::{ClientError, Omma, ReadOptions};
 use omma_common::file_attributes::{add, is_known_to};
@@ -18,7 +18,7 @@ use tokio::task::JoinHandle;
 
 use super::feed_surroundings::{lower_flags, mark_as_indexed};
 use super::plan::decide;
-use super::{IfStored, RecordTrust, Settings, carry_over};
+use super::{IfStored, RecordTrust, Settings, rename_token};
 use crate::attributes::Attributes;
 use crate::ids::file_of;
 use crate::kind::may_have_pages;
@@ -48,7 +48,7 @@ pub(super) struct Feed<'a> {
     pub(super) collection: &'a str,
     pub(super) settings: &'a Settings<'a>,
     pub(super) limits: Limits,
-    /// In a later pass: ids of the pictures to send again. Films have other frames, too.
+    /// In a later pass: ids of the pictures to send again. Videos have other frames, too.
     pub(super) again: Option<&'a HashSet<String>>,
     pub(super) tally: &'a Mutex<Tally>,
     pub(super) progress: &'a ProgressBar,
@@ -59,7 +59,7 @@ pub(super) struct HashedFile {
     pub(super) file: PictureFile,
     pub(super) digest: blake3::Hash,
     pub(super) bytes: Option<Bytes>,
-    /// Attributes of a part: the film and the time of a frame, or what an archive has about a member.
+    /// Attributes of a part: the video and the time of a frame, or what an archive has about a member.
     pub(super) own: Attributes,
     /// For a part: the attributes that all stored parts of its container have.
     pub(super) of_container: Attributes,
@@ -110,7 +110,7 @@ impl Feed<'_> {
             Origin::Web(_) => files.buffer_unordered(READERS).left_stream(),
             Origin::Disk | Origin::Bucket(_) => files.buffered(READERS).right_stream(),
         };
-        // The last pictures do not wait for a slow film.
+        // The last pictures do not wait for a slow video.
         if self.send_all(files.map(Ok), &sender).await? {
             self.send_all(self.parts(inputs.containers), &sender).await?;
         }
@@ -199,7 +199,7 @@ impl Feed<'_> {
                     && !old_ids.contains(&image.id)
             };
             let passing = stored.iter_mut().filter(|image| !stays(image)).collect();
-            carry_over::fetch(&omma, &collection, passing).await?;
+            rename_token::fetch(&omma, &collection, passing).await?;
             Ok(stored)
         };
         PendingLookup {
@@ -290,11 +290,11 @@ impl Feed<'_> {
         let mut tally = self.tally.lock();
         if attributes.is_some() {
             tally
-                .same_picture
+                .same_image
                 .extend(image.filter(|_| other.is_none()).map(|_| id.clone()));
             tally
                 .needed
-                .extend(image.filter(|image| image.needs_picture).map(|_| id.clone()));
+                .extend(image.filter(|image| image.needs_content).map(|_| id.clone()));
         } else if self.settings.reencode {
             tally.to_reencode.insert(id.clone());
             return Ok(image.map(|image| image.attributes.clone()));
@@ -332,10 +332,10 @@ impl Feed<'_> {
             let if_match = stored.get(id).map(|image| image.etag.clone()).unwrap_or_default();
             let if_absent = !stored.contains_key(id);
             let reencode = self.settings.reencode;
-            let carry_over = self.carry_over(&hashed, &former, &stored);
+            let rename_token = self.rename_token(&hashed, &former, &stored);
             let image = NewImage {
                 attributes,
-                carry_over,
+                rename_token,
                 if_match,
                 if_absent,
                 reencode,
@@ -387,7 +387,7 @@ impl Feed<'_> {
         file_attributes.extend(lowered.into_iter().filter(|(_, value)| *value == boolean(false)));
         let image = NewImage {
             id: hashed.file.id,
-            content: Some(Content::Picture(picture)),
+            data: Some(Data::Content(picture)),
             file_attributes: mark_as_indexed(file_attributes),
             ..image
         };

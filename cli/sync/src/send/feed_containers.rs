@@ -1,4 +1,4 @@
-//! The parts of containers, on their way to the collection: frames of films, members of archives, and further pages.
+//! The parts of containers, on their way to the collection: frames of videos, members of archives, and further pages.
 
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
@@ -190,7 +190,7 @@ impl Feed<'_> {
         Ok(parts)
     }
 
-    /// Whether the container at `path` has all these parts, which are digests by id. Two films may begin alike, so all of
+    /// Whether the container at `path` has all these parts, which are digests by id. Two videos may begin alike, so all of
     /// them are compared before one part is sent.
     async fn shows(
         &self,

@@ -22,7 +22,7 @@ pub(super) struct AmbiguousRename(String, String);
 impl Feed<'_> {
     /// The attributes with which a file begins, instead of those of the image that has its id: those that its picture
     /// had under one of the ids `former`, or none if the image's picture has gone elsewhere and taken them along.
-    /// A new frame begins with those of its film. `None` if the file is that image's picture, or a new version of it.
+    /// A new frame begins with those of its video. `None` if the file is that image's picture, or a new version of it.
     pub(super) async fn inherited(
         &self,
         hashed: &HashedFile,
@@ -45,7 +45,7 @@ impl Feed<'_> {
     }
 
     /// What a file's picture passes on from the id that it had before, if it had one.
-    pub(super) fn carry_over(
+    pub(super) fn rename_token(
         &self,
         hashed: &HashedFile,
         former: &[String],
@@ -60,7 +60,7 @@ impl Feed<'_> {
         let all = self
             .predecessors(hashed, former, stored)
             .into_iter()
-            .map(|image| image.carry_over);
+            .map(|image| image.rename_token);
         // Of copies that are equally likely, that with the most to lose.
         all.max_by_key(Vec::len).unwrap_or_default()
     }

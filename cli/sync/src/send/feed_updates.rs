@@ -22,8 +22,8 @@ impl Feed<'_> {
         stored: &HashMap<String, Image>,
     ) -> Result<Vec<Wanted>, ClientError> {
         let (same, mut puts): (Vec<_>, Vec<_>) = wanted.into_iter().partition(|(hashed, put)| {
-            let has_picture = |old: &Image| old.content_digest == hashed.digest.as_bytes() && !old.needs_picture;
-            stored.get(&hashed.file.id).is_some_and(has_picture) && !put.reencode && put.carry_over.is_empty()
+            let has_content = |old: &Image| old.content_digest == hashed.digest.as_bytes() && !old.needs_content;
+            stored.get(&hashed.file.id).is_some_and(has_content) && !put.reencode && put.rename_token.is_empty()
         });
         if same.is_empty() {
             return Ok(puts);

@@ -1,6 +1,5 @@
 //! Reads files, and sends those that the collection does not have yet.
 
-pub(crate) mod carry_over;
 mod expiry;
 mod feed;
 mod feed_containers;
@@ -9,6 +8,7 @@ mod feed_surroundings;
 mod feed_updates;
 mod near_duplicate;
 mod plan;
+pub(crate) mod rename_token;
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -30,11 +30,11 @@ use crate::ids::file_of;
 use crate::kind::may_have_pages;
 use crate::record::index_record::IndexRecord;
 use crate::sources::failure::Failure;
-use crate::sources::films::Ffmpeg;
 use crate::sources::left_out::Exclude;
 use crate::sources::origin::Origin;
 use crate::sources::picture::Limits;
 use crate::sources::picture_file::{Inputs, PictureFile};
+use crate::sources::videos::Ffmpeg;
 use crate::tally::Tally;
 
 /// Pictures that wait between reading and sending, in addition to those in the ingest stream.

@@ -17,7 +17,7 @@ pub(super) fn decide(
     let mut attributes = kept.map(|image| image.attributes.clone()).unwrap_or_default();
     attributes.extend(given.cloned().unwrap_or_default());
     let is_same =
-        |known: &Image| known.content_digest == digest && known.attributes == attributes && !known.needs_picture;
+        |known: &Image| known.content_digest == digest && known.attributes == attributes && !known.needs_content;
     if stored.is_some_and(is_same) {
         None
     } else {
@@ -50,7 +50,7 @@ mod tests {
         };
         assert_eq!(decide(b"1", Some(&image), None, false), None);
         let needed = Image {
-            needs_picture: true,
+            needs_content: true,
             ..image.clone()
         };
         assert_eq!(decide(b"1", Some(&needed), None, true), Some(of(&[("n", 1)])));

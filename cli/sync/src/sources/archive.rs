@@ -1,6 +1,6 @@
 //! Reads the pictures of a ZIP or tar file, one member after the other. Nothing is written to the disk.
 //!
-//! As in WebDataset, neighbours whose names agree up to the first dot are one `sample`, whose other files describe its pictures.
+//! As in WebDataset, neighbors whose names agree up to the first dot are one `sample`, whose other files describe its pictures.
 
 mod sample;
 

@@ -1,4 +1,4 @@
-//! Files with several pictures, which are read one after the other: films, archives, and files with pages.
+//! Files with several pictures, which are read one after the other: videos, archives, and files with pages.
 
 use std::path::{Path, PathBuf};
 
@@ -10,11 +10,11 @@ use tokio::sync::mpsc;
 
 use super::archive;
 use super::failure::Failure;
-use super::films::{Ffmpeg, Film};
 use super::left_out::LeftOutReason;
 use super::picture::{Limits, file_digest};
 use super::picture_file::PictureFile;
 use super::stamp::digest_of;
+use super::videos::{Ffmpeg, Video};
 use crate::attributes::Attributes;
 use crate::ids::{frame_of, id_of_frame, id_of_page};
 use crate::kind::{self, Kind, extension};
@@ -26,7 +26,7 @@ const MAX_FAILURES: u32 = 8;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ContainerKind {
     /// Frames.
-    Film,
+    Video,
     /// The pictures among its members.
     Archive,
     /// The pages of a PDF or TIFF, or the frames of a DICOM file, from the second on.
@@ -37,7 +37,7 @@ impl ContainerKind {
     pub(crate) fn of(file: &PictureFile) -> Self {
         match kind::of_name(&file.name) {
             Kind::Archive => Self::Archive,
-            kind if kind == Kind::Film || extension(&file.name) == "ts" => Self::Film,
+            kind if kind == Kind::Video || extension(&file.name) == "ts" => Self::Video,
             _ => Self::Pages,
         }
     }
@@ -67,14 +67,14 @@ pub(super) type Emit<'a> = &'a mut dyn FnMut(Item) -> Result<(), String>;
 
 /// A container that is being read. That ends when this is dropped.
 pub(crate) enum Container {
-    Film(Box<Frames>),
+    Video(Box<Frames>),
     /// A thread reads it, one item ahead. `None` marks its end.
     Other(mpsc::Receiver<Result<Option<Item>, String>>),
 }
 
-/// The frames of a film, each with what its file knows.
+/// The frames of a video, each with what its file knows.
 pub(crate) struct Frames {
-    film: Film,
+    video: Video,
     file: PictureFile,
     /// Has its bytes.
     path: PathBuf,
@@ -84,7 +84,7 @@ pub(crate) struct Frames {
 
 impl Frames {
     async fn next(&mut self) -> Result<Option<Item>, String> {
-        let Some(frame) = self.film.next().await? else {
+        let Some(frame) = self.video.next().await? else {
             return Ok(None);
         };
         if self.count == 0 {
@@ -95,7 +95,7 @@ impl Frames {
                 .map_err(|error| error.to_string())?;
             let format = string(extension(&file.name).to_uppercase());
             let bytes = integer(file.stamp.bytes as i64);
-            self.of_file = from_json(&self.film.facts());
+            self.of_file = from_json(&self.video.facts());
             self.of_file
                 .extend([("format".to_owned(), format), ("bytes".to_owned(), bytes)]);
             self.of_file
@@ -118,12 +118,12 @@ impl Container {
     /// `path` has the bytes of `file`.
     pub(crate) fn open(file: &PictureFile, path: &Path, ffmpeg: Ffmpeg) -> Result<Self, String> {
         let read = match ContainerKind::of(file) {
-            ContainerKind::Film => {
-                let film = ffmpeg.open(path)?;
+            ContainerKind::Video => {
+                let video = ffmpeg.open(path)?;
                 let file = file.clone();
                 let path = path.to_owned();
-                return Ok(Self::Film(Box::new(Frames {
-                    film,
+                return Ok(Self::Video(Box::new(Frames {
+                    video,
                     file,
                     path,
                     of_file: Attributes::new(),
@@ -153,14 +153,20 @@ impl Container {
                 .recv()
                 .await
                 .unwrap_or_else(|| Err("cannot be read to its end".to_owned())),
-            Self::Film(frames) => frames.next().await,
+            Self::Video(frames) => frames.next().await,
         }
     }
 }
 
 /// The attributes of the frame with this id; none for other parts.
 pub(crate) fn frame_attributes(id: &str) -> Attributes {
-    let both = |(film, second)| [("film".to_owned(), string(film)), ("second".to_owned(), float(second))].into();
+    let both = |(video, second)| {
+        [
+            ("video".to_owned(), string(video)),
+            ("second".to_owned(), float(second)),
+        ]
+        .into()
+    };
     frame_of(id).map(both).unwrap_or_default()
 }
 

@@ -59,7 +59,7 @@ pub enum LeftOutReason {
     OtherArchive,
     FurtherPages,
     NoFfmpeg,
-    NoFilms,
+    NoVideos,
     JustChanged,
 }
 
@@ -82,10 +82,10 @@ impl LeftOutReason {
                 "linked folders that were read already, or that contain this one",
             ),
             Self::BrokenLink => ("broken link", "broken links"),
-            Self::LivePhoto => ("film of a live photo", "films of live photos"),
+            Self::LivePhoto => ("video of a live photo", "videos of live photos"),
             Self::InArchive => (
-                "film or archive inside an archive (unpack it)",
-                "films and archives inside archives (unpack them)",
+                "video or archive inside an archive (unpack it)",
+                "videos and archives inside archives (unpack them)",
             ),
             Self::OtherArchive => (
                 "archive that is neither ZIP nor tar with gzip (unpack it)",
@@ -96,10 +96,10 @@ impl LeftOutReason {
                 "files' pages after the first (put the files into a folder)",
             ),
             Self::NoFfmpeg => (
-                "film, which needs ffmpeg (install it and index again)",
-                "films, which need ffmpeg (install it and index again)",
+                "video, which needs ffmpeg (install it and index again)",
+                "videos, which need ffmpeg (install it and index again)",
             ),
-            Self::NoFilms => ("film (--no-films)", "films (--no-films)"),
+            Self::NoVideos => ("video (--no-videos)", "videos (--no-videos)"),
             Self::JustChanged => (
                 "file that may still be written (it follows when it is complete)",
                 "files that may still be written (they follow when they are complete)",

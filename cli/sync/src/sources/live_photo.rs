@@ -1,4 +1,4 @@
-//! Films of live photos. Phones save the seconds around a photo as a film with the same name; its frames would all be
+//! Videos of live photos. Phones save the seconds around a photo as a video with the same name; its frames would all be
 //! like the photo.
 
 use std::fs::File;
@@ -8,26 +8,26 @@ use std::path::Path;
 use super::picture_file::PictureFile;
 use crate::kind::extension;
 
-/// Largest such film, in bytes.
+/// Largest such video, in bytes.
 const MOST_BYTES: u64 = 30 << 20;
-/// Longest such film, in seconds. Most have three.
+/// Longest such video, in seconds. Most have three.
 const LONGEST: f64 = 6.0;
 /// Most parts of a file to look at.
 const PARTS: usize = 64;
 
-/// Whether a film that has the name of a photo belongs to it; a `.mov` also if its length cannot be read.
-pub(crate) fn is_film_of_one(film: &PictureFile) -> bool {
-    let extension = extension(&film.name);
+/// Whether a video that has the name of a photo belongs to it; a `.mov` also if its length cannot be read.
+pub(crate) fn is_video_of_one(video: &PictureFile) -> bool {
+    let extension = extension(&video.name);
     // Google Takeout has the second form.
     ["mov", "mp4"].contains(&extension.as_str())
-        && film.stamp.bytes < MOST_BYTES
-        && seconds(&film.path)
+        && video.stamp.bytes < MOST_BYTES
+        && seconds(&video.path)
             .ok()
             .flatten()
             .map_or(extension == "mov", |seconds| seconds <= LONGEST)
 }
 
-/// Reads the length of a film. The file consists of parts, each with its size and its kind.
+/// Reads the length of a video. The file consists of parts, each with its size and its kind.
 fn seconds(path: &Path) -> Result<Option<f64>> {
     let mut file = File::open(path)?;
     let mut at = 0u64;
@@ -69,18 +69,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_film_belongs_to_no_photo() {
+    fn a_long_video_belongs_to_no_photo() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("a.MOV");
         let is_live = |bytes: &[u8]| {
             std::fs::write(&path, bytes).unwrap();
-            is_film_of_one(&PictureFile {
+            is_video_of_one(&PictureFile {
                 path: path.clone(),
                 name: "a.MOV".into(),
                 ..PictureFile::default()
             })
         };
-        let film = |seconds: u32| {
+        let video = |seconds: u32| {
             let header = [&[0; 12][..], &600u32.to_be_bytes(), &(seconds * 600).to_be_bytes()].concat();
             [
                 b"\0\0\0\x0Cftypqt  \0\0\0\x01mdat\0\0\0\0\0\0\0\x12xx\0\0\0\x6Cmoov\0\0\0\x64mvhd",
@@ -89,7 +89,7 @@ mod tests {
             .concat()
         };
         assert_eq!(
-            [is_live(&film(3)), is_live(&film(600)), is_live(b"film")],
+            [is_live(&video(3)), is_live(&video(600)), is_live(b"video")],
             [true, false, true]
         );
     }

@@ -1,9 +1,8 @@
-//! Lists and reads pictures and films: of folders, buckets and web servers.
+//! Lists and reads pictures and videos: of folders, buckets and web servers.
 
 mod archive;
 pub(crate) mod container;
 pub(crate) mod failure;
-pub(crate) mod films;
 pub(crate) mod left_out;
 pub(crate) mod live_photo;
 pub(crate) mod name_date;
@@ -13,4 +12,5 @@ pub(crate) mod picture_file;
 pub(crate) mod sidecars;
 pub(crate) mod source;
 pub(crate) mod stamp;
+pub(crate) mod videos;
 pub(crate) mod web;

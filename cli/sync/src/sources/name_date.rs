@@ -1,4 +1,4 @@
-//! Guesses when a picture was taken from its name. Chats, screenshots and many films have their date nowhere else. Pure.
+//! Guesses when a picture was taken from its name. Chats, screenshots and many videos have their date nowhere else. Pure.
 
 use omma_common::file_attributes::{GUESSED, SOURCE, TAKEN, from_json};
 use omma_decode::FileMetadata;

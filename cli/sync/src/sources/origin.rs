@@ -62,15 +62,15 @@ impl Origin {
 
     /// Copies a container of a bucket to the folder for temporary files: the end of many is needed first.
     /// `None`: it is on this machine already. An error says why that failed.
-    pub(crate) async fn copy(&self, film: &PictureFile) -> Result<Option<TempPath>, String> {
+    pub(crate) async fn copy(&self, video: &PictureFile) -> Result<Option<TempPath>, String> {
         let Self::Bucket(store) = self else { return Ok(None) };
         let unwritten = |e: std::io::Error| format!("cannot be copied to {}: {e}", std::env::temp_dir().display());
-        let (file, path) = NamedTempFile::with_prefix("omma-film-")
+        let (file, path) = NamedTempFile::with_prefix("omma-video-")
             .map_err(unwritten)?
             .into_parts();
         let mut file = tokio::fs::File::from_std(file);
-        let name = film.name.to_string_lossy();
-        let mut chunks = pin!(store.chunks(&name, film.stamp.bytes));
+        let name = video.name.to_string_lossy();
+        let mut chunks = pin!(store.chunks(&name, video.stamp.bytes));
         while let Some(chunk) = chunks.try_next().await.map_err(|error| error.to_string())? {
             file.write_all(&chunk).await.map_err(unwritten)?;
         }

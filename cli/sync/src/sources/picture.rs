@@ -9,7 +9,7 @@ use omma_client::ClientError;
 use omma_client::attributes::string;
 use omma_client::proto::AttributeValue;
 use omma_common::file_attributes::{FILE_DIGEST, from_json};
-use omma_common::limits::{DEFAULT_MAX_PICTURE_BYTES, DEFAULT_MAX_PICTURE_PIXELS};
+use omma_common::limits::{DEFAULT_MAX_IMAGE_BYTES, DEFAULT_MAX_IMAGE_PIXELS};
 use omma_decode::{Renderer, RenditionLimits};
 use parking_lot::ReentrantMutex;
 
@@ -36,8 +36,8 @@ pub struct Limits {
 impl Default for Limits {
     fn default() -> Self {
         Self {
-            bytes: DEFAULT_MAX_PICTURE_BYTES,
-            pixels: DEFAULT_MAX_PICTURE_PIXELS,
+            bytes: DEFAULT_MAX_IMAGE_BYTES,
+            pixels: DEFAULT_MAX_IMAGE_PIXELS,
         }
     }
 }
@@ -51,15 +51,15 @@ impl From<Limits> for RenditionLimits {
 impl Limits {
     /// Reads the limits from the server's errors. An error without a limit means that decoding took too much time or
     /// memory.
-    pub fn from_errors<'a>(refusals: impl Iterator<Item = &'a ClientError>) -> Self {
-        refusals.fold(Self::default(), |limits, error| {
+    pub fn from_errors<'a>(rejections: impl Iterator<Item = &'a ClientError>) -> Self {
+        rejections.fold(Self::default(), |limits, error| {
             let limit = error.metadata("limit").and_then(|limit| limit.parse::<u64>().ok());
             match (error.metadata("limit_name"), limit) {
-                (Some("max-picture-bytes"), Some(n)) => Self {
+                (Some("max-image-bytes"), Some(n)) => Self {
                     bytes: limits.bytes.min(n as usize),
                     ..limits
                 },
-                (Some("max-picture-pixels"), Some(n)) => Self {
+                (Some("max-image-pixels"), Some(n)) => Self {
                     pixels: limits.pixels.min(n),
                     ..limits
                 },
@@ -233,17 +233,17 @@ mod tests {
     }
 
     #[test]
-    fn limits_are_learnt_from_refusals() {
+    fn limits_are_learnt_from_rejections() {
         let error = |name, limit| {
             ClientError::from(
-                ApiError::new(Reason::PictureTooLarge, "x")
+                ApiError::new(Reason::ImageTooLarge, "x")
                     .with_limit(name, limit)
                     .to_status(),
             )
         };
-        let refusals = [error("max-picture-pixels", 70_000), error("max-picture-bytes", 1000)];
+        let rejections = [error("max-image-pixels", 70_000), error("max-image-bytes", 1000)];
         assert_eq!(
-            Limits::from_errors(refusals.iter()),
+            Limits::from_errors(rejections.iter()),
             Limits {
                 bytes: 1000,
                 pixels: 70_000

@@ -11,10 +11,10 @@ use super::failure::{Failure, Unreadable};
 use super::left_out::{Exclude, LeftOut, LeftOutReason};
 use super::stamp::{Stamp, identity};
 use super::{live_photo, sidecars};
-use crate::ids::{id_of, id_of_archive, id_of_film, id_of_picture};
+use crate::ids::{id_of, id_of_archive, id_of_picture, id_of_video};
 use crate::kind::{self, Kind};
 
-/// A picture, film or archive, as a listing shows it.
+/// A picture, video or archive, as a listing shows it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PictureFile {
     /// The id of its image.
@@ -40,7 +40,7 @@ pub(crate) struct FileSelection {
     pub(crate) exclude: Exclude,
     /// Real path of a folder around the listed one. Ids are paths within it, as in earlier runs over it.
     pub(crate) base: Option<PathBuf>,
-    pub(crate) no_films: bool,
+    pub(crate) no_videos: bool,
 }
 
 impl FileSelection {
@@ -58,7 +58,7 @@ impl FileSelection {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Inputs {
     pub(crate) files: Vec<PictureFile>,
-    /// Films and archives, which become a picture for each of their parts.
+    /// Videos and archives, which become a picture for each of their parts.
     pub(crate) containers: Vec<PictureFile>,
 }
 
@@ -82,14 +82,14 @@ pub(crate) struct Listing {
     pub(crate) unopened: Vec<PictureFile>,
     /// Ids of files that the list before this one still had. Programs that save a file may delete it for a moment.
     pub(crate) just_gone: Vec<String>,
-    /// Beginnings of the ids in subfolders that have no picture and no film at any depth.
+    /// Beginnings of the ids in subfolders that have no picture and no video at any depth.
     pub(crate) empty_folders: Vec<String>,
     /// Beginning of all ids if the folder is part of an indexed one; else empty.
     pub(crate) scope: String,
 }
 
 impl Listing {
-    /// Orders the files, and leaves out the films of live photos. Phones save the seconds around a photo as a film with
+    /// Orders the files, and leaves out the videos of live photos. Phones save the seconds around a photo as a video with
     /// the same name. Its frames would all be like the photo.
     pub(crate) fn finish(mut self) -> Self {
         let name = |file: &PictureFile| file.name.with_extension("");
@@ -99,13 +99,13 @@ impl Listing {
             .filter(|_| !self.containers.is_empty())
             .map(name)
             .collect();
-        let live = self.containers.extract_if(.., |film| {
-            photos.contains(&name(film)) && live_photo::is_film_of_one(film)
+        let live = self.containers.extract_if(.., |video| {
+            photos.contains(&name(video)) && live_photo::is_video_of_one(video)
         });
-        for film in live {
+        for video in live {
             self.left_out
-                .add(LeftOutReason::LivePhoto, &film.name.to_string_lossy());
-            self.others.push(film.id);
+                .add(LeftOutReason::LivePhoto, &video.name.to_string_lossy());
+            self.others.push(video.id);
         }
         self.files.sort_by(|a, b| a.id.cmp(&b.id));
         self.containers.sort_by(|a, b| a.id.cmp(&b.id));
@@ -115,7 +115,7 @@ impl Listing {
     /// Adds a file where its kind belongs. `within_base`: the path that its id comes from.
     pub(crate) fn add(&mut self, kind: Kind, prefix: &str, within_base: &Path, mut file: PictureFile) {
         file.id = match kind {
-            Kind::Film => id_of_film(prefix, within_base),
+            Kind::Video => id_of_video(prefix, within_base),
             Kind::Archive => id_of_archive(prefix, within_base),
             _ => id_of_picture(prefix, within_base),
         };
@@ -124,7 +124,7 @@ impl Listing {
         }
         match kind {
             Kind::Picture => self.files.push(file),
-            Kind::Film | Kind::Archive => self.containers.push(file),
+            Kind::Video | Kind::Archive => self.containers.push(file),
             Kind::Unreadable(format) => self.unreadable.push(Unreadable { id: file.id, format }),
             Kind::Other if kind::is_other_archive(&file.name) => {
                 self.left_out
@@ -145,18 +145,18 @@ impl Listing {
         }
     }
 
-    pub(crate) fn leave_out_films(&mut self, films: Vec<PictureFile>, why: LeftOutReason) {
-        films
+    pub(crate) fn leave_out_videos(&mut self, videos: Vec<PictureFile>, why: LeftOutReason) {
+        videos
             .iter()
-            .for_each(|film| self.left_out.add(why, &film.name.to_string_lossy()));
+            .for_each(|video| self.left_out.add(why, &video.name.to_string_lossy()));
     }
 
-    pub(crate) fn fail_films(&mut self, films: Vec<PictureFile>, reason: &str) {
-        let failed = |film: PictureFile| Failure {
-            id: film.id,
+    pub(crate) fn fail_videos(&mut self, videos: Vec<PictureFile>, reason: &str) {
+        let failed = |video: PictureFile| Failure {
+            id: video.id,
             reason: reason.to_owned(),
         };
-        self.failures.extend(films.into_iter().map(failed));
+        self.failures.extend(videos.into_iter().map(failed));
     }
 
     /// Two files that would have the same id, if there are any.
@@ -169,7 +169,7 @@ impl Listing {
         })
     }
 
-    /// All files and films, as one list.
+    /// All files and videos, as one list.
     pub(crate) fn all(&self) -> Vec<PictureFile> {
         self.files.iter().chain(&self.containers).cloned().collect()
     }
@@ -182,8 +182,8 @@ impl Listing {
     }
 }
 
-/// Takes the films out of `containers`.
-pub(crate) fn take_films(containers: &mut Vec<PictureFile>) -> Vec<PictureFile> {
+/// Takes the videos out of `containers`.
+pub(crate) fn take_videos(containers: &mut Vec<PictureFile>) -> Vec<PictureFile> {
     containers
         .extract_if(.., |file| !kind::is_archive(&file.name))
         .collect()

@@ -163,9 +163,9 @@ impl Source {
                 blocking("listing the folder", list).await?
             }
         };
-        if selection.no_films {
-            let films = super::picture_file::take_films(&mut listing.containers);
-            listing.leave_out_films(films, LeftOutReason::NoFilms);
+        if selection.no_videos {
+            let videos = super::picture_file::take_videos(&mut listing.containers);
+            listing.leave_out_videos(videos, LeftOutReason::NoVideos);
         }
         Ok(listing)
     }

@@ -17,11 +17,11 @@ from omma._thumbnails import Thumbnails
 from omma._sync._connection import Connection
 from omma._sync._jobs import Jobs
 from omma.errors import OmmaError, PreconditionError, from_status, invalid_argument
-from omma.results import CollectionInfo, Job, PutResult
+from omma.results import CollectionInfo, Job, WriteResult
 
 MAX_PAGE_SIZE = 1000
 
-_Written = TypeVar("_Written", pb.PutImagesResponse, pb.UpdateAttributesResponse)
+_Written = TypeVar("_Written", pb.UpsertImagesResponse, pb.UpdateAttributesResponse)
 
 
 def warn_about_filter(*answers: Any, stacklevel: int = 3) -> None:
@@ -50,20 +50,20 @@ class CollectionCalls:
         response = self._connection.call("CollectionService/GetCollection", request, pb.GetCollectionResponse)
         return CollectionInfo._from_proto(response.collection)
 
-    def _put(self, image: pb.NewImage) -> PutResult:
+    def _put(self, image: pb.NewImage) -> WriteResult:
         return (self._put_many([image]))[0]
 
-    def _put_many(self, images: list[pb.NewImage]) -> list[PutResult]:
-        request = pb.PutImagesRequest(collection=self.name, images=images, request_id=new_request_id())
-        response = self._write("ImageService/PutImages", request, pb.PutImagesResponse)
+    def _put_many(self, images: list[pb.NewImage]) -> list[WriteResult]:
+        request = pb.UpsertImagesRequest(collection=self.name, images=images, request_id=new_request_id())
+        response = self._write("ImageService/UpsertImages", request, pb.UpsertImagesResponse)
         for image, result in zip(images, response.results, strict=True):
             if error := from_status(result.error):
                 if len(images) > 1:
                     error.add_note(f"The image {result.id!r} failed.")
                 raise error
-            if result.dropped_fields and not image.drop_picture:
+            if result.dropped_fields and not image.drop_content:
                 warnings.warn(f"{result.id!r} has lost its values of {', '.join(result.dropped_fields)}", stacklevel=4)
-        return [PutResult._from_proto(result) for result in response.results]
+        return [WriteResult._from_proto(result) for result in response.results]
 
     def _write(self, method: str, request: Message, response_type: type[_Written]) -> _Written:
         """Repeats a write while some of its images fail for a passing reason. By its request id, each takes effect once."""

@@ -83,7 +83,7 @@ class CollectionLearning(CollectionCalls):
         accuracy: float | None = None,
         held_back: bool = False,
     ) -> Evaluation:
-        """Searches with each labelled image, and measures how well that finds the others of its class.
+        """Searches with each labeled image, and measures how well that finds the others of its class.
 
         - `labels`: the name of an attribute, or a dict or a Series from ids to labels. Hits without one are ignored.
         - `fields`, `accuracy`: as for `search`.
@@ -98,7 +98,7 @@ class CollectionLearning(CollectionCalls):
         classes, unusable = self._labels(labels, filter)
         sizes = Counter(classes.values())
         if not (ids := [id for id, label in classes.items() if sizes[label] > 1]):
-            raise invalid_argument(f"there is nothing to measure: of {len(classes):,} labelled images, no two share a class")
+            raise invalid_argument(f"there is nothing to measure: of {len(classes):,} labeled images, no two share a class")
         alone, count = len(classes) - len(ids), min(queries, len(ids))
         ids = [ids[number * len(ids) // count] for number in range(count)]
         options = {"k": _MAX_K, "fields": fields, "filter": filter, "accuracy": accuracy}
@@ -112,7 +112,7 @@ class CollectionLearning(CollectionCalls):
         gaps = {
             "labels were left out: they are of no such image, or not texts, integers or booleans": unusable,
             "images are the only ones of their class, and were no queries": alone,
-            f"queries have too few labelled images among their first {_MAX_K:,} hits, so the figures are too low": cut,
+            f"queries have too few labeled images among their first {_MAX_K:,} hits, so the figures are too low": cut,
             **{f"images lack {name}, so the figures are too low": n for name, n in answer.missing_counts.items()},
         }
         learned = [field.name for field in (self._info()).fields.values() if field.source == "projection"]

@@ -84,7 +84,7 @@ class CollectionMatrices(CollectionCalls):
         The columns are `id`, `embedding` for the first field and `embeddings` (a struct) for others, and the attributes,
         including those of the pictures' files. What an image lacks is null. An attribute that is named like one of the first
         is in a column such as `attribute_id`, and one with several types in `price_float` and `price_integer`. This warns of
-        them, and `ingest` restores them. Thumbnails, colours and duplicates are left out, and with a warning regions and
+        them, and `ingest` restores them. Thumbnails, colors and duplicates are left out, and with a warning regions and
         learned and computed fields: `omma backup` keeps everything.
 
         Memory stays constant; the disk needs about twice the file's size meanwhile. The file appears, or replaces an older

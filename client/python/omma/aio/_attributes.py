@@ -128,6 +128,6 @@ class CollectionAttributes(CollectionCalls):
             )
         return job.done
 
-    async def _update(self, updates: list[pb.AttributeUpdate]) -> list[pb.PutResult]:
+    async def _update(self, updates: list[pb.AttributeUpdate]) -> list[pb.WriteResult]:
         request = pb.UpdateAttributesRequest(collection=self.name, updates=updates, request_id=new_request_id())
         return [*(await self._write("ImageService/UpdateAttributes", request, pb.UpdateAttributesResponse)).results]

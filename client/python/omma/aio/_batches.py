@@ -24,7 +24,7 @@ async def whole_page(connection: Connection, request: pb.SearchRequest | pb.Reco
         part = await connection.call(f"SearchService/{method}", request, kind)
         whole.hits.extend(part.hits)
         whole.next_page_token = part.next_page_token
-        if isinstance(part, pb.SearchResponse) and part.coverage.groups_answered < part.coverage.groups_asked:
+        if isinstance(part, pb.SearchResponse) and part.coverage.successful_groups < part.coverage.total_groups:
             whole.coverage.CopyFrom(part.coverage)
     return whole
 

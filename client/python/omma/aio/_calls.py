@@ -16,11 +16,11 @@ from omma._thumbnails import Thumbnails
 from omma.aio._connection import Connection
 from omma.aio._jobs import Jobs
 from omma.errors import OmmaError, PreconditionError, from_status, invalid_argument
-from omma.results import CollectionInfo, Job, PutResult
+from omma.results import CollectionInfo, Job, WriteResult
 
 MAX_PAGE_SIZE = 1000
 
-_Written = TypeVar("_Written", pb.PutImagesResponse, pb.UpdateAttributesResponse)
+_Written = TypeVar("_Written", pb.UpsertImagesResponse, pb.UpdateAttributesResponse)
 
 
 def warn_about_filter(*answers: Any, stacklevel: int = 3) -> None:
@@ -49,20 +49,20 @@ class CollectionCalls:
         response = await self._connection.call("CollectionService/GetCollection", request, pb.GetCollectionResponse)
         return CollectionInfo._from_proto(response.collection)
 
-    async def _put(self, image: pb.NewImage) -> PutResult:
+    async def _put(self, image: pb.NewImage) -> WriteResult:
         return (await self._put_many([image]))[0]
 
-    async def _put_many(self, images: list[pb.NewImage]) -> list[PutResult]:
-        request = pb.PutImagesRequest(collection=self.name, images=images, request_id=new_request_id())
-        response = await self._write("ImageService/PutImages", request, pb.PutImagesResponse)
+    async def _put_many(self, images: list[pb.NewImage]) -> list[WriteResult]:
+        request = pb.UpsertImagesRequest(collection=self.name, images=images, request_id=new_request_id())
+        response = await self._write("ImageService/UpsertImages", request, pb.UpsertImagesResponse)
         for image, result in zip(images, response.results, strict=True):
             if error := from_status(result.error):
                 if len(images) > 1:
                     error.add_note(f"The image {result.id!r} failed.")
                 raise error
-            if result.dropped_fields and not image.drop_picture:
+            if result.dropped_fields and not image.drop_content:
                 warnings.warn(f"{result.id!r} has lost its values of {', '.join(result.dropped_fields)}", stacklevel=4)
-        return [PutResult._from_proto(result) for result in response.results]
+        return [WriteResult._from_proto(result) for result in response.results]
 
     async def _write(self, method: str, request: Message, response_type: type[_Written]) -> _Written:
         """Repeats a write while some of its images fail for a passing reason. By its request id, each takes effect once."""

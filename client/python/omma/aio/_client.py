@@ -147,7 +147,7 @@ class Client:
         vector_space: str | None = None,
         thumbnails: bool = True,
         keep_gps: bool = False,
-        picture_url: str = "",
+        image_url: str = "",
         expiry_attribute: str = "",
         quantization: Quantization | None = None,
         tenant: str = "",
@@ -165,7 +165,7 @@ class Client:
         - `vector_space`: a name for the model of your own embeddings.
         - `thumbnails`: whether to keep a thumbnail of each picture, about 14 KB.
         - `keep_gps`: whether to keep where pictures were taken, for `filter="place within 5 km of (48.14, 11.58)"`.
-        - `picture_url`: where the original pictures are, such as `https://example.com/{id}`.
+        - `image_url`: where the original pictures are, such as `https://example.com/{id}`.
         - `expiry_attribute`: an attribute with the time at which an image expires: it is no longer found from then on, and
           deleted soon after. Images without the attribute do not expire.
         - `quantization`: the precision of the embeddings in the search index. Default: the server's, usually `i16`.
@@ -202,7 +202,7 @@ class Client:
                 request_id=new_request_id(),
                 without_thumbnails=not thumbnails,
                 keep_gps=keep_gps,
-                picture_url=picture_url,
+                image_url=image_url,
                 expiry_attribute=expiry_attribute,
                 quantization=QUANTIZATIONS[quantization] if quantization else None,
                 tenant=tenant,

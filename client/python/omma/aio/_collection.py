@@ -40,7 +40,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, Co
     A `Picture` can be a path, the bytes of a picture file, an open file, a Pillow image, or an array of shape (height,
     width, 3). A list or a one-dimensional array of floats is an embedding.
 
-    `filter` is a filter on attributes, such as `price < 10 and colour = 'red'`, or a dict: `{"colour": "red"}`. See
+    `filter` is a filter on attributes, such as `price < 10 and color = 'red'`, or a dict: `{"color": "red"}`. See
     `Filter`.
 
     `CollectionWrites` has the methods that store and delete images, `CollectionAttributes` those that change attributes,
@@ -76,7 +76,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, Co
         self,
         *,
         expiry_attribute: str | None = None,
-        picture_url: str | None = None,
+        image_url: str | None = None,
         default_field: str | None = None,
         keep_gps: bool = False,
         tenant: str | None = None,
@@ -89,7 +89,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, Co
         request = pb.UpdateCollectionRequest(
             collection=self.name,
             expiry_attribute=expiry_attribute,
-            picture_url=picture_url,
+            image_url=image_url,
             default_field=default_field,
             keep_gps=keep_gps,
             tenant=tenant,

@@ -86,11 +86,11 @@ class CollectionExploring(CollectionFields):
         await self._ensure(new_field(name, "outlier", input=input), refresh, progress)
         return _highest_first(await self._table({"score": name}, filter))
 
-    async def mislabelled(
+    async def mislabeled(
         self,
         labels: str,
         *,
-        name: str = "mislabelled",
+        name: str = "mislabeled",
         input: str = "",
         filter: Filter | None = None,
         refresh: bool = False,
@@ -98,12 +98,12 @@ class CollectionExploring(CollectionFields):
     ) -> pandas.DataFrame:
         """Returns the columns `id`, `label`, `likelier_label` and `score`, the most doubtful label first.
 
-        The nearest labelled images vote for the likelier label. The score is from 0 to 1, and above 0.5 if another label
+        The nearest labeled images vote for the likelier label. The score is from 0 to 1, and above 0.5 if another label
         beats the image's own. Both stay as they were computed: `refresh` them when you have corrected labels.
 
         - `labels`: the attribute with the labels: texts, integers or booleans.
         """
-        await self._ensure(new_field(name, "mislabelled", input=input, labels=labels), refresh, progress)
+        await self._ensure(new_field(name, "mislabeled", input=input, labels=labels), refresh, progress)
         columns = {"label": labels, "likelier_label": f"{name}.label", "score": f"{name}.score"}
         return _highest_first(await self._table(columns, filter))
 

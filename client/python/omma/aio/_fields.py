@@ -31,7 +31,7 @@ _MAX_LOADING = 3600
 _TIME_FOR_WEIGHTS = 300
 # How often the upload of a file may fail to advance.
 _MAX_SETBACKS = 10
-_MAX_PUT_IMAGES = 256
+_MAX_UPSERT_IMAGES = 256
 
 
 class CollectionFields(CollectionCalls):
@@ -120,7 +120,7 @@ class CollectionFields(CollectionCalls):
         - `vector_space`: the id of what has computed these; the field's name by default.
         - `source`: what computes the field otherwise; its name by default. The error for an unknown one lists them. A job
           fills it in for the stored images: the other arguments are those of `add_model`.
-        - `input`, `words`, `labels`, `min_score`: the settings of the sources `tags`, `map`, `outlier` and `mislabelled`.
+        - `input`, `words`, `labels`, `min_score`: the settings of the sources `tags`, `map`, `outlier` and `mislabeled`.
           `CollectionExploring` explains them, and returns the values as tables.
         """
         source = source or (name if dimension is None else "")
@@ -155,7 +155,7 @@ class CollectionFields(CollectionCalls):
         Raises the first error, such as NotFoundError for an id; other images may have got their embeddings by then.
         """
         pairs = iter(embeddings.items() if isinstance(embeddings, Mapping) else embeddings)
-        while batch := [*islice(pairs, _MAX_PUT_IMAGES)]:
+        while batch := [*islice(pairs, _MAX_UPSERT_IMAGES)]:
             images = [new_image(id, None, {"embeddings": {field: values}}) for id, values in batch]
             for image in images:
                 image.update_mask.append(field)

@@ -40,7 +40,7 @@ class Jobs:
         return Job._from_proto(response.job)
 
     async def skipped(self, job: Job | int) -> AsyncIterator[tuple[str, str]]:
-        """Yields the ids of the images that a job has skipped, each with `no_thumbnail`, `needs_picture`, `no_embedding`
+        """Yields the ids of the images that a job has skipped, each with `no_thumbnail`, `needs_content`, `no_embedding`
         or `unusable`.
         """
         reasons = {number: name.removeprefix("SKIP_REASON_").lower() for name, number in pb.SkipReason.items()}

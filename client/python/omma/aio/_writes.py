@@ -16,7 +16,7 @@ from omma._sources import Source
 from omma._values import flatten_ids
 from omma.aio._calls import CollectionCalls
 from omma.errors import invalid_argument
-from omma.results import Effect, Image, PutResult, Report
+from omma.results import Effect, Image, WriteResult, Report
 
 _MAX_DELETED_IDS = 1000
 
@@ -46,9 +46,9 @@ class CollectionWrites(CollectionCalls):
         *,
         embeddings: Mapping[str, Any] | None = None,
         boxes: Iterable[Any] | None = None,
-        drop_picture: bool = False,
+        drop_content: bool = False,
         find_duplicates: Literal[True],
-    ) -> PutResult: ...
+    ) -> WriteResult: ...
     @overload
     async def put(
         self,
@@ -58,7 +58,7 @@ class CollectionWrites(CollectionCalls):
         *,
         embeddings: Mapping[str, Any] | None = None,
         boxes: Iterable[Any] | None = None,
-        drop_picture: bool = False,
+        drop_content: bool = False,
         find_duplicates: Literal[False] = False,
     ) -> Effect: ...
     @overload
@@ -70,9 +70,9 @@ class CollectionWrites(CollectionCalls):
         *,
         embeddings: Mapping[str, Any] | None = None,
         boxes: Iterable[Any] | None = None,
-        drop_picture: bool = False,
+        drop_content: bool = False,
         find_duplicates: bool,
-    ) -> Effect | PutResult: ...
+    ) -> Effect | WriteResult: ...
     async def put(
         self,
         id: str,
@@ -81,9 +81,9 @@ class CollectionWrites(CollectionCalls):
         *,
         embeddings: Mapping[str, Any] | None = None,
         boxes: Iterable[Any] | None = None,
-        drop_picture: bool = False,
+        drop_content: bool = False,
         find_duplicates: bool = False,
-    ) -> Effect | PutResult:
+    ) -> Effect | WriteResult:
         """Stores an image, and replaces a stored image with the same id. When this returns, the image is durable, and
         searches find it.
 
@@ -94,15 +94,15 @@ class CollectionWrites(CollectionCalls):
         - `boxes=[(left, top, width, height), …]`: up to 16 things in the picture, in fractions from 0 to 1. They are its
           regions in place of a grid, and stay while the picture does. The collection must have regions.
         - `find_duplicates`: also ask whether the picture is here already. It is stored either way.
-        - `drop_picture`: let an embedding replace an image that was stored as a picture, and so lose its thumbnail. To
+        - `drop_content`: let an embedding replace an image that was stored as a picture, and so lose its thumbnail. To
           change only attributes, use `update_attributes`.
 
-        Returns `created`, `replaced` or `unchanged`; with `find_duplicates`, a `PutResult` with that and the copies. Raises
+        Returns `created`, `replaced` or `unchanged`; with `find_duplicates`, a `WriteResult` with that and the copies. Raises
         InvalidArgumentError if the picture cannot be decoded. Warns if the replaced image had values that are lost.
         """
         # Reading and encoding a picture would hold up other tasks.
         image = await to_thread(new_image, id, picture, attributes, _as_row(embeddings, boxes))
-        image.find_duplicates, image.drop_picture = find_duplicates, drop_picture and not image.picture
+        image.find_duplicates, image.drop_content = find_duplicates, drop_content and not image.picture
         result = await self._put(image)
         return result if find_duplicates else result.effect
 
@@ -115,14 +115,14 @@ class CollectionWrites(CollectionCalls):
         *,
         embeddings: Mapping[str, Any] | None = None,
         boxes: Iterable[Any] | None = None,
-        drop_picture: bool = False,
+        drop_content: bool = False,
     ) -> Effect:
         """Like `put`, but undoes no change of another client. `stored` is the image as it was read, or None if there must be
         none with this id. Raises PreconditionError with the reason `IMAGE_CHANGED` otherwise: read the image again.
         """
         image = await to_thread(new_image, id, picture, attributes, _as_row(embeddings, boxes))
         image.if_match, image.if_absent = stored.etag if stored else "", not stored
-        image.drop_picture = drop_picture and not image.picture
+        image.drop_content = drop_content and not image.picture
         return (await self._put(image)).effect
 
     async def ingest(
@@ -134,7 +134,7 @@ class CollectionWrites(CollectionCalls):
         attributes: Callable[[str], Mapping[str, Any]] | None = None,
         replace: bool = False,
         replace_attributes: bool = False,
-        drop_picture: bool = False,
+        drop_content: bool = False,
         reencode: bool = False,
         find_duplicates: bool = False,
         progress: bool | None = None,
@@ -149,7 +149,7 @@ class CollectionWrites(CollectionCalls):
         - `replace`: let the files of a folder replace other pictures with their ids: edited files, or those of another
           folder. By default such a file fails with `ID_CONFLICT`. Ids from tables and iterables always replace.
         - `replace_attributes`: replace the attributes of stored images. By default, new attributes are added to them.
-        - `drop_picture`: as for `put`.
+        - `drop_content`: as for `put`.
         - `reencode`: encode stored pictures again, after an update of Omma that reads some files better. Searches and
           writes go on. Pictures whose embedding changes count as replaced.
         - `find_duplicates`: ask of each image that is sent whether its picture is here already: see `Report.duplicates`. It
@@ -172,7 +172,7 @@ class CollectionWrites(CollectionCalls):
             attributes=attributes,
             replace=replace,
             replace_attributes=replace_attributes,
-            drop_picture=drop_picture,
+            drop_content=drop_content,
             reencode=reencode,
             find_duplicates=find_duplicates,
             progress=progress,

@@ -20,7 +20,7 @@ _MAX_ATTRIBUTES = 100
 _MAX_FILE_BYTES = 64 << 20
 
 _FILTER = (
-    "Such as: price < 10 and colour in ('red', 'blue') and taken >= 2024-05-01 and not exists(sold). It also has or, !=, "
+    "Such as: price < 10 and color in ('red', 'blue') and taken >= 2024-05-01 and not exists(sold). It also has or, !=, "
     "parentheses, id = 'a.jpg', title has words 'red kettle' (whole words in any order), folder begins with '2024/', "
     "and: place within 5 km of (48.14, 11.58)"
 )

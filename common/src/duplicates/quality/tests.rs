@@ -80,7 +80,7 @@ fn an_original_is_preferred_to_its_upscaled_copy() {
     let original = file(json!({}));
     let upscaled = file(json!({ "width": 200, "height": 200, "evidence.spectrum": soft }));
 
-    assert_eq!(original.advantage_over(&upscaled), Some(KeepReason::NotEnlarged));
+    assert_eq!(original.advantage_over(&upscaled), Some(KeepReason::NotUpscaled));
     assert_eq!(upscaled.advantage_over(&original), None);
 }
 

@@ -88,7 +88,7 @@ fn everything_in_the_grammar_is_understood() {
 fn errors_point_at_the_place() {
     for (text, at, says) in [
         ("", 0, "expected the name of an attribute, found the end"),
-        ("colour = red", 9, "write a text in quotes: 'red'"),
+        ("color = red", 9, "write a text in quotes: 'red'"),
         ("a = ", 4, "expected a value, found the end"),
         ("a 1", 2, "expected a comparison of \"a\""),
         ("a = 1 b = 2", 6, "expected \"and\", \"or\" or the end, found \"b\""),

@@ -1,8 +1,8 @@
 //! [`successor`] follows [`passes_on`], for any image and any write.
 
 use bytes::Bytes;
-use omma_proto::internal::v1::{Origin, PutMode, PutRecord, StoredRecord, StoredSchema};
-use omma_proto::v1::PutEffect;
+use omma_proto::internal::v1::{Origin, StoredRecord, StoredSchema, UpsertMode, UpsertRecord};
+use omma_proto::v1::WriteEffect;
 use proptest::prelude::*;
 
 use super::collection;
@@ -41,7 +41,7 @@ fn stored_values() -> impl Strategy<Value = Values> {
     })
 }
 
-fn next(digest: &'static str, old: &Values, write: &PutRecord) -> Successor {
+fn next(digest: &'static str, old: &Values, write: &UpsertRecord) -> Successor {
     let record = StoredRecord {
         id: "a".into(),
         content_digest: digest.into(),
@@ -58,27 +58,27 @@ fn next(digest: &'static str, old: &Values, write: &PutRecord) -> Successor {
     .unwrap()
 }
 
-fn write(mode: PutMode, digest: &'static str, values: Values) -> PutRecord {
-    PutRecord {
+fn write(mode: UpsertMode, digest: &'static str, values: Values) -> UpsertRecord {
+    UpsertRecord {
         id: "a".into(),
         mode: mode.into(),
         content_digest: digest.into(),
         values,
-        ..PutRecord::default()
+        ..UpsertRecord::default()
     }
 }
 
 /// The old digest, the mode and the digest of a write that changes [`MODEL`], and the fate of the image.
-const CASES: [(&str, PutMode, &str, Fate); 9] = [
-    ("p", PutMode::Unspecified, "p", Fate::Stays),
-    ("p", PutMode::Update, "", Fate::Stays),
-    ("p", PutMode::Reencode, "p", Fate::Reencoded),
-    ("", PutMode::Unspecified, "p", Fate::Pictured),
-    ("", PutMode::Update, "", Fate::Altered),
-    ("", PutMode::Unspecified, "", Fate::Ends),
-    ("p", PutMode::Unspecified, "q", Fate::Ends),
-    ("p", PutMode::Reencode, "q", Fate::Ends),
-    ("p", PutMode::Unspecified, "", Fate::Ends),
+const CASES: [(&str, UpsertMode, &str, Fate); 9] = [
+    ("p", UpsertMode::Unspecified, "p", Fate::Stays),
+    ("p", UpsertMode::Update, "", Fate::Stays),
+    ("p", UpsertMode::Reencode, "p", Fate::Reencoded),
+    ("", UpsertMode::Unspecified, "p", Fate::Pictured),
+    ("", UpsertMode::Update, "", Fate::Altered),
+    ("", UpsertMode::Unspecified, "", Fate::Ends),
+    ("p", UpsertMode::Unspecified, "q", Fate::Ends),
+    ("p", UpsertMode::Reencode, "q", Fate::Ends),
+    ("p", UpsertMode::Unspecified, "", Fate::Ends),
 ];
 
 proptest! {
@@ -92,14 +92,14 @@ proptest! {
         new.insert(MODEL, "new".into());
         let Successor { values, is_same_document, effect } = next(had, &old, &write(mode, has, new.clone()));
         prop_assert_eq!(is_same_document, fate == Fate::Stays);
-        prop_assert!(effect == PutEffect::Replaced || (effect == PutEffect::Unchanged && is_same_document));
+        prop_assert!(effect == WriteEffect::Updated || (effect == WriteEffect::Unchanged && is_same_document));
         for (id, field) in schema().fields {
             let (given, input) = (new.get(&id).filter(|value| !value.is_empty()), values.get(&field.input_id));
             let expected = match field.origin() {
                 Origin::Input if input.is_none() => None,
                 Origin::Input if input == old.get(&field.input_id) => old.get(&id).or(given),
                 Origin::Input => given,
-                _ if effect == PutEffect::Unchanged => old.get(&id).or(given),
+                _ if effect == WriteEffect::Unchanged => old.get(&id).or(given),
                 _ if new.contains_key(&id) => given,
                 origin => old.get(&id).filter(|_| passes_on(origin, fate)),
             };
@@ -107,7 +107,7 @@ proptest! {
             // A caller must learn of each change of what callers and jobs have said.
             let is_said = matches!(field.origin(), Origin::Caller | Origin::Annotation);
             let is_changed = new.contains_key(&id) && given != old.get(&id);
-            prop_assert!(!(is_said && is_changed) || effect == PutEffect::Replaced, "field {}", id);
+            prop_assert!(!(is_said && is_changed) || effect == WriteEffect::Updated, "field {}", id);
         }
     }
 
@@ -117,7 +117,7 @@ proptest! {
         new in stored_values(),
         (had, mode, has, _) in prop::sample::select(&CASES[..]),
     ) {
-        let (write, digest) = (write(mode, has, new), if mode == PutMode::Update { had } else { has });
+        let (write, digest) = (write(mode, has, new), if mode == UpsertMode::Update { had } else { has });
         let first = next(had, &old, &write).values;
         let second = next(digest, &first, &write);
         prop_assert_eq!((second.values, second.is_same_document), (first, true));
@@ -126,8 +126,8 @@ proptest! {
     #[test]
     fn a_restore_writes_exactly_its_values(old in stored_values(), new in stored_values()) {
         for new in [new, old.clone()] {
-            let restored = next("p", &old, &write(PutMode::Restore, "p", new.clone()));
-            prop_assert_eq!([restored.is_same_document, restored.effect == PutEffect::Unchanged], [new == old; 2]);
+            let restored = next("p", &old, &write(UpsertMode::Restore, "p", new.clone()));
+            prop_assert_eq!([restored.is_same_document, restored.effect == WriteEffect::Unchanged], [new == old; 2]);
             prop_assert_eq!(restored.values, new);
         }
     }
@@ -144,17 +144,17 @@ fn only_an_update_needs_an_image() {
     let expected = Successor {
         values: [(MODEL, "a".into())].into(),
         is_same_document: false,
-        effect: PutEffect::Created,
+        effect: WriteEffect::Created,
     };
     assert_eq!(
-        [created(PutMode::Unspecified), created(PutMode::Update)],
+        [created(UpsertMode::Unspecified), created(UpsertMode::Update)],
         [Some(expected), None]
     );
 }
 
 #[test]
 fn decisions_follow_the_picture_and_computed_values_do_not() {
-    let origins = [Origin::Caller, Origin::Annotation, Origin::Picture];
+    let origins = [Origin::Caller, Origin::Annotation, Origin::Content];
     for (fate, expected) in [
         (Fate::Stays, [true, true, true]),
         (Fate::Reencoded, [true, true, false]),

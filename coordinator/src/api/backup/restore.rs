@@ -8,11 +8,11 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAX_SUBSCRIPTION_BYTES, MAX_SUBSCRIPTIONS};
 use omma_common::schema;
 use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{self as node, MetadataRefusal};
+use omma_proto::internal::v1::{self as node, MetadataRejection};
 use omma_proto::v1 as pb;
 
 use crate::api::call::propose::propose;
-use crate::api::call::refusals::not_created;
+use crate::api::call::rejections::not_created;
 use crate::api::call::request_id::{WriteId, identity};
 use crate::api::collections::define;
 use crate::api::subscriptions::manage;
@@ -91,7 +91,9 @@ pub(crate) async fn collection(
     };
     let done = propose(&context, Some(&identity), Command::RestoreCollection(restore)).await?;
     let map = context.cluster().fresh_map(context.deadline).await?;
-    let collection = done.map_err(|refusal| not_restored(refusal, &map, &wanted))?.collection;
+    let collection = done
+        .map_err(|rejection| not_restored(rejection, &map, &wanted))?
+        .collection;
     if let Some((now, newest)) = map
         .pinned_collection(collection.uid)
         .zip(map.subscriptions(collection.uid).last())
@@ -132,23 +134,23 @@ fn check_saved(saved: &pb::Collection) -> Result<(), ApiError> {
     validate::bytes_at_most(&at("digest"), saved.digest.len(), "digest bytes", blake3::OUT_LEN)
 }
 
-fn not_restored(refusal: MetadataRefusal, map: &ClusterMap, wanted: &Collection) -> ApiError {
+fn not_restored(rejection: MetadataRejection, map: &ClusterMap, wanted: &Collection) -> ApiError {
     let name = &wanted.entry.name;
-    match (refusal, map.collections.get(name)) {
-        (MetadataRefusal::CollectionExists, Some(actual)) => {
+    match (rejection, map.collections.get(name)) {
+        (MetadataRejection::CollectionExists, Some(actual)) => {
             let differences = schema::differences(&actual.entry, &wanted.entry).join("; ");
             let text = format!(
                 "collection {name:?} exists, but {differences}: restore under another name, or delete it first"
             );
             ApiError::new(Reason::CollectionExists, text).with("collection", name)
         }
-        (MetadataRefusal::SubscriptionExists, _) => {
+        (MetadataRejection::SubscriptionExists, _) => {
             let problem = "has another subscription of the same name as one in the backup";
             let text = format!("collection {name:?} {problem}: delete that, or restore under another name");
             ApiError::new(Reason::SubscriptionExists, text).with("collection", name)
         }
-        (MetadataRefusal::TooManySubscriptions, _) => manage::error(refusal, wanted, ""),
-        _ => not_created(refusal, name),
+        (MetadataRejection::TooManySubscriptions, _) => manage::error(rejection, wanted, ""),
+        _ => not_created(rejection, name),
     }
 }
 

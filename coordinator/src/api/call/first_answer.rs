@@ -9,7 +9,7 @@ use bytes::Bytes;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::METADATA_GROUP;
 use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{GetMetadataRequest, KeptAnswer, MetadataRefusal, RequestIdentity};
+use omma_proto::internal::v1::{GetMetadataRequest, MetadataRejection, RequestIdentity, SavedResponse};
 use omma_proto::v1 as pb;
 use prost::{Message, Name};
 
@@ -74,7 +74,7 @@ async fn recall(context: &Context, request: &RequestIdentity) -> Result<Option<B
     let only_answer = GetMetadataRequest {
         linearizable: true,
         known_version: u64::MAX,
-        answer_to,
+        saved_response_for: answer_to,
         ..Default::default()
     };
     Ok(
@@ -87,12 +87,12 @@ async fn recall(context: &Context, request: &RequestIdentity) -> Result<Option<B
 /// Returns `answer`, unless a concurrent try was quicker. It cannot fail, because the request has had its effect.
 async fn keep(context: &Context, request: &RequestIdentity, answer: Bytes) -> Bytes {
     let context = &context.with_deadline(context.deadline.within(KEEP_TIMEOUT.min(context.deadline.left() / 2)));
-    let kept = KeptAnswer {
+    let kept = SavedResponse {
         request: Some(request.clone()),
-        answer: answer.clone(),
+        response: answer.clone(),
     };
-    match propose(context, None, Command::KeepAnswer(kept)).await {
-        Ok(Err(MetadataRefusal::StaleEpoch)) => recall(context, request).await.ok().flatten().unwrap_or(answer),
+    match propose(context, None, Command::SaveResponse(kept)).await {
+        Ok(Err(MetadataRejection::StaleEpoch)) => recall(context, request).await.ok().flatten().unwrap_or(answer),
         _ => answer,
     }
 }

@@ -5,7 +5,7 @@ mod first_answer;
 pub(super) mod fuzzed;
 pub(super) mod model_files;
 pub(super) mod propose;
-pub(super) mod refusals;
+pub(super) mod rejections;
 pub(super) mod request_id;
 pub(super) mod table;
 pub(crate) mod transport_errors;

@@ -4,11 +4,11 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::ids::METADATA_GROUP;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
-use omma_proto::internal::v1::{self as node, MetadataCommand, MetadataRefusal, RememberRequest, RequestIdentity};
+use omma_proto::internal::v1::{self as node, MetadataCommand, MetadataRejection, RememberRequest, RequestIdentity};
 use omma_proto::v1 as pb;
 
 use super::model_files;
-use super::refusals::{other_refusal, refused};
+use super::rejections::{other_rejection, refused};
 use crate::context::Context;
 use crate::router::call_leader;
 
@@ -29,7 +29,7 @@ pub(crate) async fn propose(
     context: &Context,
     request: Option<&RequestIdentity>,
     mut command: Command,
-) -> Result<Result<Done, MetadataRefusal>, ApiError> {
+) -> Result<Result<Done, MetadataRejection>, ApiError> {
     let projections = model_files::take_projections(&mut command);
     if projections.is_empty() {
         return send(context, request, command, false).await;
@@ -53,7 +53,7 @@ async fn send(
     request: Option<&RequestIdentity>,
     command: Command,
     dry_run: bool,
-) -> Result<Result<Done, MetadataRefusal>, ApiError> {
+) -> Result<Result<Done, MetadataRejection>, ApiError> {
     let quotas = node::Quotas {
         ignore_tenant_limits: context.caller.is_cluster_admin(),
         caller_collections: context.caller.named_collections(),
@@ -82,12 +82,12 @@ async fn send(
             job_id,
             first_command: first_command.and_then(|first| first.command),
         })),
-        Some(Outcome::Refusal(refusal)) => match MetadataRefusal::try_from(refusal).unwrap_or_default() {
-            MetadataRefusal::RequestIdReused => Err(ApiError::field(
+        Some(Outcome::Rejection(rejection)) => match MetadataRejection::try_from(rejection).unwrap_or_default() {
+            MetadataRejection::RequestIdReused => Err(ApiError::field(
                 "request_id",
                 "was used for another request: give each request a new one",
             )),
-            refusal => Ok(Err(refusal)),
+            rejection => Ok(Err(rejection)),
         },
         None => Err(ApiError::new(
             Reason::Internal,
@@ -109,7 +109,7 @@ pub(crate) async fn note(
     {
         Ok(Some(Command::RememberRequest(first))) => Ok(Some(first)),
         Ok(_) => Ok(None),
-        Err(refusal) => Err(other_refusal(refusal)),
+        Err(rejection) => Err(other_rejection(rejection)),
     }
 }
 
@@ -130,5 +130,14 @@ pub(crate) async fn change(
     let answer = propose(context, Some(identity), command).await?;
     refresh_map(context).await;
     let is_alias = context.cluster().map().await?.aliases.contains_key(name);
-    answer.map_err(|refusal| refused(if is_alias { MetadataRefusal::IsAlias } else { refusal }, name))
+    answer.map_err(|rejection| {
+        refused(
+            if is_alias {
+                MetadataRejection::IsAlias
+            } else {
+                rejection
+            },
+            name,
+        )
+    })
 }

@@ -5,7 +5,7 @@ use omma_common::error::ApiError;
 use omma_common::ids::GroupId;
 use omma_proto::internal::v1::{GroupRequestHeader, RequestIdentity};
 use omma_proto::v1::NewImage;
-use omma_proto::v1::new_image::Content;
+use omma_proto::v1::new_image::Data;
 use prost::{Message, Name};
 
 use crate::cluster_map::Collection;
@@ -82,7 +82,7 @@ impl WriteId {
 fn intent(image: &NewImage) -> Bytes {
     let mut rest = image.clone();
     // Encoding would copy the picture.
-    let picture = if let Some(Content::Picture(picture)) = &mut rest.content {
+    let picture = if let Some(Data::Content(picture)) = &mut rest.data {
         std::mem::take(picture)
     } else {
         Bytes::new()

@@ -13,7 +13,7 @@ use prost::Message;
 use tonic::{Request, Response};
 
 use super::{Api, RpcResult};
-use crate::access::{AuditEvent, CANCELLED, CallTime, RefusalCost, RequestMemory, Scope, Work};
+use crate::access::{AuditEvent, CANCELLED, CallTime, RejectionCost, RequestMemory, Scope, Work};
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::metrics::count_request;
@@ -79,7 +79,7 @@ where
     count_request(context.caller.tenant.as_deref(), event.outcome);
     drop(event);
     if let Err(error) = &answer {
-        context.delay_refusal(RefusalCost::of(error, bytes)).await;
+        context.delay_rejection(RejectionCost::of(error, bytes)).await;
     }
     Ok(Response::new(answer?))
 }

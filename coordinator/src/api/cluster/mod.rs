@@ -25,6 +25,6 @@ pub(crate) async fn cluster_status(
         vector_space: map.encoder_space.clone(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         moves_paused: map.moves_paused,
-        wanted_group_count: map.wanted_groups,
+        target_group_count: map.target_groups,
     })
 }

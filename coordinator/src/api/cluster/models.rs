@@ -8,12 +8,12 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_MODELS;
 use omma_common::model_files;
 use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{self as node, MetadataRefusal};
+use omma_proto::internal::v1::{self as node, MetadataRejection};
 use omma_proto::v1 as pb;
 
 use crate::api::call::model_files::{addresses, call};
 use crate::api::call::propose::{propose, refresh_map};
-use crate::api::call::refusals::other_refusal;
+use crate::api::call::rejections::other_rejection;
 use crate::api::call::request_id::identity;
 use crate::context::Context;
 use crate::error::{CallError, RetryAction};
@@ -47,7 +47,7 @@ pub(crate) async fn upload(
                     received_bytes: stored.received_bytes,
                 });
             }
-            Err(failure) if is_refusal(&failure) => return Err(failure.error),
+            Err(failure) if is_rejection(&failure) => return Err(failure.error),
             Err(failure) => unreachable = failure.error,
         }
     }
@@ -92,9 +92,9 @@ pub(crate) async fn load(context: Context, request: pb::LoadModelRequest) -> Res
     match propose(&context, None, Command::PutModel(model.clone())).await? {
         Ok(_) => progress.model = Some(model),
         // Another call has just added a model. The next one finds it, and says which.
-        Err(MetadataRefusal::ModelExists) => {}
-        Err(MetadataRefusal::TooManyModels) => return Err(too_many()),
-        Err(refusal) => return Err(other_refusal(refusal)),
+        Err(MetadataRejection::ModelExists) => {}
+        Err(MetadataRejection::TooManyModels) => return Err(too_many()),
+        Err(rejection) => return Err(other_rejection(rejection)),
     }
     refresh_map(&context).await;
     Ok(progress)
@@ -113,12 +113,12 @@ pub(crate) async fn delete(
             refresh_map(&context).await;
             return Ok(pb::DeleteModelResponse {});
         }
-        Err(MetadataRefusal::ModelNotFound) => (Reason::ModelNotFound, format!("the cluster has no model {name:?}")),
-        Err(MetadataRefusal::ModelInUse) => (
+        Err(MetadataRejection::ModelNotFound) => (Reason::ModelNotFound, format!("the cluster has no model {name:?}")),
+        Err(MetadataRejection::ModelInUse) => (
             Reason::ModelInUse,
             format!("a collection uses the model {name:?}, or the shard nodes were started with it"),
         ),
-        Err(refusal) => return Err(other_refusal(refusal)),
+        Err(rejection) => return Err(other_rejection(rejection)),
     };
     Err(ApiError::new(reason, text).with("model", name))
 }
@@ -128,7 +128,7 @@ pub(crate) async fn release(context: &Context, fields: &[pb::Field]) {
     let names: BTreeSet<&String> = fields.iter().map(|field| &field.model).collect();
     for name in names {
         if context.caller.has_all_collections() && !name.is_empty() {
-            // A refusal says that it is needed. After a failure, `omma model delete` can still delete it.
+            // A rejection says that it is needed. After a failure, `omma model delete` can still delete it.
             let _ = propose(
                 context,
                 None,
@@ -140,7 +140,7 @@ pub(crate) async fn release(context: &Context, fields: &[pb::Field]) {
 }
 
 /// Whether the node has answered with an error.
-fn is_refusal(failure: &CallError) -> bool {
+fn is_rejection(failure: &CallError) -> bool {
     failure.next == RetryAction::Stop && failure.error.reason != Reason::DeadlineExceeded
 }
 
@@ -189,7 +189,7 @@ fn tally(
                 node_count += 1;
                 spaces.extend(answer.vector_space);
             }
-            Err(failure) if is_refusal(&failure) => return Err(failure.error),
+            Err(failure) if is_rejection(&failure) => return Err(failure.error),
             Err(_) => {}
         }
     }

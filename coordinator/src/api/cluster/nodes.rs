@@ -6,12 +6,14 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, NodeId};
 use omma_common::slot::SLOTS;
 use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{MetadataRefusal, RemoveNode, RequestIdentity, SetGroups, SetMovesPaused, SetNodeState};
+use omma_proto::internal::v1::{
+    MetadataRejection, RemoveNode, RequestIdentity, SetGroups, SetMovesPaused, SetNodeState,
+};
 use omma_proto::v1::{self as pb, NodeState};
 
 use super::{moves, status};
 use crate::api::call::propose::{propose, refresh_map};
-use crate::api::call::refusals::other_refusal;
+use crate::api::call::rejections::other_rejection;
 use crate::api::call::request_id::identity;
 use crate::cluster_map::ClusterMap;
 use crate::context::Context;
@@ -47,7 +49,7 @@ async fn change(
     // No node has the id 0. The command is proposed all the same: the first call may have removed the node.
     let node_id = map.find(node).unwrap_or(0);
     let done = propose(context, Some(&request), command(node_id)).await?;
-    let done = done.map_err(|refusal| refused(refusal, &map, node_id, node))?;
+    let done = done.map_err(|rejection| refused(rejection, &map, node_id, node))?;
     refresh_map(context).await;
     Ok(match done.first_command {
         Some(Command::SetNodeState(SetNodeState { node_id, .. }) | Command::RemoveNode(RemoveNode { node_id })) => {
@@ -62,10 +64,10 @@ fn unknown(node: &str) -> ApiError {
     ApiError::new(Reason::NodeNotFound, text).with("node", node)
 }
 
-fn refused(refusal: MetadataRefusal, map: &ClusterMap, node_id: NodeId, node: &str) -> ApiError {
-    let error = match refusal {
-        MetadataRefusal::NodeNotFound => return unknown(node),
-        MetadataRefusal::TooFewNodes => {
+fn refused(rejection: MetadataRejection, map: &ClusterMap, node_id: NodeId, node: &str) -> ApiError {
+    let error = match rejection {
+        MetadataRejection::NodeNotFound => return unknown(node),
+        MetadataRejection::TooFewNodes => {
             let needed = map.groups.values().map(|g| g.replicas.len()).max().unwrap_or(0);
             let others = map.nodes.values().filter(|other| other.node_id != node_id);
             let left = others.filter(|other| other.state() == NodeState::Active).count();
@@ -77,11 +79,11 @@ fn refused(refusal: MetadataRefusal, map: &ClusterMap, node_id: NodeId, node: &s
                 .with("needed", needed)
                 .with("left", left)
         }
-        MetadataRefusal::NodeInUse => {
+        MetadataRejection::NodeInUse => {
             let text = format!("node {node} is in use: drain it first, and wait until it is drained");
             ApiError::new(Reason::NodeInUse, text)
         }
-        other => other_refusal(other),
+        other => other_rejection(other),
     };
     error.with("node_id", node_id)
 }
@@ -127,7 +129,7 @@ pub(crate) async fn remove(
 async fn set(context: &Context, request: RequestIdentity, command: Command) -> Result<(), ApiError> {
     propose(context, Some(&request), command)
         .await?
-        .map_err(other_refusal)?;
+        .map_err(other_rejection)?;
     refresh_map(context).await;
     Ok(())
 }
@@ -257,19 +259,19 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_says_how_many_nodes_are_needed() {
-        let error = refused(MetadataRefusal::TooFewNodes, &map(), 2, "n2:1");
+    fn a_rejection_says_how_many_nodes_are_needed() {
+        let error = refused(MetadataRejection::TooFewNodes, &map(), 2, "n2:1");
         assert_eq!(error.reason, Reason::TooFewNodes);
         assert!(
             error.message.contains("3 nodes are needed") && error.message.contains("would be 2"),
             "{error}"
         );
         assert_eq!(
-            refused(MetadataRefusal::NodeInUse, &map(), 2, "2").reason,
+            refused(MetadataRejection::NodeInUse, &map(), 2, "2").reason,
             Reason::NodeInUse
         );
         assert_eq!(
-            refused(MetadataRefusal::CollectionExists, &map(), 2, "2").reason,
+            refused(MetadataRejection::CollectionExists, &map(), 2, "2").reason,
             Reason::Internal
         );
     }

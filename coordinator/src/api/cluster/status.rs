@@ -8,7 +8,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_proto::internal::v1::{GetNodeStatusRequest, GetNodeStatusResponse, Node};
-use omma_proto::v1::{Agreement, Collection, EncoderNodeStatus, GroupStatus, NodeStatus, ReplicaStatus};
+use omma_proto::v1::{Collection, EncoderNodeStatus, GroupStatus, NodeStatus, ReplicaStatus, SyncState};
 
 use crate::cluster_map::map::slot_count;
 use crate::cluster_map::{ClusterCache, ClusterMap};
@@ -94,25 +94,25 @@ fn group(map: &ClusterMap, answers: &NodeAnswers, group_id: GroupId) -> GroupSta
         leader_node_id,
         term,
         slot_count: map.groups.get(&group_id).map_or(0, |g| slot_count(&g.slots)),
-        agreement: agreement(&replicas) as i32,
+        sync_state: agreement(&replicas) as i32,
         replicas,
     }
 }
 
 /// Compares the replicas that answered.
-pub(crate) fn agreement(replicas: &[ReplicaStatus]) -> Agreement {
+pub(crate) fn agreement(replicas: &[ReplicaStatus]) -> SyncState {
     let reached: Vec<_> = replicas.iter().filter(|r| r.reachable).collect();
     let mut digests: BTreeMap<u64, &[u8]> = BTreeMap::new();
     for replica in &reached {
         let digest = digests.entry(replica.applied_index).or_insert(&replica.digest);
         if *digest != replica.digest {
-            return Agreement::Different;
+            return SyncState::Diverged;
         }
     }
     match digests.len() {
-        0 => Agreement::Unspecified,
-        1 => Agreement::Equal,
-        _ => Agreement::CatchingUp,
+        0 => SyncState::Unspecified,
+        1 => SyncState::InSync,
+        _ => SyncState::CatchingUp,
     }
 }
 
@@ -199,14 +199,14 @@ mod tests {
     #[test]
     fn digests_are_compared_at_equal_indexes_only() {
         let r = replica;
-        assert_eq!(agreement(&[r(true, 5, 1), r(true, 5, 1)]), Agreement::Equal);
-        assert_eq!(agreement(&[r(true, 5, 1), r(false, 0, 0)]), Agreement::Equal);
-        assert_eq!(agreement(&[r(true, 5, 1), r(true, 4, 2)]), Agreement::CatchingUp);
+        assert_eq!(agreement(&[r(true, 5, 1), r(true, 5, 1)]), SyncState::InSync);
+        assert_eq!(agreement(&[r(true, 5, 1), r(false, 0, 0)]), SyncState::InSync);
+        assert_eq!(agreement(&[r(true, 5, 1), r(true, 4, 2)]), SyncState::CatchingUp);
         assert_eq!(
             agreement(&[r(true, 5, 1), r(true, 4, 2), r(true, 5, 3)]),
-            Agreement::Different
+            SyncState::Diverged
         );
-        assert_eq!(agreement(&[r(false, 5, 1)]), Agreement::Unspecified);
+        assert_eq!(agreement(&[r(false, 5, 1)]), SyncState::Unspecified);
     }
 
     fn map() -> ClusterMap {

@@ -3,11 +3,11 @@
 
 use omma_common::error::{ApiError, Reason};
 use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{self as node, MetadataRefusal};
+use omma_proto::internal::v1::{self as node, MetadataRejection};
 use omma_proto::v1 as pb;
 
 use crate::api::call::propose::{propose, refresh_map};
-use crate::api::call::refusals::refused;
+use crate::api::call::rejections::refused;
 use crate::api::call::request_id::identity;
 use crate::context::Context;
 use crate::validate;
@@ -57,9 +57,9 @@ pub(crate) async fn set(context: Context, request: pb::SetAliasRequest) -> Resul
                 });
             }
             // Somebody else has just changed the alias, so the rights are checked again.
-            Err(MetadataRefusal::StaleEpoch) => {}
-            Err(refusal @ MetadataRefusal::CollectionExists) => return Err(refused(refusal, &name)),
-            Err(refusal) => return Err(refused(refusal, &collection)),
+            Err(MetadataRejection::StaleEpoch) => {}
+            Err(rejection @ MetadataRejection::CollectionExists) => return Err(refused(rejection, &name)),
+            Err(rejection) => return Err(refused(rejection, &collection)),
         }
     }
 }
@@ -116,9 +116,9 @@ pub(crate) async fn delete(
                 refresh_map(&context).await;
                 return Ok(pb::DeleteAliasResponse {});
             }
-            Err(MetadataRefusal::StaleEpoch) => {}
-            Err(MetadataRefusal::AliasNotFound) => return Err(not_found(name)),
-            Err(refusal) => return Err(refused(refusal, &name)),
+            Err(MetadataRejection::StaleEpoch) => {}
+            Err(MetadataRejection::AliasNotFound) => return Err(not_found(name)),
+            Err(rejection) => return Err(refused(rejection, &name)),
         }
     }
 }

@@ -74,7 +74,7 @@ pub(crate) async fn collection(
     mut new: pb::Collection,
 ) -> Result<pb::Collection, ApiError> {
     validate::quantization(&format!("{path}quantization"), new.quantization)?;
-    validate::picture_url(&format!("{path}picture_url"), &new.picture_url)?;
+    validate::image_url(&format!("{path}image_url"), &new.image_url)?;
     validate::expiry_attribute(&format!("{path}expiry_attribute"), &new.expiry_attribute)?;
     validate::text_attributes(&format!("{path}text_attributes"), &new.text_attributes)?;
     validate::target_recall(&format!("{path}target_recall"), new.target_recall)?;

@@ -12,7 +12,7 @@ use omma_proto::v1 as pb;
 use super::define::Means;
 use super::weights;
 use crate::api::call::propose::change;
-use crate::api::call::refusals::refused;
+use crate::api::call::rejections::refused;
 use crate::api::call::request_id::identity;
 use crate::api::cluster::models;
 use crate::api::subscriptions::manage::announce;
@@ -105,7 +105,7 @@ pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Res
             .is_some()
     };
     if context.compute(move || filters.iter().any(names_it)).await? {
-        return Err(refused(node::MetadataRefusal::FieldNeeded, &name));
+        return Err(refused(node::MetadataRejection::FieldNeeded, &name));
     }
     let dropped = known.map(|known| known.settings().clone());
     let drop = node::DropField {

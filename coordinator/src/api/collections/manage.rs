@@ -10,12 +10,12 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
 use omma_common::limits::MAX_PAGE_BYTES;
 use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{self as node, MetadataRefusal};
+use omma_proto::internal::v1::{self as node, MetadataRejection};
 use omma_proto::v1 as pb;
 
 use super::{define, expiry};
 use crate::api::call::propose::{Done, change, propose, refresh_map};
-use crate::api::call::refusals::{not_created, refused};
+use crate::api::call::rejections::{not_created, refused};
 use crate::api::call::request_id::identity;
 use crate::api::cluster::{models, status};
 use crate::cluster_map::Collection;
@@ -37,7 +37,7 @@ pub(crate) async fn create(
         quantization,
         without_thumbnails,
         keep_gps,
-        picture_url,
+        image_url,
         expiry_attribute,
         tenant,
         text_attributes,
@@ -60,7 +60,7 @@ pub(crate) async fn create(
         quantization,
         without_thumbnails,
         keep_gps,
-        picture_url,
+        image_url,
         expiry_attribute,
         tenant,
         text_attributes,
@@ -74,7 +74,7 @@ pub(crate) async fn create(
         Command::CreateCollection(node::CreateCollection { collection }),
     )
     .await?;
-    let collection = done.map_err(|refusal| not_created(refusal, &name))?.collection;
+    let collection = done.map_err(|rejection| not_created(rejection, &name))?.collection;
     refresh_map(&context).await;
     Ok(pb::CreateCollectionResponse {
         collection: Some(collection),
@@ -130,7 +130,7 @@ pub(crate) async fn update(
     request: pb::UpdateCollectionRequest,
 ) -> Result<pb::UpdateCollectionResponse, ApiError> {
     validate::collection_name("collection", &request.collection)?;
-    validate::picture_url("picture_url", request.picture_url.as_deref().unwrap_or_default())?;
+    validate::image_url("image_url", request.image_url.as_deref().unwrap_or_default())?;
     validate::expiry_attribute(
         "expiry_attribute",
         request.expiry_attribute.as_deref().unwrap_or_default(),
@@ -147,7 +147,7 @@ pub(crate) async fn update(
     let pb::UpdateCollectionRequest {
         collection: name,
         expiry_attribute,
-        picture_url,
+        image_url,
         default_field,
         keep_gps,
         tenant,
@@ -166,7 +166,7 @@ pub(crate) async fn update(
     let update = node::UpdateCollection {
         name: name.clone(),
         expiry_attribute,
-        picture_url,
+        image_url,
         default_field,
         keep_gps,
         tenant,
@@ -200,13 +200,13 @@ pub(crate) async fn delete(
             ..Collection::default()
         },
         // An earlier call started the deletion and did not finish it.
-        Err(MetadataRefusal::CollectionDeleting) => {
+        Err(MetadataRejection::CollectionDeleting) => {
             let map = context.cluster().fresh_map(context.deadline).await?;
             let started = map.collections.get(&name).filter(|collection| collection.deleting);
             Collection::clone(started.ok_or_else(|| unknown_collection(&name))?)
         }
-        Err(MetadataRefusal::HasAlias) => return Err(in_use(&context, &name).await),
-        Err(refusal) => return Err(refused(refusal, &name)),
+        Err(MetadataRejection::HasAlias) => return Err(in_use(&context, &name).await),
+        Err(rejection) => return Err(refused(rejection, &name)),
     };
     drop_everywhere(&context, &collection).await?;
     // Not for long: the cache drops the collection soon by itself, and until then the groups refuse requests.
@@ -274,10 +274,10 @@ async fn drop_everywhere(context: &Context, collection: &Collection) -> Result<(
                 models::release(context, &removed.collection.fields).await;
                 return Ok(());
             }
-            Err(MetadataRefusal::CollectionNotFound) => return Ok(()),
+            Err(MetadataRejection::CollectionNotFound) => return Ok(()),
             // A new round starts only when groups were added, and the deadline ends the loop.
-            Err(MetadataRefusal::StaleEpoch) => {}
-            Err(refusal) => return Err(refused(refusal, &collection.entry.name)),
+            Err(MetadataRejection::StaleEpoch) => {}
+            Err(rejection) => return Err(refused(rejection, &collection.entry.name)),
         }
     }
 }
@@ -287,16 +287,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn refusals_have_codes() {
-        for (refusal, reason) in [
-            (MetadataRefusal::CollectionExists, Reason::CollectionExists),
-            (MetadataRefusal::CollectionNotFound, Reason::CollectionNotFound),
-            (MetadataRefusal::CollectionDeleting, Reason::CollectionDeleting),
-            (MetadataRefusal::TooManyProjections, Reason::QuotaExceeded),
-            (MetadataRefusal::NoCluster, Reason::ClusterForming),
-            (MetadataRefusal::Unspecified, Reason::Internal),
+    fn rejections_have_codes() {
+        for (rejection, reason) in [
+            (MetadataRejection::CollectionExists, Reason::CollectionExists),
+            (MetadataRejection::CollectionNotFound, Reason::CollectionNotFound),
+            (MetadataRejection::CollectionDeleting, Reason::CollectionDeleting),
+            (MetadataRejection::TooManyProjections, Reason::QuotaExceeded),
+            (MetadataRejection::NoCluster, Reason::ClusterForming),
+            (MetadataRejection::Unspecified, Reason::Internal),
         ] {
-            assert_eq!(refused(refusal, "c").reason, reason);
+            assert_eq!(refused(rejection, "c").reason, reason);
         }
     }
 }

@@ -106,7 +106,7 @@ fn threshold(reader: GroupReader<'_>, input: FieldView) -> f32 {
         .cluster()
         .calibration(input)
         .texts
-        .map_or(-1.0, |scale| scale.unrelated.midpoint(scale.alike))
+        .map_or(-1.0, |scale| scale.unrelated.midpoint(scale.match_threshold))
 }
 
 /// Those of `words`, as a search by `input` would have them. `None` for one that its model does not wholly know.
@@ -156,5 +156,5 @@ fn takes_words(reader: GroupReader<'_>, input: FieldView) -> bool {
             .context
             .cluster()
             .traits(input)
-            .is_none_or(|traits| traits.takes_words)
+            .is_none_or(|traits| traits.supports_text)
 }

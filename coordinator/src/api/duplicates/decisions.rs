@@ -109,7 +109,7 @@ async fn store(
                 });
         Ok([try_join_all(writes).await?, vec![(METADATA_GROUP, map.epoch)]].concat())
     };
-    // The refusal of one group says nothing about what others have stored.
+    // The rejection of one group says nothing about what others have stored.
     repeat_if_moved(context, 0, send).await.map_err(outcome_unknown)
 }
 

@@ -25,9 +25,9 @@ use crate::scatter::freshness::Freshness;
 
 const ALL_KINDS: [DuplicateKind; 4] = [
     DuplicateKind::Identical,
-    DuplicateKind::SamePicture,
+    DuplicateKind::SameImage,
     DuplicateKind::PartOf,
-    DuplicateKind::AnotherShot,
+    DuplicateKind::SimilarShot,
 ];
 
 pub(crate) async fn list(
@@ -125,7 +125,7 @@ pub(crate) async fn list(
 
 async fn counts(reader: GroupReader<'_>) -> Result<Vec<pb::DuplicateKindCount>, ApiError> {
     let by = [KIND.to_owned()];
-    // Identical films count once.
+    // Identical videos count once.
     let repeated = all_of([
         greater_than("page", integer(1)),
         equals(KIND, string(name_of(DuplicateKind::Identical))),

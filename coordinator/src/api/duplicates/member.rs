@@ -81,7 +81,7 @@ impl Member {
         self.state.decision() == Decision::Hidden
             && group
                 .iter()
-                .all(|other| other.shown_picture() != Some(self.state.stand_in))
+                .all(|other| other.shown_picture() != Some(self.state.kept_copy))
     }
 }
 

@@ -20,7 +20,7 @@ pub(crate) use self::decisions::decide;
 pub(crate) use self::groups::list;
 pub(crate) use self::of_pictures::{compare_collections, search_duplicates};
 use super::call::propose::propose;
-use super::call::refusals::refused;
+use super::call::rejections::refused;
 use super::jobs;
 use crate::api::call::request_id::identity;
 use crate::cluster_map::Collection;

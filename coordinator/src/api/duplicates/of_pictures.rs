@@ -6,7 +6,7 @@ use omma_common::error::ApiError;
 use omma_common::ids::FieldId;
 use omma_common::schema::built_in::{FILE, THUMBNAIL};
 use omma_common::schema::{FieldView, Schema};
-use omma_proto::internal::v1::{GroupImage, MatchPicturesRequest};
+use omma_proto::internal::v1::{GroupImage, MatchImagesRequest};
 use omma_proto::v1 as pb;
 
 use super::page_size;
@@ -25,14 +25,14 @@ pub(crate) async fn search_duplicates(
     collection: Arc<Collection>,
     request: Arc<pb::SearchDuplicatesRequest>,
 ) -> Result<pb::SearchDuplicatesResponse, ApiError> {
-    let picture = request.picture.clone();
+    let picture = request.image.clone();
     let id = &request.image_id;
     let wanted = match (picture.is_empty(), id.is_empty()) {
         (false, true) => {
             validate::picture("picture", &picture, &context.coordinator.limits)?;
             validate::encodable("picture", collection.schema().added())?;
-            MatchPicturesRequest {
-                picture,
+            MatchImagesRequest {
+                content: picture,
                 ..Default::default()
             }
         }
@@ -44,7 +44,7 @@ pub(crate) async fn search_duplicates(
                 freshness: &Freshness::linearizable(),
             };
             let image = get::image(reader, id, &compared_fields(collection.schema())).await?;
-            MatchPicturesRequest {
+            MatchImagesRequest {
                 images: vec![image],
                 are_stored: true,
                 ..Default::default()
@@ -94,7 +94,7 @@ pub(crate) async fn compare_collections(
         .into_iter()
         .map(|image| with_fields_of(reference.schema(), image, collection.schema()))
         .collect();
-    let wanted = MatchPicturesRequest {
+    let wanted = MatchImagesRequest {
         images,
         are_stored: reference.entry.uid == collection.entry.uid,
         ..Default::default()
@@ -168,11 +168,11 @@ fn with_fields_of(other: Schema, mut image: GroupImage, own: Schema) -> GroupIma
 async fn find(
     context: &Context,
     collection: &Collection,
-    wanted: MatchPicturesRequest,
+    wanted: MatchImagesRequest,
 ) -> Result<Vec<pb::DuplicatesOfImage>, ApiError> {
     let send = |map: Arc<ClusterMap>| {
         let group = map.group_of(&uuid::Uuid::new_v4().to_string());
-        let request = MatchPicturesRequest {
+        let request = MatchImagesRequest {
             header: Some(collection.header(group)),
             client: context.client.0,
             ..wanted.clone()

@@ -51,14 +51,14 @@ pub(super) fn group(members: &[Member], expiry_attribute: &str) -> Option<Duplic
         image.file_attributes = member.file_attributes.clone();
         image.file_attributes.retain(|name, _| SHOWN.contains(&name.as_str()));
         image.set_decision(*decision);
-        image.keep = image.verdict() != Verdict::Spare && *decision != Decision::Hidden;
+        image.keep = image.verdict() != Verdict::Redundant && *decision != Decision::Hidden;
         if *decision == Decision::Hidden {
-            image.stand_in_id = stand_ins
-                .get(&member.state.stand_in)
+            image.kept_copy_id = stand_ins
+                .get(&member.state.kept_copy)
                 .map(|id| (*id).clone())
                 .unwrap_or_default();
         }
-        if !image.keep && image.verdict() != Verdict::Spare {
+        if !image.keep && image.verdict() != Verdict::Redundant {
             image.set_reason(KeepReason::Decided);
         }
         images.push(image);
@@ -104,5 +104,5 @@ pub(super) fn repeats_its_files(group: &DuplicateGroup) -> bool {
         .images
         .iter()
         .all(|image| File(&image.file_attributes).is_further_part() && is_identical(image))
-        && group.images.iter().any(|image| image.verdict() == Verdict::Spare)
+        && group.images.iter().any(|image| image.verdict() == Verdict::Redundant)
 }

@@ -36,7 +36,7 @@ pub(super) fn assign(group: &[Member], changes: &mut BTreeMap<String, DuplicateC
     };
     // An image whose stand-in has left the group is simply shown again.
     for member in after.iter().filter(|member| {
-        member.is_orphan(&after) && (member.state.stand_in == 0 || is_hidden_now(member.state.stand_in))
+        member.is_orphan(&after) && (member.state.kept_copy == 0 || is_hidden_now(member.state.kept_copy))
     }) {
         let shown = after.iter().filter(|other| other.shown_picture().is_some());
         let best = shown
@@ -46,7 +46,7 @@ pub(super) fn assign(group: &[Member], changes: &mut BTreeMap<String, DuplicateC
         changes
             .entry(member.id.clone())
             .or_insert_with(|| decide(&member.id, Decision::Hidden))
-            .stand_in = best;
+            .kept_copy = best;
     }
     Ok(())
 }
@@ -82,7 +82,7 @@ mod tests {
     fn decided(stand_ins: [i64; 3], decisions: &[(i64, Decision)]) -> Result<Vec<i64>, String> {
         let member = |(picture, stand_in): (i64, i64)| {
             let relation = (picture != 1).then(|| Relation {
-                kind: DuplicateKind::SamePicture.into(),
+                kind: DuplicateKind::SameImage.into(),
                 ..Default::default()
             });
             let membership = Some(Membership {
@@ -102,7 +102,7 @@ mod tests {
                 state: DuplicateState {
                     membership,
                     decision,
-                    stand_in,
+                    kept_copy: stand_in,
                     ..Default::default()
                 },
                 ..Default::default()
@@ -120,7 +120,7 @@ mod tests {
         };
         let mut changes = decisions.iter().map(change).collect();
         assign(&group, &mut changes)?;
-        let changed = |one: Member| state::changed(one.state, &changes.remove(&one.id).unwrap_or_default()).stand_in;
+        let changed = |one: Member| state::changed(one.state, &changes.remove(&one.id).unwrap_or_default()).kept_copy;
         Ok(group.into_iter().map(changed).collect())
     }
 

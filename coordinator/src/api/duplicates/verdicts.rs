@@ -16,7 +16,7 @@ use omma_common::duplicates::{File, FileQuality, description_count};
 use omma_common::file_attributes::{IDENTITY, LINK, MISSING};
 use omma_proto::internal::v1::Membership;
 use omma_proto::v1::attribute_value::Kind;
-use omma_proto::v1::{Decision, Doubt, DuplicateImage, DuplicateKind, KeepReason, Relation, Verdict};
+use omma_proto::v1::{Decision, DuplicateImage, DuplicateKind, KeepReason, Relation, ReviewReason, Verdict};
 
 use self::file_name::FileName;
 use super::member::Member;
@@ -53,7 +53,7 @@ impl<'a> Candidate<'a> {
                 continue;
             };
             let decision = match member.state.decision() {
-                Decision::Hidden if !visible_contents.contains(&member.state.stand_in) => Decision::Unspecified,
+                Decision::Hidden if !visible_contents.contains(&member.state.kept_copy) => Decision::Unspecified,
                 decision => decision,
             };
             candidates.push(Self {
@@ -90,7 +90,7 @@ impl<'a> Candidate<'a> {
     /// Whether the image shows something that the group's representative does not.
     fn shows_more(&self) -> bool {
         let relation = self.membership.relation.as_ref();
-        relation.is_some_and(|relation| relation.kind() == DuplicateKind::AnotherShot || relation.is_whole)
+        relation.is_some_and(|relation| relation.kind() == DuplicateKind::SimilarShot || relation.is_whole)
     }
 
     /// Whether the image is visible and its file exists, so that it can make others redundant.
@@ -237,7 +237,7 @@ pub(super) fn verdicts<'g, 'a>(group: &'g [Candidate<'a>]) -> Vec<(&'g Candidate
         let mut image = verdict(candidate, &replacements, best_staying);
         image.id = candidate.member.id.clone();
 
-        if image.verdict() != Verdict::Spare && candidate.is_available() {
+        if image.verdict() != Verdict::Redundant && candidate.is_available() {
             staying_by_content
                 .entry(candidate.content_id())
                 .or_default()
@@ -267,11 +267,11 @@ fn verdict(
 
     let mut comparisons = replacements.iter().map(|kept| pair::compare(candidate, kept.candidate));
     if let Some(with_best) = comparisons.next() {
-        if with_best.verdict() == Verdict::Spare {
+        if with_best.verdict() == Verdict::Redundant {
             return with_best;
         }
         return comparisons
-            .find(|image| image.verdict() == Verdict::Spare)
+            .find(|image| image.verdict() == Verdict::Redundant)
             .unwrap_or(with_best);
     }
 
@@ -281,11 +281,11 @@ fn verdict(
     match best_staying {
         Some(kept) => DuplicateImage {
             reason: alteration(candidate).into(),
-            ..pair::review(kept, Doubt::Edited)
+            ..pair::review(kept, ReviewReason::Edited)
         },
         None => DuplicateImage {
-            verdict: Verdict::Look.into(),
-            doubt: Doubt::OnlyOneLeft.into(),
+            verdict: Verdict::Review.into(),
+            review_reason: ReviewReason::LastCopy.into(),
             ..keep
         },
     }

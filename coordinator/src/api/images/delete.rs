@@ -63,7 +63,7 @@ pub(crate) async fn delete_images(
     let mut collection_uid = collection.entry.uid;
     follow_moves(context, 0, pending, send, |Round { answers, epoch, again }| {
         session.require(METADATA_GROUP, epoch);
-        // The refusal of one group says nothing about what others have deleted or may still delete.
+        // The rejection of one group says nothing about what others have deleted or may still delete.
         let unknown = |error: &ApiError| may_have_taken_effect(error.reason);
         maybe_applied |= answers
             .iter()

@@ -31,7 +31,7 @@ use tracing::Instrument;
 
 use self::destination::Destination;
 use self::image::{Written, answered, maybe_stored, missing_collection, write_image};
-use crate::access::{AuditEvent, CANCELLED, CallTime, RefusalCost, Role};
+use crate::access::{AuditEvent, CANCELLED, CallTime, RejectionCost, Role};
 use crate::api::Api;
 use crate::api::call::RpcResult;
 use crate::context::Context;
@@ -348,7 +348,7 @@ impl Ingest {
         let error = answer.result.as_ref().and_then(|result| result.error.as_ref());
         let wait = self
             .context
-            .refusal_delay(error.and_then(|error| RefusalCost::of_code(error.code.into(), bytes)));
+            .rejection_delay(error.and_then(|error| RejectionCost::of_code(error.code.into(), bytes)));
         self.paused_until = self.paused_until.max(Instant::now() + wait);
         // A stored image proves that the collection exists.
         if error.is_none() && self.audited.insert(collection.clone()) {

@@ -16,7 +16,7 @@ use omma_proto::v1::{self as pb, JobState};
 use prost::Message;
 
 use crate::api::call::propose::propose;
-use crate::api::call::refusals::refused;
+use crate::api::call::rejections::refused;
 use crate::api::call::request_id::identity;
 use crate::api::jobs;
 use crate::cluster_map::Collection;

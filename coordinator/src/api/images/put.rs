@@ -13,7 +13,7 @@ use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_common::limits::MAX_REQUEST_ID_BYTES;
 use omma_common::session::Session;
 use omma_proto::internal::v1 as node;
-use omma_proto::v1::{self as pb, NewImage, PutResult};
+use omma_proto::v1::{self as pb, NewImage, WriteResult};
 use prost::Message;
 
 use crate::access::Role;
@@ -30,18 +30,18 @@ const MAX_CHUNK_IMAGES: usize = 256;
 /// Most bytes of one internal call: less than a message, which has other fields too. A single image may be larger.
 const MAX_CHUNK_BYTES: usize = 24 << 20;
 
-pub(crate) async fn put_images(
+pub(crate) async fn upsert_images(
     context: Context,
     collection: Arc<Collection>,
-    request: Arc<pb::PutImagesRequest>,
-) -> Result<pb::PutImagesResponse, ApiError> {
+    request: Arc<pb::UpsertImagesRequest>,
+) -> Result<pb::UpsertImagesResponse, ApiError> {
     let limits = &context.coordinator.limits;
     validate::image_count(&request.images, limits)?;
     let write = WriteId::of_put(&context, &request.collection, &request.request_id, &request.images).await?;
     let mut images = request.images.clone();
     let mut put = match validate::images(&mut images, &collection, limits) {
         Ok(()) => put(&context, &collection, &images, &write).await?,
-        Err(refusal) => refused::unless_repeated(&context, &collection, &request.images, &write, refusal).await?,
+        Err(rejection) => refused::unless_repeated(&context, &collection, &request.images, &write, rejection).await?,
     };
     for (i, result) in put.results.iter_mut().enumerate() {
         result.error = result
@@ -62,11 +62,11 @@ pub(crate) async fn put(
     collection: &Collection,
     images: &[NewImage],
     write: &WriteId,
-) -> Result<pb::PutImagesResponse, ApiError> {
+) -> Result<pb::UpsertImagesResponse, ApiError> {
     if images.iter().any(|image| image.find_duplicates) {
         context.caller.check_role(Role::Read)?;
     }
-    scatter(context, collection, images, write, |images| node::PutImagesRequest {
+    scatter(context, collection, images, write, |images| node::UpsertImagesRequest {
         images,
         ..Default::default()
     })
@@ -90,14 +90,14 @@ pub(super) async fn scatter<W: OfImage>(
     collection: &Collection,
     images: &[W],
     write: &WriteId,
-    request_of: impl Fn(Vec<W>) -> node::PutImagesRequest + Copy,
-) -> Result<pb::PutImagesResponse, ApiError> {
+    request_of: impl Fn(Vec<W>) -> node::UpsertImagesRequest + Copy,
+) -> Result<pb::UpsertImagesResponse, ApiError> {
     let cluster = context.cluster();
     let deadline = context.deadline;
     let send = |map: Arc<ClusterMap>, pending: Vec<usize>| async move {
         let chunks = chunks(&map, images, &pending);
         let answers = join_all(chunks.iter().map(|chunk| {
-            let request = node::PutImagesRequest {
+            let request = node::UpsertImagesRequest {
                 header: Some(write.header(collection, chunk.group)),
                 intents: chunk
                     .positions
@@ -149,7 +149,7 @@ pub(super) async fn scatter<W: OfImage>(
         },
     )
     .await?;
-    merge_put(images, ended, epoch)
+    merge_upsert(images, ended, epoch)
 }
 
 /// One internal call, with the positions of its images in the request.
@@ -201,14 +201,14 @@ fn part_id(request_id: &str, part: usize) -> String {
 }
 
 /// Merges the answers in the order of the request. `epoch` is that of the latest map.
-fn merge_put(
+fn merge_upsert(
     images: &[impl OfImage],
-    answers: Vec<(GroupBatch, Result<node::PutImagesResponse, ApiError>)>,
+    answers: Vec<(GroupBatch, Result<node::UpsertImagesResponse, ApiError>)>,
     epoch: u64,
-) -> Result<pb::PutImagesResponse, ApiError> {
+) -> Result<pb::UpsertImagesResponse, ApiError> {
     let mut results: Vec<_> = images
         .iter()
-        .map(|image| PutResult {
+        .map(|image| WriteResult {
             id: image.id().to_owned(),
             ..Default::default()
         })
@@ -230,7 +230,7 @@ fn merge_put(
                 any = true;
                 session.require(group, answer.applied_index);
                 for (position, result) in positions.into_iter().zip(answer.results) {
-                    results[position] = PutResult {
+                    results[position] = WriteResult {
                         id: std::mem::take(&mut results[position].id),
                         ..result
                     };
@@ -252,7 +252,7 @@ fn merge_put(
     }
     match failure {
         Some(error) if !any => Err(error),
-        _ => Ok(pb::PutImagesResponse {
+        _ => Ok(pb::UpsertImagesResponse {
             results,
             session_token: Some(session.to_token()),
         }),

@@ -33,7 +33,7 @@ pub(crate) async fn get_image(
     let parts = Parts {
         embeddings: request.include_embeddings,
         thumbnail: request.include_thumbnail,
-        carry_over: false,
+        rename_token: false,
     };
     let reader = GroupReader {
         context: &context,
@@ -56,14 +56,14 @@ pub(crate) async fn batch_get_images(
     let parts = Parts {
         embeddings: request.include_embeddings,
         thumbnail: request.include_thumbnail,
-        carry_over: request.include_carry_over,
+        rename_token: request.include_rename_token,
     };
     let reader = GroupReader {
         context: &context,
         collection: &collection,
         freshness: &freshness,
     };
-    let is_large = parts.embeddings || parts.thumbnail || parts.carry_over;
+    let is_large = parts.embeddings || parts.thumbnail || parts.rename_token;
     let at_once = if is_large {
         get::LARGE_AT_ONCE
     } else {
@@ -116,7 +116,7 @@ pub(crate) async fn list_images(
     let parts = Parts {
         embeddings: request.include_embeddings,
         thumbnail: request.include_thumbnail,
-        carry_over: false,
+        rename_token: false,
     };
     let Page {
         collection,

@@ -27,12 +27,12 @@ pub(crate) async fn update_attributes(
     let write = WriteId::new(&context, &request.collection, &request.request_id)?;
     let all = updates::read(&request.updates, &collection, &context.coordinator.limits)?;
     let limits = Some(updates::limits_of_image(&context.coordinator.limits));
-    let request_of = |updates| node::PutImagesRequest {
+    let request_of = |updates| node::UpsertImagesRequest {
         updates,
         limits,
         ..Default::default()
     };
-    let pb::PutImagesResponse {
+    let pb::UpsertImagesResponse {
         mut results,
         session_token,
     } = scatter(&context, &collection, &all, &write, request_of).await?;

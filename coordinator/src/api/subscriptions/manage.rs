@@ -12,13 +12,13 @@ use omma_common::ids::GroupId;
 use omma_common::limits::{MAX_PAGE_BYTES, MAX_SUBSCRIPTION_BYTES, MAX_SUBSCRIPTIONS};
 use omma_common::vector;
 use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{self as node, Knn, MetadataRefusal, SubscriptionEntry};
+use omma_proto::internal::v1::{self as node, Knn, MetadataRejection, SubscriptionEntry};
 use omma_proto::v1 as pb;
 use omma_proto::v1::query::Target;
 use prost::Message;
 
 use crate::api::call::propose::{propose, refresh_map};
-use crate::api::call::refusals::refused;
+use crate::api::call::rejections::refused;
 use crate::api::call::request_id::identity;
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
@@ -54,7 +54,7 @@ pub(crate) async fn create(
     let mut created = shown(&entry);
     let done = propose(&context, Some(&identity), Command::CreateSubscription(entry)).await?;
     let first = done
-        .map_err(|refusal| error(refusal, &collection, &request.subscription))?
+        .map_err(|rejection| error(rejection, &collection, &request.subscription))?
         .first_command;
     if let Some(Command::CreateSubscription(SubscriptionEntry {
         subscription: Some(first),
@@ -162,9 +162,9 @@ async fn compared(reader: GroupReader<'_>, query: &pb::Query) -> Result<Subscrip
             format!("has a word that the model does not know: {word:.40?}; {advice}"),
         ));
     }
-    let only_colours = || ApiError::field("text", "names nothing but colours: name a thing, too");
-    let (signal, Knn { field_id, embedding }) = plan.compared().next().ok_or_else(only_colours)?;
-    let field = collection.schema().get(*field_id).ok_or_else(only_colours)?;
+    let only_colors = || ApiError::field("text", "names nothing but colors: name a thing, too");
+    let (signal, Knn { field_id, embedding }) = plan.compared().next().ok_or_else(only_colors)?;
+    let field = collection.schema().get(*field_id).ok_or_else(only_colors)?;
     if field.follows_writes() {
         let problem = format!(
             "is {:?}, which is computed after an image is stored: name another one",
@@ -210,7 +210,7 @@ const QUERY: &str = "query";
 /// The search that a request stands for.
 fn query(request: &pb::CreateSubscriptionRequest) -> Result<pb::Query, ApiError> {
     let pb::CreateSubscriptionRequest {
-        picture,
+        image: picture,
         text,
         image_id,
         embedding,
@@ -222,7 +222,7 @@ fn query(request: &pb::CreateSubscriptionRequest) -> Result<pb::Query, ApiError>
         ..
     } = request.clone();
     let targets = [
-        (!picture.is_empty()).then_some(Target::Picture(picture)),
+        (!picture.is_empty()).then_some(Target::Image(picture)),
         (!text.is_empty()).then_some(Target::Text(text)),
         (!image_id.is_empty()).then_some(Target::ImageId(image_id)),
         embedding.map(Target::Embedding),
@@ -323,7 +323,7 @@ pub(crate) async fn delete(
         name: request.subscription.clone(),
     };
     let done = propose(&context, Some(&identity), Command::DeleteSubscription(delete)).await?;
-    done.map_err(|refusal| error(refusal, &collection, &request.subscription))?;
+    done.map_err(|rejection| error(rejection, &collection, &request.subscription))?;
     refresh_map(&context).await;
     Ok(pb::DeleteSubscriptionResponse {})
 }
@@ -335,21 +335,21 @@ pub(crate) fn find<'a>(
 ) -> Result<&'a SubscriptionEntry, ApiError> {
     let has_name = |entry: &&SubscriptionEntry| entry.subscription.as_ref().is_some_and(|own| own.name == name);
     let found = map.subscriptions(collection.entry.uid).find(has_name);
-    found.ok_or_else(|| error(MetadataRefusal::SubscriptionNotFound, collection, name))
+    found.ok_or_else(|| error(MetadataRejection::SubscriptionNotFound, collection, name))
 }
 
 /// The error for a client who named a subscription.
-pub(crate) fn error(refusal: MetadataRefusal, collection: &Collection, name: &str) -> ApiError {
+pub(crate) fn error(rejection: MetadataRejection, collection: &Collection, name: &str) -> ApiError {
     let collection = &collection.entry.name;
-    let (reason, problem) = match refusal {
-        MetadataRefusal::SubscriptionNotFound => {
+    let (reason, problem) = match rejection {
+        MetadataRejection::SubscriptionNotFound => {
             (Reason::SubscriptionNotFound, format!("has no subscription {name:?}"))
         }
-        MetadataRefusal::SubscriptionExists => (
+        MetadataRejection::SubscriptionExists => (
             Reason::SubscriptionExists,
             format!("has a subscription {name:?} already"),
         ),
-        MetadataRefusal::TooManySubscriptions => {
+        MetadataRejection::TooManySubscriptions => {
             let mib = MAX_SUBSCRIPTION_BYTES >> 20;
             let limits = format!("it may have {MAX_SUBSCRIPTIONS} of {mib} MiB together");
             let text =
@@ -412,7 +412,7 @@ pub(crate) fn restored(path: &str, definition: &[u8], collection: &Collection) -
         && [own.min_score, entry.baseline].iter().all(|score| score.is_finite())
         && entry
             .scale
-            .is_none_or(|scale| (f32::EPSILON..f32::MAX).contains(&(scale.alike - scale.unrelated)))
+            .is_none_or(|scale| (f32::EPSILON..f32::MAX).contains(&(scale.match_threshold - scale.unrelated)))
         && parsed.is_none() == entry.filter.is_empty()
         && filter::read(path, parsed.as_ref())? == parsed;
     if is_valid { Ok(entry) } else { Err(unreadable()) }

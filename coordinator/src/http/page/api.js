@@ -24,7 +24,7 @@ export class ApiError extends Error {
     return this.status >= 400 && this.status < 500 && !this.passing;
   }
 
-  /** Whether Omma takes this page for one of another site. Refusals of keys have a reason. */
+  /** Whether Omma takes this page for one of another site. Rejections of keys have a reason. */
   get aboutHost() {
     return this.code === 'PERMISSION_DENIED' && !this.reason;
   }

@@ -1,6 +1,6 @@
 // The page's controller. It shows the state in the URL, and keeps earlier states for the Back button.
 import { collection as loadCollection, collections } from './api.js';
-import { fieldError, misspelt, refuseWords, showBar, showPlace, startBar } from './bar.js';
+import { fieldError, misspelled, refuseWords, showBar, showPlace, startBar } from './bar.js';
 import { ClusterView } from './cluster.js';
 import { startKeys } from './dialogs.js';
 import { JobLine } from './jobs.js';
@@ -91,9 +91,9 @@ async function go(wanted, { how = history.state?.opened ? 'replace' : 'push', fr
       return;
     }
     if (error.aboutPicture && query?.file && !text) {
-      const refusal = `${query.name}: ${error.message}`;
-      if (current && hasQuery(current)) refuse(refusal);
-      else await go({ collection, filter, refusal }, { how: 'replace' });
+      const rejection = `${query.name}: ${error.message}`;
+      if (current && hasQuery(current)) refuse(rejection);
+      else await go({ collection, filter, rejection }, { how: 'replace' });
       return;
     }
     if (collection !== current?.collection && hasQuery(next) && error.refused && !error.aboutFilter) await go({ collection, filter }, { how });
@@ -135,7 +135,7 @@ function render(state) {
   else if (hasQuery(state)) showQuery(panel, state, info(), { changed: reframe, refine, clear: () => newSearch() });
   else showBrowsing(panel, state, info(), refine);
   showHits(state, scroll);
-  if (collection && filter) misspelt(collection, filter).then((problem) => problem && state === current && fieldError('filter', problem), () => {});
+  if (collection && filter) misspelled(collection, filter).then((problem) => problem && state === current && fieldError('filter', problem), () => {});
   // Keeps the focus for keyboard users.
   if (!focused.isConnected) (document.getElementById(focused.id) ?? $('.show'))?.focus({ preventScroll: true });
 }

@@ -17,7 +17,7 @@ async function loadMenu() {
 
 /** A message if the filter names attributes that no picture has; else empty.
  * @param {string} collection @param {string} filter */
-export const misspelt = async (collection, filter) => (await loadMenu()).misspelt(collection, filter);
+export const misspelled = async (collection, filter) => (await loadMenu()).misspelled(collection, filter);
 
 /** Shows an error below its field, `text` or `filter`.
  * @param {'text' | 'filter'} field */

@@ -9,12 +9,12 @@ import { between, corners, loaded, square, svg } from './duplicate_picture.js';
 /** Most images in one row of large pictures. */
 const FEW = 4;
 /** @type {Record<string, string>} */
-const REASONS = { not_cropped: 'is not cropped', not_edited: 'is not edited', more_pixels: 'has more pixels', not_enlarged: 'is not enlarged', not_damaged: 'is not damaged', not_missing: 'is still there', more_described: 'is better described' };
+const REASONS = { not_cropped: 'is not cropped', not_edited: 'is not edited', more_pixels: 'has more pixels', not_upscaled: 'is not enlarged', not_damaged: 'is not damaged', not_missing: 'is still there', more_metadata: 'is better described' };
 /** @type {Record<string, string>} */
-const DOUBTS = { even: 'Either may be the original.', fine_detail: 'Small print may differ.', same_file: 'It is a link, or has another name.', only_one_left: 'No sound copy is left for it.' };
+const DOUBTS = { even: 'Either may be the original.', fine_detail: 'Small print may differ.', same_file: 'It is a link, or has another name.', last_copy: 'No sound copy is left for it.' };
 /** @type {Record<string, string>} */
-const DIFFERENCES = { grey: 'one is grey', brightness: 'brighter or darker', sharpness: 'other sharpness', overlay: 'caption or watermark', colours: 'other colours', content: 'other content' };
-const KINDS = { identical: 'Identical', same_picture: 'Same picture', part_of: 'A part', another_shot: 'Another shot' };
+const DIFFERENCES = { grey: 'one is grey', brightness: 'brighter or darker', sharpness: 'other sharpness', overlay: 'caption or watermark', colors: 'other colors', content: 'other content' };
+const KINDS = { identical: 'Identical', same_image: 'Same picture', part_of: 'A part', similar_shot: 'Another shot' };
 
 /** @param {string} id */
 const fileName = (id) => id.slice(id.lastIndexOf('/') + 1) || id;
@@ -23,7 +23,7 @@ export const size = (bytes) => (bytes < 1e6 ? `${Math.round(bytes / 1e3) || 1} K
 /** Why a copy is not spare, unless its differences say so.
  * @param {Rest.Duplicate} image */
 const doubtOf = ({ doubt, extras, relation }) => (`${extras}` === 'pixels' ? 'Its further pixels may be real.' : doubt === 'has_more' ? `The kept one lacks its ${extras.join(', ').replaceAll('_', ' ').replace('taken', 'date')}.`
-  : doubt === 'edited' && relation?.kind === 'same_picture' && !relation.differences?.length ? 'One has been through an editor.' : DOUBTS[doubt]);
+  : doubt === 'edited' && relation?.kind === 'same_image' && !relation.differences?.length ? 'One has been through an editor.' : DOUBTS[doubt]);
 
 /** Why the keeper is preferred.
  * @param {Group} group */
@@ -41,11 +41,11 @@ export function described(group, image, keeper = keeperOf(group)) {
   const relation = relationOf(group, image, keeper);
   if (!relation) return reasonFor(group);
   if (image.identical_to) return `Identical to ${fileName(image.identical_to)}`;
-  const [centre] = group.images;
-  const other = image === centre ? keeper : centre;
+  const [center] = group.images;
+  const other = image === center ? keeper : center;
   /** @param {Rest.Duplicate} image */
   const pixels = ({ file_attributes: { width, height } = {} }) => Number(width) * Number(height);
-  const share = relation.kind === 'same_picture' ? pixels(image) / pixels(other) : 1;
+  const share = relation.kind === 'same_image' ? pixels(image) / pixels(other) : 1;
   const words = [
     ...(relation.differences ?? []).map((name) => DIFFERENCES[name] ?? name),
     share < 0.95 && `${Math.max(1, Math.round(share * 100))}\u00a0% of the pixels`,
@@ -69,7 +69,7 @@ function facts(image, keeper) {
 /** @param {Rest.Duplicate} image */
 export const fateOf = (image) => (isHidden(image) ? 'Hidden' : !image.keep ? 'Spare' : isDecided(image) ? 'Kept' : image.verdict === 'look' ? 'Look' : 'Keep');
 
-/** The outlines of the parts that lie in an image. Those in the centre are drawn on the keeper, if that shows as much.
+/** The outlines of the parts that lie in an image. Those in the center are drawn on the keeper, if that shows as much.
  * @param {Group} group @param {Rest.Duplicate} image @param {Rest.Duplicate} keeper */
 function outlines({ images }, image, keeper) {
   // Two lines, a dark and a light one, show on any picture.

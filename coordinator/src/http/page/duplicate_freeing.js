@@ -9,7 +9,7 @@ class Sum {
   /** @type {Set<string>} */ ids = new Set();
   bytes = 0;
 
-  /** The first frame stands for its whole film.
+  /** The first frame stands for its whole video.
    * @param {Rest.Duplicate} image */
   add({ id, file_attributes: { bytes, page, missing } }) {
     if (this.ids.has(id) || missing || Number(page) > 1) return;
@@ -36,7 +36,7 @@ export class Freeing {
     let differing = 0;
     this.body.replaceChildren(el('p', {}, 'Counting…'));
     this.root.showModal();
-    for (const kind of /** @type {Params[]} */ ([{}, { kind: 'another_shot' }])) {
+    for (const kind of /** @type {Params[]} */ ([{}, { kind: 'similar_shot' }])) {
       for (let token = '', more = true; more; more = Boolean(token)) {
         const page = await pageOf(collection, { ...kind, page_size: 200, page_token: token });
         if (mine !== this.turn) return;

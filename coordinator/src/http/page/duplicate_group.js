@@ -1,5 +1,5 @@
 // What a group of duplicates means, and what the user's choices ask of the server. Each image of a group but the first,
-// the centre, has a relation to the centre.
+// the center, has a relation to the center.
 import { sure } from './ui.js';
 
 /** @param {Rest.Duplicate} image */
@@ -9,9 +9,9 @@ export const isDecided = ({ decision }) => decision === 'kept' || decision === '
 /** Whether Omma proposes to hide an image.
  * @param {Rest.Duplicate} image */
 export const isProposed = (image) => !image.keep && !isDecided(image);
-/** Whether an image shows nothing that the centre lacks.
+/** Whether an image shows nothing that the center lacks.
  * @param {Rest.Duplicate} image */
-const isCopy = ({ relation }) => relation?.kind !== 'another_shot' && !relation?.is_whole;
+const isCopy = ({ relation }) => relation?.kind !== 'similar_shot' && !relation?.is_whole;
 
 /** The image with which the others are compared.
  * @param {Group} group */
@@ -20,7 +20,7 @@ export function keeperOf({ images }) {
   return kept.find((image) => isCopy(image) && image.verdict !== 'look') ?? kept.find(isCopy) ?? kept.find(({ relation }) => relation?.is_whole) ?? images[0];
 }
 
-/** How an image relates to the keeper, or else to the centre. The keeper has no relation.
+/** How an image relates to the keeper, or else to the center. The keeper has no relation.
  * @param {Group} group @param {Rest.Duplicate} image */
 export function relationOf(group, image, keeper = keeperOf(group)) {
   if (image === keeper) return null;
@@ -60,7 +60,7 @@ export function toggling(group, chosen) {
   return { keep: isCopy(chosen) && chosen.verdict !== 'look' ? ids(others.filter(isCopy)) : [], hide: [chosen.id] };
 }
 
-/** The images that are said to be no duplicates: the chosen one and the centre, or all if the keeper is chosen.
+/** The images that are said to be no duplicates: the chosen one and the center, or all if the keeper is chosen.
  * @param {Group} group @param {Rest.Duplicate} chosen */
 export const parting = (group, chosen) => ids(chosen.relation && chosen !== keeperOf(group) ? [group.images[0], chosen] : group.images);
 

@@ -2,7 +2,7 @@
 import { at, jobs, json, posted } from './api.js';
 import { fill, hasEnded, notCompared, phrases } from './jobs.js';
 import { el, say, sure, write } from './ui.js';
-import { refusal } from './duplicate_list.js';
+import { rejection } from './duplicate_list.js';
 
 const EVERY = 700;
 
@@ -53,7 +53,7 @@ export class Finder {
       this.#show(job);
       if (!this.isRunning) this.ended();
     } catch (error) {
-      this.tell(refusal(/** @type {Problem} */ (error), 'look for duplicates'));
+      this.tell(rejection(/** @type {Problem} */ (error), 'look for duplicates'));
     }
   }
 

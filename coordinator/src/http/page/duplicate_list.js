@@ -11,7 +11,7 @@ export const pageOf = (collection, options) => json(at(collection, `/duplicates?
 
 /** The message of an error. `what` the user wanted to do, such as "hide pictures".
  * @param {Problem} problem @param {string} what */
-export const refusal = ({ status, message }, what) => (status === 403 ? `Your key may not ${what} here. That takes a key that may write. Nothing has changed.` : message);
+export const rejection = ({ status, message }, what) => (status === 403 ? `Your key may not ${what} here. That takes a key that may write. Nothing has changed.` : message);
 
 export class GroupList {
   /** @type {Group[]} */ groups = [];

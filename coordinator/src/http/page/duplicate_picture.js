@@ -8,7 +8,7 @@ export const WHOLE = { left: 0, top: 0, width: 1, height: 1 };
 /** @param {number[]} matrix @param {number[]} place */
 const moved = ([a, b, c, d, e, f], [x, y]) => [a * x + c * y + e, b * x + d * y + f];
 /** @param {Rest.Duplicate} image */
-const toCentre = ({ relation }) => (relation?.transform?.length === 6 ? relation.transform : SAME);
+const toCenter = ({ relation }) => (relation?.transform?.length === 6 ? relation.transform : SAME);
 
 /** @param {number[]} matrix */
 function inverse([a, b, c, d, e, f]) {
@@ -16,10 +16,10 @@ function inverse([a, b, c, d, e, f]) {
   return area ? [d, -b, -c, a, c * f - d * e, b * e - a * f].map((n) => n / area) : SAME;
 }
 
-/** The matrix from one image of a group to another, by way of the centre.
+/** The matrix from one image of a group to another, by way of the center.
  * @param {Rest.Duplicate} from @param {Rest.Duplicate} to */
 export function between(from, to) {
-  const [[a, b, c, d, e, f], back] = [toCentre(from), inverse(toCentre(to))];
+  const [[a, b, c, d, e, f], back] = [toCenter(from), inverse(toCenter(to))];
   const turn = [...back.slice(0, 4), 0, 0];
   return [...moved(turn, [a, b]), ...moved(turn, [c, d]), ...moved(back, [e, f])];
 }

@@ -2,14 +2,14 @@
 import { $, count, el, plural, say, sure, targetOf, write } from './ui.js';
 import { Freeing } from './duplicate_freeing.js';
 import { Finder } from './duplicate_job.js';
-import { GroupList, pageOf, refusal } from './duplicate_list.js';
+import { GroupList, pageOf, rejection } from './duplicate_list.js';
 import { Review } from './duplicate_review.js';
 
 const CLASSES = {
   identical: ['Identical', 'The same file, byte for byte.'],
-  same_picture: ['Same picture', 'Resized, recompressed, turned, grey, or with a caption.'],
+  same_image: ['Same picture', 'Resized, recompressed, turned, grey, or with a caption.'],
   part_of: ['Part of', 'Cut out of a picture, or pasted into one.'],
-  another_shot: ['Other shots', 'Alike, but no copies. Omma never proposes to hide them.'],
+  similar_shot: ['Other shots', 'Alike, but no copies. Omma never proposes to hide them.'],
 };
 const KINDS = /** @type {Rest.DuplicateKind[]} */ (Object.keys(CLASSES));
 const SAFE = 'This page touches no file. Hidden pictures are only left out of searches.';
@@ -104,7 +104,7 @@ class DuplicatesView {
   #draw(counts = sure(this.list).counts) {
     /** @param {string} kind */
     const of = (kind) => counts.find((one) => one.kind === kind) ?? { image_count: 0, hidden_count: 0 };
-    const copies = ['identical', 'same_picture', 'part_of'].reduce((sum, kind) => sum + of(kind).image_count, 0);
+    const copies = ['identical', 'same_image', 'part_of'].reduce((sum, kind) => sum + of(kind).image_count, 0);
     const isEmpty = !counts.some(({ image_count: n }) => n);
     // The last decision may have emptied the lists, and can still be undone.
     this.root.className = isEmpty && !this.past.length ? 'none' : '';
@@ -123,7 +123,7 @@ class DuplicatesView {
     }
     write(this.meaning, CLASSES[kind][1]);
     const { image_count: n, hidden_count: hidden } = of(kind);
-    Object.assign(this.all.hide, { textContent: 'Hide all that are spare', hidden: kind === 'another_shot', ariaDisabled: n === hidden });
+    Object.assign(this.all.hide, { textContent: 'Hide all that are spare', hidden: kind === 'similar_shot', ariaDisabled: n === hidden });
     Object.assign(this.all.unhide, { textContent: 'Show all again', ariaDisabled: !hidden });
   }
 
@@ -145,7 +145,7 @@ class DuplicatesView {
     this.busy = true;
     this.#tell('');
     document.body.classList.add('busy');
-    await work().catch((error) => this.#tell(refusal(error, what)));
+    await work().catch((error) => this.#tell(rejection(error, what)));
     document.body.classList.remove('busy');
     this.busy = false;
     if (this.collection && !this.root.className) this.#draw();

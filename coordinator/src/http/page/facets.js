@@ -66,7 +66,7 @@ function namesIn(filter) {
 
 /** A message if the filter names attributes that no picture has; else empty.
  * @param {string} collection @param {string} filter */
-async function misspelt(collection, filter) {
+async function misspelled(collection, filter) {
   const names = namesIn(filter).slice(0, 16);
   const counted = names.length ? await valuesOf(collection, names, 1) : {};
   const wrong = names.filter((name) => !counted[name]?.values.length);
@@ -158,8 +158,8 @@ function showFacets(place, facets, field, { write, caption, captioned }) {
     return button;
   })));
   const under = facets.map(({ name }) => el('button', { 'aria-pressed': name === captioned, onclick: () => caption(name === captioned ? '' : name) }, name));
-  place.replaceChildren(...rows, ...(under.length ? [row('Show under each picture', ...under)] : []), el('p', {}, `${facets.some(({ values = [] }) => values.length > FEW) ? 'Type to find other values, or' : 'Or'} write a condition, such as ${buttons.at(-1)?.[1] ?? "colour = 'red' and price < 10"}.`));
+  place.replaceChildren(...rows, ...(under.length ? [row('Show under each picture', ...under)] : []), el('p', {}, `${facets.some(({ values = [] }) => values.length > FEW) ? 'Type to find other values, or' : 'Or'} write a condition, such as ${buttons.at(-1)?.[1] ?? "color = 'red' and price < 10"}.`));
   press();
 }
 
-export const open = () => ({ facetsOf, misspelt, showFacets });
+export const open = () => ({ facetsOf, misspelled, showFacets });

@@ -1,7 +1,7 @@
 // The map of a collection. It shows the page's search and filter, as the wall does.
 import { WHOLE, around, covers, holds } from './map_camera.js';
 import { MapCanvas } from './map_canvas.js';
-import { attributesOf, colouringOf, inShort } from './map_colours.js';
+import { attributesOf, coloringOf, inShort } from './map_colors.js';
 import { Gestures } from './map_gestures.js';
 import { selectInside } from './map_lasso.js';
 import { Making } from './map_making.js';
@@ -47,7 +47,7 @@ class MapView {
   /** The answer whose hits are `lit`. @type {Maybe<Answer>} */
   answer;
   /** @type {Point[]} */ lit = [];
-  /** The attribute that colours the points; empty for the clusters. */
+  /** The attribute that colors the points; empty for the clusters. */
   attribute = '';
   /** The category that is shown alone. @type {string | null} */
   single = null;
@@ -65,7 +65,7 @@ class MapView {
     this.page = page;
     this.canvas = new MapCanvas({ moved: () => this.preview.hide(), rested: () => this.#look() });
     this.making = new Making({ found: (...found) => this.#found(...found), failed: (error) => this.#failed(error) });
-    this.side = new Side(this.making.progress, { colour: (attribute) => this.#colour(attribute), single: (name) => this.#single(name), clear: page.clear });
+    this.side = new Side(this.making.progress, { color: (attribute) => this.#color(attribute), single: (name) => this.#single(name), clear: page.clear });
     this.side.relayNotices();
     const { camera } = this.canvas;
     const tools = toolsOf(camera);
@@ -182,7 +182,7 @@ class MapView {
     const ground = samples?.ground.points ?? [];
     const cluster = `${this.field?.name}.cluster`;
     const attribute = this.attribute || cluster;
-    const colouring = colouringOf(ground, attribute, dark.matches, attribute === cluster ? this.field?.words : undefined);
+    const coloring = coloringOf(ground, attribute, dark.matches, attribute === cluster ? this.field?.words : undefined);
     /** @param {Point} point */
     const isChosen = ({ values }) => single === null || `${values[attribute]}` === single;
     const points = (samples?.points ?? []).filter(isChosen);
@@ -190,10 +190,10 @@ class MapView {
     const clusters = clustersOf((samples?.whole.points ?? []).filter(isChosen), cluster);
     const others = new Set([...attributesOf(ground), attribute].filter((name) => name !== cluster));
     this.side.offer([['', 'cluster'], ...[...others].map((name) => /** @type {[string, string]} */ ([name, name]))], this.attribute);
-    this.side.explain(colouring, single);
+    this.side.explain(coloring, single);
     this.page.drew(ground);
     if (ground.length > 1 && !this.steered && canvas.measure()) this.#frame(ground);
-    canvas.show({ collection: this.collection ?? '', points, faint: isPart ? ground : [], lit: this.lit, clusters, colourOf: (point) => colouring.colours[colouring.of(point)] });
+    canvas.show({ collection: this.collection ?? '', points, faint: isPart ? ground : [], lit: this.lit, clusters, colorOf: (point) => coloring.colors[coloring.of(point)] });
     this.#count();
   }
 
@@ -226,7 +226,7 @@ class MapView {
   }
 
   /** @param {string} attribute */
-  #colour(attribute) {
+  #color(attribute) {
     Object.assign(this, { attribute, single: null });
     history.replaceState(history.state, '', inLink(attribute) ? `#/map/${attribute}` : '#/map');
     this.#compose();

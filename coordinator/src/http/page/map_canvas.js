@@ -11,9 +11,9 @@ import { el, sure } from './ui.js';
 /** @typedef {import('./map_source.js').Point} Point */
 /** @typedef {import('./map_places.js').Tile} Tile */
 /** @typedef {import('./map_paint.js').Batch} Batch */
-/** `points` have their colours, `faint` ones are grey, and `lit` ones, the best first, are the hits of a search.
+/** `points` have their colors, `faint` ones are grey, and `lit` ones, the best first, are the hits of a search.
  * @typedef {{ collection: string, points: Point[], faint: Point[], lit: Point[], clusters: import('./map_places.js').Cluster[],
- *   colourOf(point: Point): string | undefined }} Scene */
+ *   colorOf(point: Point): string | undefined }} Scene */
 
 /** From this zoom on, or with so few points in view, points become thumbnails. */
 const NEAR = 2.4;
@@ -27,7 +27,7 @@ const AT_ONCE = 90;
 const REST = 140;
 
 export class MapCanvas {
-  /** @type {Scene} */ scene = { collection: '', points: [], faint: [], lit: [], clusters: [], colourOf: () => undefined };
+  /** @type {Scene} */ scene = { collection: '', points: [], faint: [], lit: [], clusters: [], colorOf: () => undefined };
   /** @type {Record<'points' | 'faint' | 'lit', Batch[]>} */ batches = { points: [], faint: [], lit: [] };
   /** @type {Point[]} */ selected = [];
   /** @type {Tile[]} */ tiles = [];
@@ -68,17 +68,17 @@ export class MapCanvas {
   /** @param {Scene} scene */
   show(scene) {
     const style = getComputedStyle(this.root);
-    const [paper, ink, quiet, iris, line] = ['raised', 'ink', 'quiet', 'iris', 'line'].map((colour) => style.getPropertyValue(`--${colour}`));
+    const [paper, ink, quiet, iris, line] = ['raised', 'ink', 'quiet', 'iris', 'line'].map((color) => style.getPropertyValue(`--${color}`));
     this.theme = { paper, ink, quiet, iris, line, font: style.fontFamily };
     /** @param {Point} point */
-    const colourOf = (point) => scene.colourOf(point) ?? quiet;
+    const colorOf = (point) => scene.colorOf(point) ?? quiet;
     if (scene.collection !== this.scene.collection) this.pictures.clear();
     this.scene = scene;
     this.spacing = spacingOf(scene.faint.length ? scene.faint : scene.points);
     const ids = new Set((scene.lit.length ? scene.lit : scene.points).map(({ id }) => id));
     this.tiles = this.tiles.filter(({ point }) => ids.has(point.id));
-    this.batches = { points: batchesOf(scene.points, colourOf), faint: [{ colour: quiet, points: scene.faint }], lit: [{ colour: iris, points: scene.lit }] };
-    this.haze = scene.lit.length ? hazeOf(scene.lit, () => iris) : hazeOf(scene.points, colourOf);
+    this.batches = { points: batchesOf(scene.points, colorOf), faint: [{ color: quiet, points: scene.faint }], lit: [{ color: iris, points: scene.lit }] };
+    this.haze = scene.lit.length ? hazeOf(scene.lit, () => iris) : hazeOf(scene.points, colorOf);
     this.#mark();
   }
 
@@ -126,17 +126,17 @@ export class MapCanvas {
     Object.assign(pen, { globalAlpha: 0.62, fillStyle: theme.paper });
     if (scene.lit.length) pen.fillRect(0, 0, camera.width, camera.height);
     pen.globalAlpha = 1;
-    dots(pen, camera, [{ colour: theme.paper, points: scene.lit }], radius + 2.2);
+    dots(pen, camera, [{ color: theme.paper, points: scene.lit }], radius + 2.2);
     dots(pen, camera, batches.lit, radius + 1.2);
-    dots(pen, camera, [{ colour: theme.ink, points: this.selected }], radius + 0.6, hasty);
+    dots(pen, camera, [{ color: theme.ink, points: this.selected }], radius + 0.6, hasty);
     const labels = this.#place(seen);
     const lit = new Set(scene.lit.map(({ id }) => id));
-    for (const one of this.tiles.filter(({ point }) => this.#imageOf(point))) leader(pen, one, lit.size ? theme.iris : scene.colourOf(one.point) ?? theme.quiet);
+    for (const one of this.tiles.filter(({ point }) => this.#imageOf(point))) leader(pen, one, lit.size ? theme.iris : scene.colorOf(one.point) ?? theme.quiet);
     for (const one of this.tiles) {
       const image = this.#imageOf(one.point);
       if (!image) continue;
       const selected = selection.has(one.point.id);
-      tile(pen, one, image, selected ? theme.ink : lit.has(one.point.id) ? theme.iris : scene.colourOf(one.point) ?? theme.quiet);
+      tile(pen, one, image, selected ? theme.ink : lit.has(one.point.id) ? theme.iris : scene.colorOf(one.point) ?? theme.quiet);
       if (selected) tick(pen, one, theme);
     }
     for (const label of labels) name(pen, label, theme);

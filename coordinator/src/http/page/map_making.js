@@ -71,11 +71,11 @@ export class Making {
     button.ariaDisabled = 'true';
     write(this.status, 'Laying out the map. This may take a minute.');
     const sending = posted({ field: { source: 'map' } });
-    const refusal = await json(at(sure(collection), '/fields'), { ...sending, headers: { ...sending.headers, 'grpc-timeout': PATIENCE } })
+    const rejection = await json(at(sure(collection), '/fields'), { ...sending, headers: { ...sending.headers, 'grpc-timeout': PATIENCE } })
       .then(() => '', ({ status, message }) => (status === 403 ? 'Your key may not make a map. That takes an admin’s key.' : message));
     button.ariaDisabled = null;
     if (collection !== this.collection) return;
-    write(this.status, refusal);
+    write(this.status, rejection);
     this.#ask();
   }
 }

@@ -4,8 +4,8 @@ import { el, sure } from './ui.js';
 /** @typedef {CanvasRenderingContext2D} Pen */
 /** @typedef {import('./map_camera.js').Camera} Camera */
 /** @typedef {import('./map_source.js').Point} Point */
-/** Dots of one colour.
- * @typedef {{ colour: string, points: Point[] }} Batch */
+/** Dots of one color.
+ * @typedef {{ color: string, points: Point[] }} Batch */
 /** @typedef {Record<'paper' | 'ink' | 'quiet' | 'iris' | 'line' | 'font', string>} Theme */
 
 const BATCH = 1500;
@@ -14,24 +14,24 @@ const TURN = 2 * Math.PI;
 const HAZE = 256;
 const BEYOND = 0.1;
 
-/** Changing the colour for each dot is slow, and with one batch for each colour the last would cover the others.
- * @param {Point[]} points @param {(point: Point) => string} colourOf @returns {Batch[]} */
-export function batchesOf(points, colourOf) {
+/** Changing the color for each dot is slow, and with one batch for each color the last would cover the others.
+ * @param {Point[]} points @param {(point: Point) => string} colorOf @returns {Batch[]} */
+export function batchesOf(points, colorOf) {
   const batches = [];
   for (let from = 0; from < points.length; from += BATCH) {
-    for (const [colour, some] of Map.groupBy(points.slice(from, from + BATCH), colourOf)) batches.push({ colour, points: some });
+    for (const [color, some] of Map.groupBy(points.slice(from, from + BATCH), colorOf)) batches.push({ color, points: some });
   }
   return batches;
 }
 
 /** A soft picture of where points are, which makes lands of them.
- * @param {Point[]} points @param {(point: Point) => string} colourOf */
-export function hazeOf(points, colourOf) {
+ * @param {Point[]} points @param {(point: Point) => string} colorOf */
+export function hazeOf(points, colorOf) {
   const [sharp, soft] = [0, 1].map(() => sure(el('canvas', { width: HAZE, height: HAZE }).getContext('2d')));
   const scale = HAZE / (1 + 2 * BEYOND);
   sharp.globalAlpha = 0.2;
-  for (const { colour, points: some } of batchesOf(points.slice(0, 2 * BATCH), colourOf)) {
-    sharp.fillStyle = colour;
+  for (const { color, points: some } of batchesOf(points.slice(0, 2 * BATCH), colorOf)) {
+    sharp.fillStyle = color;
     for (const { x, y } of some) disc(sharp, (x + BEYOND) * scale, (y + BEYOND) * scale, 4);
   }
   soft.filter = 'blur(4px)';
@@ -59,8 +59,8 @@ export function dots(pen, camera, batches, radius, hasty = false) {
   const { scale, width, height } = camera;
   const origin = camera.toView({ x: 0, y: 0 });
   const side = radius * Math.sqrt(Math.PI);
-  for (const { colour, points } of batches) {
-    pen.fillStyle = colour;
+  for (const { color, points } of batches) {
+    pen.fillStyle = color;
     for (const point of points) {
       const x = origin.x + point.x * scale;
       const y = origin.y + point.y * scale;
@@ -71,12 +71,12 @@ export function dots(pen, camera, batches, radius, hasty = false) {
   }
 }
 
-/** The middle of a picture as a square, with a rim in its point's colour.
- * @param {Pen} pen @param {import('./map_places.js').Tile} tile @param {HTMLImageElement} image @param {string} colour */
-export function tile(pen, { x, y, side }, image, colour, rim = 2) {
+/** The middle of a picture as a square, with a rim in its point's color.
+ * @param {Pen} pen @param {import('./map_places.js').Tile} tile @param {HTMLImageElement} image @param {string} color */
+export function tile(pen, { x, y, side }, image, color, rim = 2) {
   const { naturalWidth: width, naturalHeight: height } = image;
   const [part, inner] = [Math.min(width, height), side - 2 * rim];
-  pen.fillStyle = colour;
+  pen.fillStyle = color;
   pen.beginPath();
   pen.roundRect(x - side / 2, y - side / 2, side, side, 3);
   pen.fill();
@@ -84,10 +84,10 @@ export function tile(pen, { x, y, side }, image, colour, rim = 2) {
 }
 
 /** The line from a thumbnail to its point, if it stands beside that.
- * @param {Pen} pen @param {import('./map_places.js').Tile} tile @param {string} colour */
-export function leader(pen, { x, y, from }, colour) {
+ * @param {Pen} pen @param {import('./map_places.js').Tile} tile @param {string} color */
+export function leader(pen, { x, y, from }, color) {
   if (!from) return;
-  Object.assign(pen, { strokeStyle: colour, lineWidth: 1 });
+  Object.assign(pen, { strokeStyle: color, lineWidth: 1 });
   pen.stroke(new Path2D(`M${from.x} ${from.y}L${x} ${y}`));
 }
 

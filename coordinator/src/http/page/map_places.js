@@ -1,6 +1,6 @@
 // Decides where names and thumbnails stand, so that none covers another.
 import { around } from './map_camera.js';
-import { groupsOf } from './map_colours.js';
+import { groupsOf } from './map_colors.js';
 
 /** @typedef {import('./map_camera.js').Spot} Spot */
 /** @typedef {import('./map_source.js').Point} Point */
@@ -36,7 +36,7 @@ export const clustersOf = (points, attribute) => groupsOf(points, attribute).map
   return { name, point: nearest(members, { x: median.left, y: median.top }) ?? members[0], area: around(members, 0.04) };
 });
 
-/** The usual distance between neighbours on the map, from the number of small squares that have points.
+/** The usual distance between neighbors on the map, from the number of small squares that have points.
  * @param {Point[]} points */
 export const spacingOf = (points) => Math.sqrt(new Set(points.map(({ x, y }) => Math.floor(x * GRID) * GRID + Math.floor(y * GRID))).size / (points.length || 1)) / GRID;
 
@@ -77,7 +77,7 @@ export class Room {
     const top = Math.max(0, Math.round((y - height / 2) / CELL));
     const bottom = Math.min(rows, Math.round((y + height / 2) / CELL));
     if (left >= right || top >= bottom) return false;
-    // Nothing is smaller than three cells, so the others need no look. Most refusals come from the middle.
+    // Nothing is smaller than three cells, so the others need no look. Most rejections come from the middle.
     if (taken[((top + bottom) >> 1) * columns + ((left + right) >> 1)]) return false;
     for (let row = top; row < bottom + 2; row += 3) {
       for (let column = left; column < right + 2; column += 3) {

@@ -46,7 +46,7 @@ export class Samples {
   constructor(source, listener) {
     this.source = source;
     this.listener = listener;
-    /** Without the filter. It gives the map its shape, names and colours, so that a filter changes none of them. */
+    /** Without the filter. It gives the map its shape, names and colors, so that a filter changes none of them. */
     this.ground = new Sample(source, WHOLE, OF_WHOLE, listener);
     this.whole = this.ground;
   }

@@ -1,7 +1,7 @@
-// The column beside the map: how many pictures are in view, the search, and what the colours mean.
+// The column beside the map: how many pictures are in view, the search, and what the colors mean.
 import { $, byTouch, count, el, plural, withCommands, write } from './ui.js';
 
-/** @typedef {import('./map_colours.js').Colouring} Colouring */
+/** @typedef {import('./map_colors.js').Coloring} Coloring */
 
 /** @param {string} background */
 function swatch(background) {
@@ -17,19 +17,19 @@ export class Side {
   notice = el('p', { id: 'map-notice', role: 'status' });
   selecting = el('p', { id: 'map-selecting', hidden: true }, 'Still selecting…');
   lassos = 0;
-  legend = el('ul', { id: 'map-legend', 'aria-label': 'Colours' });
+  legend = el('ul', { id: 'map-legend', 'aria-label': 'Colors' });
   /** What the choice and the legend show now. They are only built again if that changes, so that they keep the focus. */
   shown = { choice: '', legend: '' };
 
   /** `single(name)`: show only this category, or all again.
-   * @param {HTMLElement} progress @param {{ colour(attribute: string): void, single(name: string): void, clear(): void }} actions */
+   * @param {HTMLElement} progress @param {{ color(attribute: string): void, single(name: string): void, clear(): void }} actions */
   constructor(progress, actions) {
     this.actions = actions;
     /** @type {HTMLSelectElement} */
-    this.choice = el('select', { id: 'map-colour', onchange: () => actions.colour(this.choice.value) });
+    this.choice = el('select', { id: 'map-color', onchange: () => actions.color(this.choice.value) });
     const keys = byTouch() ? 'Pinch to see the pictures.' : 'Scroll to see the pictures. Shift and drag to select.';
     this.root = el('aside', {}, el('div', { className: 'here' }, this.total, this.sampled), progress, this.found, this.notice,
-      el('label', {}, 'Colour by', this.choice), this.legend,
+      el('label', {}, 'Color by', this.choice), this.legend,
       el('p', { id: 'map-keys' }, keys, el('span', { className: 'unseen' }, ' Arrows move, plus and minus zoom, 0 shows all. Enter opens the picture in the middle, and Space selects it.')));
   }
 
@@ -70,12 +70,12 @@ export class Side {
     this.choice.value = chosen;
   }
 
-  /** @param {Colouring} colouring @param {string | null} single */
-  explain({ colours, names, ends, rest }, single) {
-    const key = JSON.stringify([colours, names, ends, rest]);
+  /** @param {Coloring} coloring @param {string | null} single */
+  explain({ colors, names, ends, rest }, single) {
+    const key = JSON.stringify([colors, names, ends, rest]);
     if (key !== this.shown.legend) {
-      const rows = names?.map((name, i) => el('li', {}, el('button', { value: name, title: name, onclick: () => this.actions.single(name) }, swatch(colours[i]), el('span', {}, name))))
-        ?? [el('li', { className: 'ramp' }, swatch(`linear-gradient(90deg, ${colours})`), ...(ends ?? []).map((end) => el('span', {}, end)))];
+      const rows = names?.map((name, i) => el('li', {}, el('button', { value: name, title: name, onclick: () => this.actions.single(name) }, swatch(colors[i]), el('span', {}, name))))
+        ?? [el('li', { className: 'ramp' }, swatch(`linear-gradient(90deg, ${colors})`), ...(ends ?? []).map((end) => el('span', {}, end)))];
       this.legend.replaceChildren(...rows, ...(rest ? [el('li', { className: 'rest' }, swatch('var(--quiet)'), rest)] : []));
     }
     this.shown.legend = key;

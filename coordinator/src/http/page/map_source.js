@@ -4,7 +4,7 @@ import { WHOLE } from './map_camera.js';
 import { present } from './ui.js';
 
 /** @typedef {import('./map_camera.js').Area} Area */
-/** `values`: the attributes that can colour it.
+/** `values`: the attributes that can color it.
  * @typedef {{ id: string, x: number, y: number, values: Record<string, Simple> }} Point */
 /** @typedef {string | number | Date} Simple */
 

@@ -1,7 +1,7 @@
 // The original pictures that the server has, scaled for this screen.
 import { at, request } from './api.js';
 
-/** The shown picture, its neighbours, and a few to go back to. */
+/** The shown picture, its neighbors, and a few to go back to. */
 const KEPT = 6;
 /** Sizes are multiples of this, so that caches have them more often. */
 const STEP = 256;

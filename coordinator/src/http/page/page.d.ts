@@ -84,7 +84,7 @@ interface State {
   alike: boolean;
   distinct: boolean;
   /** Why the last picture could not be read. */
-  refusal?: string;
+  rejection?: string;
   answer?: Answer;
   /** The answer may have pictures that are hidden now. */
   stale?: boolean;

@@ -37,16 +37,16 @@ export function tellError(message = '') {
   place.replaceChildren(...withCommands(message));
 }
 
-/** Without a query: invites the user to drop a picture. `refusal`: why the last picture could not be read.
+/** Without a query: invites the user to drop a picture. `rejection`: why the last picture could not be read.
  * `late`: the stored pictures are still loading.
  * @param {HTMLElement} panel @param {Partial<State> & { total?: number, sampled?: boolean, late?: boolean }} options */
-export function showInvitation(panel, { collection, total, sampled, filter, refusal, late }) {
+export function showInvitation(panel, { collection, total, sampled, filter, rejection, late }) {
   panel.className = sampled || late ? 'invite' : 'invite alone';
   const touch = byTouch();
   panel.replaceChildren(
     el('div', { className: 'waiting' }, ...corners(),
-      ...(refusal
-        ? [el('h2', {}, 'This picture cannot be read'), el('p', { className: 'hint', role: 'alert' }, refusal)]
+      ...(rejection
+        ? [el('h2', {}, 'This picture cannot be read'), el('p', { className: 'hint', role: 'alert' }, rejection)]
         : [el('h2', {}, touch ? 'Start with a picture' : 'Drop a picture here'), el('p', {}, 'You see what looks like it', `${total ? `, out of ${plural(total, 'picture')} in ${collection}` : ''}${filter && total ? ' that the filter leaves' : ''}.`)]),
       button(touch ? 'Take or choose one' : 'Choose a picture', choosePicture, 'main'),
       sampled && el('p', { className: 'hint' }, `Or describe one, or ${touch ? 'tap' : 'click'} one of these.`)),
@@ -67,18 +67,18 @@ function showLine(panel, order) {
  * @param {HTMLElement} panel @param {Answered} state @param {Rest.Collection | undefined} info
  * @param {(change: Partial<State>) => Promise<void>} refine */
 export function showBrowsing(panel, state, info, refine) {
-  const { collection, filter, refusal, answer, passed } = state;
+  const { collection, filter, rejection, answer, passed } = state;
   const sampled = Boolean(answer.dates || answer.hits.length);
   const order = sampled && orderSwitch(info, state, false, (chosen) => refine({ order: chosen }));
   if (sampled && (answer.dates || state.order)) {
     showLine(panel, order);
-    if (refusal) tellError(`This picture cannot be read. ${refusal}`);
+    if (rejection) tellError(`This picture cannot be read. ${rejection}`);
   } else {
-    showInvitation(panel, { collection, total: passed ?? info?.image_count, sampled, filter, refusal });
+    showInvitation(panel, { collection, total: passed ?? info?.image_count, sampled, filter, rejection });
     if (order) $('.waiting', panel).append(el('div', { className: 'acts' }, order));
   }
   const missing = leftOut(state);
-  if (missing && !refusal) tellError(missing);
+  if (missing && !rejection) tellError(missing);
 }
 
 /** For an empty collection: explains how to add pictures.
@@ -191,12 +191,12 @@ export function showSum(state, shown, end, info = {}) {
   const ms = (seconds) => `${Math.max(1, Math.round(seconds * 1000))} ms`;
   const found = verified ? `Found in ${plural(verified, 'picture')}` : said ? `${plural(said, 'picture')} ${fit[said === 1 ? 0 : 1]}` : alike || shown ? (query ? 'Nothing like it here' : 'Nothing fits well') : 'Nothing found';
   const about = [];
-  if (!coverage?.groups_asked && unknown) about.push('');
+  if (!coverage?.total_groups && unknown) about.push('');
   else if (!shown && alike) about.push('Untick the box to see what comes nearest.');
   else if (shown && !said && !verified) about.push('These come nearest.');
   else if (!shown && filter) about.push('No picture passes the filter.');
   else if (total > 0) about.push(`among ${count(total)}${timings?.total ? `, in ${ms(timings.total)}` : ''}`);
-  const { groups_asked: asked = 0, groups_answered: answered = 0 } = coverage ?? {};
+  const { total_groups: asked = 0, successful_groups: answered = 0 } = coverage ?? {};
   if (answered < asked) about.push('. A part of the server did not answer, so some may be missing.');
   sure($('#sum')).textContent = /^[A-Z]/.test(about[0]) ? `${found}.` : found;
   $('#among').textContent = about.join('');

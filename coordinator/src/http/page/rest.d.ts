@@ -11,11 +11,11 @@ declare namespace Rest {
   type Value = string | number | bigint | boolean | string[] | { time: string };
   type Attributes = Record<string, Value>;
   /** Those that the page knows by name. There are more. */
-  type FileAttributes = Partial<Record<'camera' | 'folder' | 'format', string>> & { taken?: { time: string }, missing?: boolean, 'omma.colours'?: string[] }
+  type FileAttributes = Partial<Record<'camera' | 'folder' | 'format', string>> & { taken?: { time: string }, missing?: boolean, 'omma.colors'?: string[] }
     & Partial<Record<'year' | 'width' | 'height' | 'bytes' | 'page' | 'pages' | 'place.latitude' | 'place.longitude', number>>;
 
   interface Field { name: string; id: number; kind: string; source: string; model: string; words?: string[]; attributes?: string[]; state: string }
-  interface Collection { name: string; image_count?: number; picture_url: string; fields: Field[] }
+  interface Collection { name: string; image_count?: number; image_url: string; fields: Field[] }
   interface Collections extends Paged { collections: Collection[] }
 
   /** `thumbnail`: a JPEG in base64. */
@@ -34,7 +34,7 @@ declare namespace Rest {
     unknown_words: string[];
     reading?: { date: string; filter: string; text: string; negated: string };
     missing_counts?: Record<string, number>;
-    coverage?: { groups_asked: number; groups_answered: number };
+    coverage?: { total_groups: number; successful_groups: number };
     timings?: { total?: number; rerank?: number };
   }
   interface Recommendations { hits: Hit[]; field: string; missing_counts?: Record<string, number> }
@@ -87,7 +87,7 @@ declare namespace Rest {
   interface SlotMove extends Progress { from_group_id: number; to_group_id: number; slot_count: number }
   interface Moves { moves: Move[]; slot_moves: SlotMove[] }
 
-  type DuplicateKind = 'identical' | 'same_picture' | 'part_of' | 'another_shot';
+  type DuplicateKind = 'identical' | 'same_image' | 'part_of' | 'similar_shot';
   interface Relation { kind: DuplicateKind; is_whole: boolean; box?: Box; transform: number[]; differences: string[] }
   /** Each image of a group but the first has a `relation`. */
   interface Duplicate {

@@ -30,9 +30,9 @@ export function readAddress() {
   };
   // Without a view, the page shows the pictures.
   const [, view, kind] = /^#\/(cluster|duplicates|events)(?:\/([\w.-]+))?$/.exec(location.hash || `#/${given.get('view')}`) ?? [];
-  // The map is no view of its own: it shows the same state as the wall. Its kind is the attribute that colours it.
-  const [map, colour] = MAP.exec(location.hash || `#/${given.get('view')}`) ?? [];
-  return { view, map, kind: kind ?? colour, state, show: given.get('show') };
+  // The map is no view of its own: it shows the same state as the wall. Its kind is the attribute that colors it.
+  const [map, color] = MAP.exec(location.hash || `#/${given.get('view')}`) ?? [];
+  return { view, map, kind: kind ?? color, state, show: given.get('show') };
 }
 
 /** The URL of a state. It cannot contain an uploaded picture. It stays on the map, unless `map` is empty.

@@ -9,7 +9,7 @@ const third = (start, size, names) => names[Math.min(2, Math.floor((start + size
 export function whereIs({ box, verified } = {}) {
   if (!box) return undefined;
   const place = `${third(box.top, box.height, ['top', '', 'bottom'])} ${third(box.left, box.width, ['left', '', 'right'])}`.trim();
-  return `${verified ? 'Found' : 'Most alike'} at the ${place || 'centre'}`;
+  return `${verified ? 'Found' : 'Most alike'} at the ${place || 'center'}`;
 }
 
 /** Outlines the box of `hit` in `holder`, which its picture covers or fits in: see `.spot`. `image` has that picture's shape.

@@ -22,7 +22,7 @@ export const knowSource = (collection) => sources.set(collection.name, collectio
 /** URL of the original picture, if the collection has a URL template for http or https; else null.
  * @param {string} collection @param {string} id */
 export function originalOf(collection, id) {
-  const template = sources.get(collection)?.picture_url;
+  const template = sources.get(collection)?.image_url;
   try {
     const address = template && new URL(template.replaceAll('{id}', encodeURIComponent(id)), location.href);
     return address && /^https?:$/.test(address.protocol) ? address.href : null;

@@ -99,7 +99,7 @@ export class Timeline {
     if (index >= 0) this.#focus(index);
   }
 
-  /** A picture between its neighbours.
+  /** A picture between its neighbors.
    * @param {string} id */
   async around(id) {
     const { source } = this;

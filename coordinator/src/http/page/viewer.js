@@ -13,11 +13,11 @@ const fact = (name, text) => el('div', {}, el('dt', {}, name), el('dd', {}, text
 
 /** What a file knows, as people read it.
  * @param {Rest.FileAttributes} attributes */
-function told({ taken, camera, folder, year, format, width, height, bytes, page, pages, 'omma.colours': colours, 'place.latitude': north, 'place.longitude': east, ...rest }) {
+function told({ taken, camera, folder, year, format, width, height, bytes, page, pages, 'omma.colors': colors, 'place.latitude': north, 'place.longitude': east, ...rest }) {
   const size = bytes && (bytes < 1e6 ? `${Math.ceil(bytes / 1e3)} KB` : `${(bytes / 1e6).toFixed(1)} MB`);
   const file = [format, width && height && `${width} × ${height}`, size, pages && `page ${page} of ${pages}`].filter(Boolean).join(', ');
   const place = north != null && east != null && `${north.toFixed(4)}, ${east.toFixed(4)}`;
-  const known = Object.entries({ taken, camera, folder, place, colours, ...rest, file }).filter(([name, value]) => value && !/\.[xy]$/.test(name));
+  const known = Object.entries({ taken, camera, folder, place, colors, ...rest, file }).filter(([name, value]) => value && !/\.[xy]$/.test(name));
   return known.map(([name, value]) => [name[0].toUpperCase() + name.slice(1).replace('_', ' '), readable(sure(value))]);
 }
 
@@ -27,7 +27,7 @@ function onlySmall(collection, failed) {
   const how = [
     `To see originals, tell the server where they are: \`omma serve --originals ${collection}=FOLDER\``,
     'If it knows that already, this file has moved or changed since it was indexed.',
-    `A cluster shows them from a web server of yours: \`${commandOf('collection update', collection, '--picture-url URL')}\``,
+    `A cluster shows them from a web server of yours: \`${commandOf('collection update', collection, '--image-url URL')}\``,
   ];
   return el('details', { id: 'only-small' }, el('summary', {}, 'Only a thumbnail'), ...(failed ? ['The original could not be loaded.'] : how).map((text) => el('p', {}, ...withCommands(text))));
 }
@@ -76,7 +76,7 @@ export class Viewer {
     return $('.theirs img', this.dialog);
   }
 
-  /** `around` promises the hit between its neighbours.
+  /** `around` promises the hit between its neighbors.
    * @param {string} id @param {{ collection: string, state: State, around: Promise<Maybe<Hit>[]> }} options */
   async show(id, { collection, state, around }) {
     this.id = id;

@@ -91,7 +91,7 @@ export class Wall {
     if (bottom < 60 || top > innerHeight) tile.scrollIntoView({ block: 'center', behavior: 'instant' });
   }
 
-  /** A hit between its neighbours.
+  /** A hit between its neighbors.
    * @param {string} id */
   async around(id) {
     const at = this.hits.findIndex((hit) => hit.id === id);

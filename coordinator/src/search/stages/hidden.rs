@@ -95,7 +95,7 @@ fn take_references(ranking: &mut Ranking) -> HashMap<String, i64> {
     for hit in ranking.hits.iter_mut().chain(&mut ranking.reserves) {
         let duplicate_state = state::read(&hit.values);
         if duplicate_state.decision() == Decision::Hidden {
-            references.insert(hit.id.clone(), duplicate_state.stand_in);
+            references.insert(hit.id.clone(), duplicate_state.kept_copy);
         }
         hit.values.remove(&DUPLICATES);
     }

@@ -13,19 +13,19 @@ pub(in crate::search) struct HubsLast {
 
 impl HubsLast {
     /// So many of the best hits are compared with each other.
-    pub(in crate::search) const NEIGHBOURHOOD: usize = 40;
+    pub(in crate::search) const NEIGHBORHOOD: usize = 40;
 }
 
 #[tonic::async_trait]
 impl Stage for HubsLast {
     fn depth(&self, wanted: usize) -> usize {
-        wanted.max(Self::NEIGHBOURHOOD)
+        wanted.max(Self::NEIGHBORHOOD)
     }
 
     async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
         let reader = context.reader;
         let field = reader.collection.vector("field", &self.field)?;
-        let ids = ranking.ids(Self::NEIGHBOURHOOD);
+        let ids = ranking.ids(Self::NEIGHBORHOOD);
         let known = get::embeddings(reader, field, &ids).await?;
         // The others were deleted meanwhile.
         let mut best = Vec::from_iter(

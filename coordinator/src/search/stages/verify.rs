@@ -11,7 +11,7 @@ use omma_common::error::ApiError;
 use omma_common::plan::{by_rank, fusion};
 use omma_common::schema::built_in::THUMBNAIL;
 use omma_common::topk::rank;
-use omma_proto::internal::v1::{GroupHit, GroupQuery, LocatePictureRequest, Signal, SignalInput};
+use omma_proto::internal::v1::{GroupHit, GroupQuery, LocateImageRequest, Signal, SignalInput};
 use omma_proto::v1 as pb;
 
 use crate::reads::{any_node, get};
@@ -127,7 +127,7 @@ impl Verify {
         let (ids, thumbnails): (Vec<_>, Vec<_>) = images
             .filter_map(|mut image| Some((image.id, image.values.remove(&THUMBNAIL)?)))
             .unzip();
-        let request = LocatePictureRequest {
+        let request = LocateImageRequest {
             part: self.thumbnail.clone(),
             thumbnails,
             client: reader.context.client.0,

@@ -78,12 +78,12 @@ impl As<'_> {
         let mut images = ImageServiceClient::new(self.link());
         let mut search = SearchServiceClient::new(self.link());
         match rpc {
-            "PutImages" => {
-                let request = pb::PutImagesRequest {
+            "UpsertImages" => {
+                let request = pb::UpsertImagesRequest {
                     collection: c(),
                     ..Default::default()
                 };
-                images.put_images(request).await.map(drop)
+                images.upsert_images(request).await.map(drop)
             }
             "IngestImages" => {
                 let message = pb::IngestImagesRequest {

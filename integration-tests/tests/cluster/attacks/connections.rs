@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use omma_common::error::{Reason, metadata_of, reason_of};
-use omma_integration_tests::client::{Client, by_vector, picture_image, vector_image};
+use omma_integration_tests::client::{Client, by_vector, image_with_content, vector_image};
 use omma_integration_tests::cluster::Cluster;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::image_service_client::ImageServiceClient;
@@ -92,7 +92,7 @@ pub(crate) async fn unsolicited_pongs(cluster: &Cluster) -> Result<String> {
 pub(crate) async fn full_streams(client: &Client) -> Result<String> {
     let large = || IngestImagesRequest {
         collection: COLLECTION.into(),
-        image: Some(picture_image("", vec![7; 25 << 20].into())),
+        image: Some(image_with_content("", vec![7; 25 << 20].into())),
         ..Default::default()
     };
     let over = Arc::new(AtomicBool::new(false));

@@ -8,7 +8,7 @@ use futures::StreamExt;
 use http_body::Frame;
 use http_body_util::StreamBody;
 use omma_common::error::{Reason, metadata_of, reason_of};
-use omma_integration_tests::client::{Client, channel, picture_image, vector_image};
+use omma_integration_tests::client::{Client, channel, image_with_content, vector_image};
 use omma_integration_tests::cluster::Cluster;
 use omma_proto::v1::cluster_service_client::ClusterServiceClient;
 use omma_proto::v1::*;
@@ -49,7 +49,7 @@ pub(crate) async fn incomplete_messages(cluster: &Cluster) -> Result<String> {
     let mut prefix = vec![0x0A];
     prost::encoding::encode_varint(29 << 20, &mut prefix);
     prefix.resize(8 << 20, 0);
-    let rejected = send_unfinished(cluster, "ImageService/PutImages", REQUESTS, 30 << 20, &prefix).await?;
+    let rejected = send_unfinished(cluster, "ImageService/UpsertImages", REQUESTS, 30 << 20, &prefix).await?;
 
     // One client gets half of the memory.
     ensure!(
@@ -93,7 +93,7 @@ async fn send_unfinished(cluster: &Cluster, method: &str, count: usize, length: 
 /// Sends 40 complete messages of 15 MiB at once, as one client.
 pub(crate) async fn concurrent_puts(client: &Client) -> Result<String> {
     let puts = (0..40).map(|n| {
-        let image = picture_image(&format!("w{n}"), vec![7; 15 << 20].into());
+        let image = image_with_content(&format!("w{n}"), vec![7; 15 << 20].into());
         async move { client.put(COLLECTION, vec![image]).await }
     });
     let mut answered = 0;
@@ -131,7 +131,7 @@ pub(crate) async fn tiny_parts(client: &Client) -> Result<String> {
     // (6) and Filter.in (2).
     let search = "/omma.v1.SearchService/Search";
     let batch = "/omma.v1.SearchService/BatchSearch";
-    let put = "/omma.v1.ImageService/PutImages";
+    let put = "/omma.v1.ImageService/UpsertImages";
     for (path, within) in [(batch, &[][..]), (search, &[0x12, 0x32, 0x12]), (put, &[])] {
         let mut message = [0x12, 0].repeat(15 << 20);
         for key in within {
@@ -222,7 +222,7 @@ pub(crate) async fn reflection(client: &Client) -> Result<String> {
 pub(crate) async fn oversize(client: &Client) -> Result<String> {
     let picture = vec![0xFF; 40 << 20];
     let status = client
-        .put(COLLECTION, vec![picture_image("a", picture.into())])
+        .put(COLLECTION, vec![image_with_content("a", picture.into())])
         .await
         .err()
         .context("taken")?;
@@ -307,13 +307,13 @@ pub(crate) async fn deep_filters(cluster: &Cluster) -> Result<String> {
 pub(crate) async fn replay(client: &Client) -> Result<String> {
     let put = |ids: &[&str], request_id: &str| {
         let images = ids.iter().map(|id| vector_image(id, vec![1.0; 1280])).collect();
-        let request = PutImagesRequest {
+        let request = UpsertImagesRequest {
             collection: COLLECTION.into(),
             images,
             request_id: request_id.into(),
         };
         let mut images = client.images();
-        async move { images.put_images(request).await.map(tonic::Response::into_inner) }
+        async move { images.upsert_images(request).await.map(tonic::Response::into_inner) }
     };
     let id = "11111111-1111-4111-8111-111111111111";
     let first = put(&["r1"], id).await?;

@@ -1,12 +1,12 @@
-//! Runs attacks one after the other, while another client (the neighbour) searches through the same coordinator. Checks that
-//! the neighbour is served and that the servers stay within their memory. Prints the first table of `docs/internals/security-testing.md`.
+//! Runs attacks one after the other, while another client (the neighbor) searches through the same coordinator. Checks that
+//! the neighbor is served and that the servers stay within their memory. Prints the first table of `docs/internals/security-testing.md`.
 //!
 //! More tests: `hostile.rs` for pictures, `security.rs` for certificates, and the coordinator's tests for tokens and keys.
 
 mod answers;
 mod connections;
 mod messages;
-mod neighbour;
+mod neighbor;
 mod pictures;
 mod strangers;
 mod tiffs;
@@ -26,7 +26,7 @@ use messages::{
     concurrent_puts, deep_filters, endless_messages, huge_headers, incomplete_messages, long_name, many_queries,
     oversize, reflection, replay, tiny_parts,
 };
-use neighbour::{attack, prepared};
+use neighbor::{attack, prepared};
 use pictures::{BOMBS, bomb, hostile, nested};
 use strangers::{JWKS, expired, forged, peer_port, unsigned, without_credentials, wrong_name};
 use tiffs::lying_tiffs;
@@ -62,7 +62,7 @@ async fn start(name: &str) -> Result<Cluster> {
 /// The attacks of the default run: slow readers, idle connections, huge messages, many streams and a decompression bomb. The
 /// benchmark `overload` has clients that ignore `RetryInfo`.
 #[tokio::test(flavor = "multi_thread")]
-async fn attacks_cost_the_attacker_and_not_the_neighbour() -> Result<()> {
+async fn attacks_cost_the_attacker_and_not_the_neighbor() -> Result<()> {
     let cluster = start("attacks").await?;
     let client = prepared(&cluster).await?;
     attack(
@@ -99,7 +99,7 @@ async fn attacks_cost_the_attacker_and_not_the_neighbour() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: runs about 25 attacks in turn"]
-async fn every_attack_costs_the_attacker_and_not_the_neighbour() -> Result<()> {
+async fn every_attack_costs_the_attacker_and_not_the_neighbor() -> Result<()> {
     let cluster = start("every_attack").await?;
     let client = prepared(&cluster).await?;
     let quiet = async {
@@ -238,7 +238,7 @@ async fn every_attack_costs_the_attacker_and_not_the_neighbour() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: repeats an attack with five times as many connections"]
-async fn nightly_ten_thousand_idle_connections_do_not_hurt_the_neighbour() -> Result<()> {
+async fn nightly_ten_thousand_idle_connections_do_not_hurt_the_neighbor() -> Result<()> {
     allow_many_connections()?;
     let connections = CONNECTIONS.to_string();
     let options = ClusterOptions::single("idle").coordinator_flags(&["--max-connections", &connections]);
@@ -256,7 +256,7 @@ async fn nightly_ten_thousand_idle_connections_do_not_hurt_the_neighbour() -> Re
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: sends 40,000 unauthenticated requests"]
-async fn strangers_cost_themselves_and_not_the_neighbour() -> Result<()> {
+async fn strangers_cost_themselves_and_not_the_neighbor() -> Result<()> {
     let folder = target_folder()?.join("cluster-logs/strangers-jwks");
     std::fs::create_dir_all(&folder)?;
     let jwks = folder.join("jwks.json");

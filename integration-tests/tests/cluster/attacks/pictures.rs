@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, bail, ensure};
 use bytes::Bytes;
 use futures::StreamExt;
-use omma_integration_tests::client::{Client, picture_image};
+use omma_integration_tests::client::{Client, image_with_content};
 use omma_integration_tests::nested::nested_profiles;
 use tonic::Code;
 
@@ -45,7 +45,7 @@ pub(crate) async fn hostile(client: &Client, folder: &Path) -> Result<String> {
     let n = files.len();
     let put = |path: PathBuf| async move {
         let bytes = std::fs::read(&path).unwrap_or_default().into();
-        client.put(COLLECTION, vec![picture_image("h", bytes)]).await
+        client.put(COLLECTION, vec![image_with_content("h", bytes)]).await
     };
     let answers: Vec<_> = futures::stream::iter(files)
         .map(put)
@@ -75,7 +75,7 @@ pub(crate) async fn hostile(client: &Client, folder: &Path) -> Result<String> {
 }
 
 pub(crate) async fn bomb(client: &Client, picture: Bytes) -> Result<String> {
-    let put = |_| client.put(COLLECTION, vec![picture_image("h", picture.clone())]);
+    let put = |_| client.put(COLLECTION, vec![image_with_content("h", picture.clone())]);
     let answers: Vec<_> = futures::stream::iter(0..50)
         .map(put)
         .buffer_unordered(8)
@@ -106,7 +106,7 @@ pub(crate) async fn bomb(client: &Client, picture: Bytes) -> Result<String> {
 pub(crate) async fn nested(client: &Client) -> Result<String> {
     let mut answers = Vec::new();
     for (what, picture) in nested_profiles()? {
-        let put = |_| client.put(COLLECTION, vec![picture_image("n", picture.clone())]);
+        let put = |_| client.put(COLLECTION, vec![image_with_content("n", picture.clone())]);
         let mut stored = 0;
         let mut refused = 0;
         for answer in futures::stream::iter(0..4)

@@ -142,11 +142,11 @@ pub(crate) async fn without_credentials(cluster: &Cluster) -> Result<String> {
 /// Makes `calls` calls, one at a time for each client. Fails if one is served.
 async fn refused(clients: &[Client], calls: usize) -> Result<String> {
     let each = calls / clients.len();
-    // Separate tasks, so that they do not delay the neighbour, which runs in this one.
+    // Separate tasks, so that they do not delay the neighbor, which runs in this one.
     let callers = clients
         .iter()
         .cloned()
-        .map(|client| tokio::spawn(refusals(client, each)));
+        .map(|client| tokio::spawn(rejections(client, each)));
     let mut said = 0;
     let mut ended = 0;
     for counts in futures::future::try_join_all(callers).await? {
@@ -161,7 +161,7 @@ async fn refused(clients: &[Client], calls: usize) -> Result<String> {
 }
 
 /// Makes `calls` calls. Returns how many got `UNAUTHENTICATED`, and how many only a closed connection.
-async fn refusals(client: Client, calls: usize) -> Result<(usize, usize)> {
+async fn rejections(client: Client, calls: usize) -> Result<(usize, usize)> {
     let mut said = 0;
     for _ in 0..calls {
         let answer = client.status().await.err().context("a stranger was served")?;

@@ -18,7 +18,7 @@ const WIDTH: u16 = 256;
 const HEIGHT: u16 = 257;
 const BITS: u16 = 258;
 const COMPRESSION: u16 = 259;
-const COLOURS: u16 = 262;
+const COLORS: u16 = 262;
 const STRIPS: [u16; 3] = [273, 278, 279];
 const TILES: [u16; 4] = [322, 323, 324, 325];
 
@@ -32,7 +32,7 @@ fn tiff(data: &[u8], tags: &[(u16, u32)]) -> Result<Bytes> {
     bytes.extend(u16::try_from(tags.len())?.to_le_bytes());
     for (tag, value) in tags {
         // Type of the value: 3 for 16 bits, 4 for 32 bits.
-        let kind: u16 = if [BITS, COMPRESSION, COLOURS].contains(tag) {
+        let kind: u16 = if [BITS, COMPRESSION, COLORS].contains(tag) {
             3
         } else {
             4
@@ -58,7 +58,7 @@ fn lying_jpeg() -> Result<Bytes> {
     jpeg[frame + 5..frame + 9].copy_from_slice(&[0x40, 0, 0x40, 0]);
     let [offset, rows, length] = STRIPS;
     let size = u32::try_from(jpeg.len())?;
-    let tags = [(WIDTH, 8), (HEIGHT, 8), (BITS, 8), (COMPRESSION, JPEG), (COLOURS, 1)];
+    let tags = [(WIDTH, 8), (HEIGHT, 8), (BITS, 8), (COMPRESSION, JPEG), (COLORS, 1)];
     tiff(&jpeg, &[&tags[..], &[(offset, 8), (rows, 8), (length, size)]].concat())
 }
 
@@ -74,7 +74,7 @@ fn wide_tile() -> Result<Bytes> {
         (HEIGHT, 4096),
         (BITS, 8),
         (COMPRESSION, DEFLATE),
-        (COLOURS, 1),
+        (COLORS, 1),
     ];
     tiff(
         &packed,
@@ -88,9 +88,9 @@ fn wide_tile() -> Result<Bytes> {
 
 pub(crate) async fn lying_tiffs(client: &Client) -> Result<String> {
     let mut answers = Vec::new();
-    for (picture, refusal) in [(lying_jpeg()?, "embedded JPEGs"), (wide_tile()?, "tiles")] {
+    for (picture, rejection) in [(lying_jpeg()?, "embedded JPEGs"), (wide_tile()?, "tiles")] {
         let answer = bomb(client, picture).await?;
-        ensure!(answer.starts_with("50 ") && answer.contains(refusal), "{answer}");
+        ensure!(answer.starts_with("50 ") && answer.contains(rejection), "{answer}");
         answers.push(answer);
     }
     Ok(answers.join("; "))

@@ -7,7 +7,7 @@ use anyhow::Result;
 use omma_client::CollectionOptions;
 use omma_client::attributes::{boolean, float, integer, string, strings, timestamp};
 use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_DIMENSION, MAX_ID_BYTES, MAX_LIST_STRINGS};
-use omma_integration_tests::client::{picture_image, vector_image};
+use omma_integration_tests::client::{image_with_content, vector_image};
 use omma_integration_tests::pictures::{draw, png};
 use omma_integration_tests::vectors::unit_vector;
 use omma_proto::v1::{AttributeValue, Collection, NewImage, Quantization, VectorSpace};
@@ -97,7 +97,7 @@ pub(super) fn settings(rng: &mut StdRng, n: usize) -> CollectionOptions {
         dimension: one_of(rng, [1, 3, 64, MAX_DIMENSION]),
     };
     let quantization = one_of(rng, [Quantization::I8, Quantization::I16]);
-    let picture_url = format!("https://pictures.example/{{id}}?{}", text(rng, 990));
+    let image_url = format!("https://pictures.example/{{id}}?{}", text(rng, 990));
     CollectionOptions {
         tenant: ["", "acme"][rng.random_range(0..2)].to_owned(),
         vector_space: (n > 1).then_some(space),
@@ -111,7 +111,7 @@ pub(super) fn settings(rng: &mut StdRng, n: usize) -> CollectionOptions {
         keep_gps: links,
         text_attributes: Vec::from_iter(links.then(|| "brand".to_owned())),
         target_recall: links.then_some(0.9),
-        picture_url: if links { picture_url } else { String::new() },
+        image_url: if links { image_url } else { String::new() },
         expiry_attribute: if expires { text(rng, 20) } else { String::new() },
     }
 }
@@ -131,7 +131,7 @@ pub(super) fn images(rng: &mut StdRng, collection: &Collection, pictures: bool) 
         let bytes = one_of(rng, [0, 20, MAX_ID_BYTES - 1]);
         let id = format!("{n}{}", text(rng, bytes));
         let image = match pictures {
-            true => picture_image(&id, png(&draw(rng.random(), 64, 48))?),
+            true => image_with_content(&id, png(&draw(rng.random(), 64, 48))?),
             false => vector_image(&id, unit_vector(rng, dimension)),
         };
         Ok(NewImage {

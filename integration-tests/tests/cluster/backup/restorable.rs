@@ -25,7 +25,7 @@ const COLLECTIONS: usize = 10;
 struct Content {
     settings: Collection,
     images: Vec<Image>,
-    colours: CountImagesResponse,
+    colors: CountImagesResponse,
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -143,7 +143,7 @@ async fn fill(omma: &Omma, seed: u64) -> Result<(BTreeMap<String, Content>, Vec<
             .await?;
         if n + 1 < COLLECTIONS {
             for outcome in omma
-                .put_images(&name, arbitrary::images(&mut rng, &collection, n < 2)?)
+                .upsert_images(&name, arbitrary::images(&mut rng, &collection, n < 2)?)
                 .await?
             {
                 outcome.result.with_context(|| outcome.id.clone())?;
@@ -208,13 +208,11 @@ async fn content(omma: &Omma, name: &str) -> Result<Content> {
         true
     };
     omma.each_image(name, &options, take).await?;
-    let colours = omma
-        .count_images(name, None, vec!["omma.colours".to_owned()], 0)
-        .await?;
+    let colors = omma.count_images(name, None, vec!["omma.colors".to_owned()], 0).await?;
     Ok(Content {
         settings,
         images,
-        colours,
+        colors,
     })
 }
 
@@ -222,7 +220,7 @@ async fn compare(omma: &Omma, name: &str, before: &Content) -> Result<()> {
     let Content {
         settings,
         images,
-        colours,
+        colors,
     } = content(omma, name).await?;
     ensure!(
         settings == before.settings,
@@ -238,10 +236,6 @@ async fn compare(omma: &Omma, name: &str, before: &Content) -> Result<()> {
     for (image, before) in images.iter().zip(&before.images) {
         ensure!(image == before, "{name}: the image {:?} has changed", before.id);
     }
-    ensure!(
-        colours == before.colours,
-        "{name}: {colours:?} was {:?}",
-        before.colours
-    );
+    ensure!(colors == before.colors, "{name}: {colors:?} was {:?}", before.colors);
     Ok(())
 }

@@ -40,7 +40,7 @@ fn too_many(field: &FieldDescriptor, usually: usize, within: &[&str]) -> usize {
         "omma.v1.SearchRequest.page_token" | "omma.v1.RecommendRequest.page_token" => return 3 * usually,
         "omma.v1.UploadModelFileRequest.data" => return MAX_MODEL_PART_BYTES + 1,
         "omma.v1.Projection.weights" => return 17 << 20,
-        "omma.v1.NewImage.carry_over" => return 3 << 20,
+        "omma.v1.NewImage.rename_token" => return 3 << 20,
         "omma.v1.LearnProjectionRequest.labels" => return MAX_LABELS + 1,
         _ => {}
     }
@@ -64,7 +64,7 @@ fn sample(kind: &MessageDescriptor) -> DynamicMessage {
         "SessionToken" => vec![("value", Value::Bytes(Bytes::from_static(&[1])))],
         "VectorSpace" => vec![("id", name), ("dimension", one)],
         "IngestImagesRequest" => vec![("image", nested(kind, "image"))],
-        "PutImagesRequest" | "RestoreImagesRequest" => vec![("images", Value::List(vec![nested(kind, "images")]))],
+        "UpsertImagesRequest" | "RestoreImagesRequest" => vec![("images", Value::List(vec![nested(kind, "images")]))],
         "SearchRequest" => vec![("query", nested(kind, "query"))],
         "BatchSearchRequest" => vec![("queries", Value::List(vec![nested(kind, "queries")]))],
         "DeleteMatchingImagesRequest" => vec![("filter", nested(kind, "filter"))],
@@ -224,7 +224,7 @@ impl Decoder for Dynamic {
 }
 
 /// The error of the call, or of an image or query in its answer.
-async fn refusal(channel: &Channel, rpc: &MethodDescriptor, request: &DynamicMessage) -> Result<Option<RpcStatus>> {
+async fn rejection(channel: &Channel, rpc: &MethodDescriptor, request: &DynamicMessage) -> Result<Option<RpcStatus>> {
     let path = format!("/{}/{}", rpc.parent_service().full_name(), rpc.name()).try_into()?;
     let mut client = tonic::client::Grpc::new(channel.clone());
     client.ready().await?;
@@ -254,14 +254,14 @@ fn error_in(message: &DynamicMessage) -> Option<RpcStatus> {
 }
 
 /// Checks that `path` was refused for its size, and not for something else that is wrong with such a value.
-fn check(refusal: Option<RpcStatus>, path: &str) -> Result<()> {
-    let refusal = refusal.context("was accepted")?;
-    let details = refusal.get_error_details();
-    let message = &refusal.message;
+fn check(rejection: Option<RpcStatus>, path: &str) -> Result<()> {
+    let rejection = rejection.context("was accepted")?;
+    let details = rejection.get_error_details();
+    let message = &rejection.message;
     ensure!(
-        refusal.code == Code::InvalidArgument as i32,
+        rejection.code == Code::InvalidArgument as i32,
         "has the code {:?}: {message}",
-        Code::from(refusal.code)
+        Code::from(rejection.code)
     );
     let named = details
         .bad_request()
@@ -284,7 +284,7 @@ fn check(refusal: Option<RpcStatus>, path: &str) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_string_bytes_list_and_map_of_every_request_has_a_bound() -> Result<()> {
-    let options = ClusterOptions::single("bounds").coordinator_flags(&["--max-picture-bytes", "1048576"]);
+    let options = ClusterOptions::single("bounds").coordinator_flags(&["--max-image-bytes", "1048576"]);
     let cluster = Cluster::start(options).await?;
     let client = cluster.client()?;
     client.create(COLLECTION, Some(1)).await?;
@@ -295,7 +295,7 @@ async fn every_string_bytes_list_and_map_of_every_request_has_a_bound() -> Resul
     for rpc in services.flat_map(|service| service.methods().collect::<Vec<_>>()) {
         for (path, request) in oversized_messages(&rpc.input(), &[]) {
             tried += 1;
-            if let Err(problem) = check(refusal(&client.channel(), &rpc, &request).await?, &path) {
+            if let Err(problem) = check(rejection(&client.channel(), &rpc, &request).await?, &path) {
                 unbounded.push(format!("{}: {path} {problem:.200}", rpc.name()));
             }
         }

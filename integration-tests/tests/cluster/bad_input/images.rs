@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use omma_common::error::Reason;
-use omma_common::limits::DEFAULT_MAX_PICTURE_BYTES;
-use omma_integration_tests::client::{Client, by_vector, ids, picture_image, request_id, vector_image};
+use omma_common::limits::DEFAULT_MAX_IMAGE_BYTES;
+use omma_integration_tests::client::{Client, by_vector, ids, image_with_content, request_id, vector_image};
 use omma_integration_tests::cluster::Cluster;
 use omma_integration_tests::pictures::{draw, jpeg, lying_png, png};
-use omma_integration_tests::refusal::Refusal;
+use omma_integration_tests::rejection::Rejection;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::query::Target;
-use omma_proto::v1::{AttributeValue, IngestImagesRequest, NewImage, PutEffect, PutResult};
+use omma_proto::v1::{AttributeValue, IngestImagesRequest, NewImage, WriteEffect, WriteResult};
 use tokio_stream::StreamExt;
 use tonic::Status;
 
@@ -60,7 +60,7 @@ fn bad_images() -> Vec<Bad> {
         bad(vector(&[0.0; 4]), InvalidEmbedding, ".embedding"),
         bad(
             NewImage {
-                content: None,
+                data: None,
                 ..vector(&[])
             },
             InvalidArgument,
@@ -77,14 +77,14 @@ fn bad_images() -> Vec<Bad> {
         ),
         bad(
             NewImage {
-                carry_over: vec![0xff],
+                rename_token: vec![0xff],
                 ..id("bad")
             },
             InvalidArgument,
-            ".carry_over",
+            ".rename_token",
         ),
         bad(
-            one("omma.colours", Some(Kind::BoolValue(true))),
+            one("omma.colors", Some(Kind::BoolValue(true))),
             InvalidArgument,
             ".attributes",
         ),
@@ -125,14 +125,14 @@ async fn a_bad_image_is_refused_and_nothing_of_it_is_stored() -> Result<()> {
         // In one call with a valid image, the whole call fails before anything is written.
         let beside = vector_image("beside", vec![0.0, 0.0, 1.0, 0.0]);
         let outcome = client.put("bad-images", vec![beside, row.image.clone()]).await;
-        let refusal = Refusal::of_call(outcome).with_context(|| what.to_owned())?;
-        refusal
+        let rejection = Rejection::of_call(outcome).with_context(|| what.to_owned())?;
+        rejection
             .is(row.reason, &format!("images[1]{}", row.field))
             .with_context(|| what.to_owned())?;
-        ensure!(!refusal.retry, "a retry cannot help: {refusal:?}");
+        ensure!(!rejection.retry, "a retry cannot help: {rejection:?}");
         // In a stream, only the invalid image fails.
         let (error, next) = in_stream(&client, "bad-images", row.image, good()).await?;
-        Refusal::of_part(error.as_ref())?
+        Rejection::of_part(error.as_ref())?
             .is(row.reason, &format!("image{}", row.field))
             .context(what.to_owned())?;
         ensure!(
@@ -153,7 +153,7 @@ async fn in_stream(
     collection: &str,
     bad: NewImage,
     good: NewImage,
-) -> Result<(Option<omma_proto::RpcStatus>, PutResult)> {
+) -> Result<(Option<omma_proto::RpcStatus>, WriteResult)> {
     let collection = collection.to_owned();
     let requests = [bad, good]
         .into_iter()
@@ -185,57 +185,54 @@ async fn a_bad_picture_fails_alone() -> Result<()> {
     let whole = jpeg(&draw(1, 300, 200), 85)?;
     let photoshop = Bytes::from_static(b"8BPS\0\x01");
     let rows = [
-        ("truncated JPEG", whole.slice(..whole.len() / 2), Reason::InvalidPicture),
+        ("truncated JPEG", whole.slice(..whole.len() / 2), Reason::InvalidImage),
         (
             "truncated PNG",
             png(&draw(2, 300, 200))?.slice(..2000),
-            Reason::InvalidPicture,
+            Reason::InvalidImage,
         ),
         (
             "text",
             Bytes::from_static(b"this is no picture at all"),
-            Reason::InvalidPicture,
+            Reason::InvalidImage,
         ),
         (
             "PNG that claims 50000 x 40000",
             lying_png(50_000, 40_000)?,
-            Reason::PictureTooLarge,
+            Reason::ImageTooLarge,
         ),
-        (
-            "PNG that claims 300 x 300",
-            lying_png(300, 300)?,
-            Reason::InvalidPicture,
-        ),
-        ("Photoshop", photoshop, Reason::UnsupportedPicture),
+        ("PNG that claims 300 x 300", lying_png(300, 300)?, Reason::InvalidImage),
+        ("Photoshop", photoshop, Reason::UnsupportedImage),
     ];
     let bad_ids: Vec<_> = rows.iter().map(|row| format!("bad {}", row.0)).collect();
     for (i, (what, bytes, reason)) in rows.into_iter().enumerate() {
-        let good = picture_image(&format!("good-{i}"), png(&draw(10 + i as u64, 100, 100))?);
+        let good = image_with_content(&format!("good-{i}"), png(&draw(10 + i as u64, 100, 100))?);
         let answer = client
             .put(
                 "bad-pictures",
-                vec![good, picture_image(&format!("bad {what}"), bytes.clone())],
+                vec![good, image_with_content(&format!("bad {what}"), bytes.clone())],
             )
             .await?;
-        ensure!(answer.results[0].effect() == PutEffect::Created, "{what}: {answer:?}");
-        let refusal = Refusal::of_part(answer.results[1].error.as_ref()).context(what)?;
-        refusal.is(reason, "").context(what)?;
+        ensure!(answer.results[0].effect() == WriteEffect::Created, "{what}: {answer:?}");
+        let rejection = Rejection::of_part(answer.results[1].error.as_ref()).context(what)?;
+        rejection.is(reason, "").context(what)?;
         ensure!(
-            !refusal.retry && answer.results[1].effect() == PutEffect::Unspecified,
+            !rejection.retry && answer.results[1].effect() == WriteEffect::Unspecified,
             "{what}: {answer:?}"
         );
         // The same picture as a query.
-        let refusal = Refusal::of_call(client.search("bad-pictures", Target::Picture(bytes), 1).await).context(what)?;
-        refusal.is(reason, "").context(what)?;
+        let rejection =
+            Rejection::of_call(client.search("bad-pictures", Target::Image(bytes), 1).await).context(what)?;
+        rejection.is(reason, "").context(what)?;
     }
     // Too large or empty pictures are noticed without decoding, so the whole call fails.
-    let large = Bytes::from(vec![0; DEFAULT_MAX_PICTURE_BYTES + 1]);
-    for (bytes, reason) in [(large, Reason::PictureTooLarge), (Bytes::new(), Reason::InvalidPicture)] {
+    let large = Bytes::from(vec![0; DEFAULT_MAX_IMAGE_BYTES + 1]);
+    for (bytes, reason) in [(large, Reason::ImageTooLarge), (Bytes::new(), Reason::InvalidImage)] {
         let put = client
-            .put("bad-pictures", vec![picture_image("bad", bytes.clone())])
+            .put("bad-pictures", vec![image_with_content("bad", bytes.clone())])
             .await;
-        Refusal::of_call(put)?.is(reason, "images[0].picture")?;
-        Refusal::of_call(client.search("bad-pictures", Target::Picture(bytes), 1).await)?
+        Rejection::of_call(put)?.is(reason, "images[0].picture")?;
+        Rejection::of_call(client.search("bad-pictures", Target::Image(bytes), 1).await)?
             .is(reason, "query.picture")?;
     }
     for id in bad_ids {

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use omma_common::error::Reason;
-use omma_common::limits::{DEFAULT_MAX_PICTURE_BYTES, MAX_MESSAGE_BYTES};
-use omma_integration_tests::client::{Client, by_vector, ids, picture_image, request_id, vector_image};
+use omma_common::limits::{DEFAULT_MAX_IMAGE_BYTES, MAX_MESSAGE_BYTES};
+use omma_integration_tests::client::{Client, by_vector, ids, image_with_content, request_id, vector_image};
 use omma_integration_tests::cluster::Cluster;
-use omma_integration_tests::refusal::Refusal;
+use omma_integration_tests::rejection::Rejection;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, BatchSearchRequest, IngestImagesRequest, NewImage, Query, SearchRequest};
 use tokio_stream::StreamExt;
@@ -20,11 +20,13 @@ use super::PATIENCE;
 async fn a_message_over_the_limit_is_refused() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
     client.create("large", None).await?;
-    let piece = Bytes::from(vec![7; DEFAULT_MAX_PICTURE_BYTES - 1]);
-    let images: Vec<_> = (0..3).map(|i| picture_image(&format!("p{i}"), piece.clone())).collect();
+    let piece = Bytes::from(vec![7; DEFAULT_MAX_IMAGE_BYTES - 1]);
+    let images: Vec<_> = (0..3)
+        .map(|i| image_with_content(&format!("p{i}"), piece.clone()))
+        .collect();
     ensure!(images.len() * piece.len() > MAX_MESSAGE_BYTES);
-    let refusal = Refusal::of_call(client.put("large", images).await)?;
-    refusal.is(Reason::MessageTooLarge, "")?;
+    let rejection = Rejection::of_call(client.put("large", images).await)?;
+    rejection.is(Reason::MessageTooLarge, "")?;
     ensure!(client.count("large").await? == 0);
     Ok(())
 }
@@ -150,7 +152,7 @@ async fn an_answer_that_is_too_large_is_told_as_such() -> Result<()> {
         ..Default::default()
     };
     // Each group's part of it is too large.
-    let refusal = Refusal::of(
+    let rejection = Rejection::of(
         &client
             .searches()
             .batch_search(batch)
@@ -159,8 +161,8 @@ async fn an_answer_that_is_too_large_is_told_as_such() -> Result<()> {
             .context("a batch of 168 MB")?,
     )?;
     ensure!(
-        refusal.reason == Reason::MessageTooLarge.name() && !refusal.retry,
-        "{refusal:?}"
+        rejection.reason == Reason::MessageTooLarge.name() && !rejection.retry,
+        "{rejection:?}"
     );
     ensure!(
         client

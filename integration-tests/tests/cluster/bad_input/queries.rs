@@ -5,7 +5,7 @@ use omma_client::query::using;
 use omma_common::error::Reason;
 use omma_integration_tests::client::by_vector;
 use omma_integration_tests::cluster::Cluster;
-use omma_integration_tests::refusal::Refusal;
+use omma_integration_tests::rejection::Rejection;
 use omma_proto::v1::query::Target;
 use omma_proto::v1::*;
 
@@ -38,7 +38,7 @@ async fn bad_queries_are_refused_by_field() -> Result<()> {
         ),
         (
             Query {
-                terms: vec![Term::default()],
+                targets: vec![WeightedTarget::default()],
                 ..with(None)
             },
             InvalidArgument,
@@ -46,7 +46,7 @@ async fn bad_queries_are_refused_by_field() -> Result<()> {
         ),
         (
             Query {
-                terms: vec![Term::default()],
+                targets: vec![WeightedTarget::default()],
                 ..good.clone()
             },
             InvalidArgument,
@@ -129,21 +129,21 @@ async fn bad_queries_are_refused_by_field() -> Result<()> {
     for (query, reason, field) in rows.into_iter().chain(filtered) {
         let what = format!("{query:?}");
         let outcome = client.searches().search(request(Some(query))).await;
-        let refusal = Refusal::of_call(outcome).with_context(|| what[..what.len().min(200)].to_owned())?;
-        refusal.is(reason, field)?;
+        let rejection = Rejection::of_call(outcome).with_context(|| what[..what.len().min(200)].to_owned())?;
+        rejection.is(reason, field)?;
     }
-    Refusal::of_call(client.searches().search(request(None)).await)?.is(InvalidArgument, "query")?;
+    Rejection::of_call(client.searches().search(request(None)).await)?.is(InvalidArgument, "query")?;
     let odd = SearchRequest {
         consistency: 99,
         ..request(Some(good.clone()))
     };
-    Refusal::of_call(client.searches().search(odd).await)?.is(InvalidArgument, "consistency")?;
+    Rejection::of_call(client.searches().search(odd).await)?.is(InvalidArgument, "consistency")?;
     let token = SessionToken { value: vec![9, 9, 9] };
     let odd = SearchRequest {
         session_tokens: vec![token],
         ..request(Some(good.clone()))
     };
-    Refusal::of_call(client.searches().search(odd).await)?.is(InvalidArgument, "session_tokens")?;
+    Rejection::of_call(client.searches().search(odd).await)?.is(InvalidArgument, "session_tokens")?;
     for n in [0, 65] {
         let queries = vec![good.clone(); n];
         let request = BatchSearchRequest {
@@ -151,7 +151,7 @@ async fn bad_queries_are_refused_by_field() -> Result<()> {
             queries,
             ..Default::default()
         };
-        Refusal::of_call(client.searches().batch_search(request).await)?.is(InvalidArgument, "queries")?;
+        Rejection::of_call(client.searches().batch_search(request).await)?.is(InvalidArgument, "queries")?;
     }
     Ok(())
 }

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use omma_common::error::Reason;
 use omma_integration_tests::client::{by_vector, vector_image};
 use omma_integration_tests::cluster::Cluster;
-use omma_integration_tests::refusal::Refusal;
+use omma_integration_tests::rejection::Rejection;
 use omma_proto::v1::*;
 use tokio_stream::StreamExt;
 use tonic::Status;
@@ -47,15 +47,15 @@ async fn an_unknown_collection_is_not_found_by_any_call() -> Result<()> {
             .into_inner();
         answers.collect::<Result<Vec<_>, Status>>().await
     };
-    let refusals = [
-        Refusal::of_call(client.put(&name, vec![vector()]).await),
-        Refusal::of_call(client.search(&name, by_vector(&[1.0, 0.0]), 1).await),
-        Refusal::of_call(client.searches().batch_search(queries).await),
-        Refusal::of_call(client.images().get_image(get).await),
-        Refusal::of_call(client.images().batch_get_images(batch).await),
-        Refusal::of_call(client.delete(&name, &["a"]).await),
-        Refusal::of_call(stream.await),
-        Refusal::of_call(
+    let rejections = [
+        Rejection::of_call(client.put(&name, vec![vector()]).await),
+        Rejection::of_call(client.search(&name, by_vector(&[1.0, 0.0]), 1).await),
+        Rejection::of_call(client.searches().batch_search(queries).await),
+        Rejection::of_call(client.images().get_image(get).await),
+        Rejection::of_call(client.images().batch_get_images(batch).await),
+        Rejection::of_call(client.delete(&name, &["a"]).await),
+        Rejection::of_call(stream.await),
+        Rejection::of_call(
             client
                 .collections()
                 .get_collection(GetCollectionRequest {
@@ -63,7 +63,7 @@ async fn an_unknown_collection_is_not_found_by_any_call() -> Result<()> {
                 })
                 .await,
         ),
-        Refusal::of_call(
+        Rejection::of_call(
             client
                 .collections()
                 .delete_collection(DeleteCollectionRequest {
@@ -73,14 +73,14 @@ async fn an_unknown_collection_is_not_found_by_any_call() -> Result<()> {
                 .await,
         ),
     ];
-    for (i, refusal) in refusals.into_iter().enumerate() {
-        let refusal = refusal.with_context(|| format!("call {i}"))?;
-        refusal
+    for (i, rejection) in rejections.into_iter().enumerate() {
+        let rejection = rejection.with_context(|| format!("call {i}"))?;
+        rejection
             .is(Reason::CollectionNotFound, "")
             .with_context(|| format!("call {i}"))?;
         ensure!(
-            refusal.message.contains(&name),
-            "call {i}: the message does not name it: {refusal:?}"
+            rejection.message.contains(&name),
+            "call {i}: the message does not name it: {rejection:?}"
         );
     }
     Ok(())
@@ -92,7 +92,7 @@ async fn bad_requests_are_refused_by_field() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
     client.create("bad-requests", Some(2)).await?;
     let vector = |id: &str| vector_image(id, vec![1.0, 0.0]);
-    let put = |images, request_id: &str| PutImagesRequest {
+    let put = |images, request_id: &str| UpsertImagesRequest {
         collection: "bad-requests".to_owned(),
         images,
         request_id: request_id.to_owned(),
@@ -105,31 +105,31 @@ async fn bad_requests_are_refused_by_field() -> Result<()> {
         (put(vec![vector("a"), vector("b"), vector("a")], ""), "images[2].id"),
         (put(vec![vector("a")], "not a request id"), "request_id"),
         (
-            PutImagesRequest {
+            UpsertImagesRequest {
                 collection: "No Name".to_owned(),
                 ..put(vec![vector("a")], "")
             },
             "collection",
         ),
         (
-            PutImagesRequest {
+            UpsertImagesRequest {
                 collection: String::new(),
                 ..put(vec![vector("a")], "")
             },
             "collection",
         ),
     ] {
-        Refusal::of_call(images.put_images(request).await)?.is(InvalidArgument, field)?;
+        Rejection::of_call(images.upsert_images(request).await)?.is(InvalidArgument, field)?;
     }
-    Refusal::of_call(client.delete("bad-requests", &[]).await)?.is(InvalidArgument, "ids")?;
-    Refusal::of_call(client.delete("bad-requests", &["ok", ""]).await)?.is(InvalidArgument, "ids[1]")?;
-    Refusal::of_call(client.delete("bad-requests", &["a"; 1001]).await)?.is(InvalidArgument, "ids")?;
+    Rejection::of_call(client.delete("bad-requests", &[]).await)?.is(InvalidArgument, "ids")?;
+    Rejection::of_call(client.delete("bad-requests", &["ok", ""]).await)?.is(InvalidArgument, "ids[1]")?;
+    Rejection::of_call(client.delete("bad-requests", &["a"; 1001]).await)?.is(InvalidArgument, "ids")?;
     let nameless = IngestImagesRequest {
         image: Some(vector("a")),
         ..Default::default()
     };
     let answers = images.ingest_images(tokio_stream::iter([nameless])).await?.into_inner();
-    Refusal::of_call(answers.collect::<Result<Vec<_>, Status>>().await)?.is(InvalidArgument, "collection")?;
+    Rejection::of_call(answers.collect::<Result<Vec<_>, Status>>().await)?.is(InvalidArgument, "collection")?;
     ensure!(client.count("bad-requests").await? == 0);
     Ok(())
 }
@@ -160,27 +160,28 @@ async fn bad_collections_are_refused_by_field() -> Result<()> {
         &"a".repeat(65),
         "../etc",
     ] {
-        Refusal::of_call(collections.create_collection(create(name, None)).await)?.is(InvalidArgument, "collection")?;
+        Rejection::of_call(collections.create_collection(create(name, None)).await)?
+            .is(InvalidArgument, "collection")?;
     }
     for dimension in [0, 8193] {
         let outcome = collections
             .create_collection(create("dimension", space("s", dimension)))
             .await;
-        Refusal::of_call(outcome)?.is(InvalidArgument, "vector_space.dimension")?;
+        Rejection::of_call(outcome)?.is(InvalidArgument, "vector_space.dimension")?;
     }
     let outcome = collections.create_collection(create("space", space("", 4))).await;
-    Refusal::of_call(outcome)?.is(InvalidArgument, "vector_space.id")?;
+    Rejection::of_call(outcome)?.is(InvalidArgument, "vector_space.id")?;
     client.create("taken", Some(4)).await?;
-    Refusal::of_call(collections.create_collection(create("taken", space("s", 4))).await)?
+    Rejection::of_call(collections.create_collection(create("taken", space("s", 4))).await)?
         .is(Reason::CollectionExists, "")?;
     let request = ListCollectionsRequest {
         page_size: -1,
         page_token: String::new(),
     };
-    Refusal::of_call(collections.list_collections(request).await)?.is(InvalidArgument, "page_size")?;
+    Rejection::of_call(collections.list_collections(request).await)?.is(InvalidArgument, "page_size")?;
     let request = ListCollectionsRequest {
         page_size: 0,
         page_token: "\u{1f6ab} no token".to_owned(),
     };
-    Refusal::of_call(collections.list_collections(request).await)?.is(InvalidArgument, "page_token")
+    Rejection::of_call(collections.list_collections(request).await)?.is(InvalidArgument, "page_token")
 }

@@ -90,7 +90,7 @@ impl Lane {
         let mut image = image_from_embedding(id, vec![0.0, 1.0]);
         image.attributes.insert("rival".into(), boolean(true));
         self.rival
-            .put_images(&self.name, vec![image])
+            .upsert_images(&self.name, vec![image])
             .await?
             .pop()
             .context("no outcome")?

@@ -74,12 +74,12 @@ impl Run {
         let balancer = Balancer::start(address(VICTIM)?, address(SURVIVOR)?).await?;
         let ca = secured.file("ca.pem");
         let mut stranger = Driver::start(&kind, &balancer.address, &ca, "wrong")?;
-        let refusal = stranger
+        let rejection = stranger
             .ask(json!({ "op": "get", "collection": name, "id": "a" }))
             .await?;
         ensure!(
-            refusal["error"] == "UNAUTHENTICATED",
-            "{name} with a wrong key: {refusal}"
+            rejection["error"] == "UNAUTHENTICATED",
+            "{name} with a wrong key: {rejection}"
         );
 
         let rival = Omma::builder(format!("https://{}", grpc(SURVIVOR)?))

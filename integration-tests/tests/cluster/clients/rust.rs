@@ -2,10 +2,10 @@
 
 use anyhow::{Context, Result, bail};
 use futures::{StreamExt, TryStreamExt, stream};
-use omma_client::proto::{AttributeUpdate, ListEventsRequest, NewImage, PutEffect, VectorSpace};
+use omma_client::proto::{AttributeUpdate, ListEventsRequest, NewImage, VectorSpace, WriteEffect};
 use omma_client::{
-    ClientError, IngestOptions, ListOptions, Omma, Origin, ReadOptions, SearchOptions, image_from_embedding,
-    image_from_picture, query,
+    ClientError, IngestOptions, ListOptions, Omma, Origin, ReadOptions, SearchOptions, image_from_content,
+    image_from_embedding, query,
 };
 use omma_common::error::Reason;
 use serde_json::{Value, from_value, json};
@@ -42,7 +42,7 @@ async fn call(omma: &Omma, command: &Value) -> Result<Value> {
                 if_absent: given!(command.if_absent),
                 ..image(&command["image"])?
             };
-            json!({ "effect": omma.put_images(collection, vec![image]).await?.remove(0).result? })
+            json!({ "effect": omma.upsert_images(collection, vec![image]).await?.remove(0).result? })
         }
         "upload" => {
             let images: Vec<_> = command["images"]
@@ -53,7 +53,7 @@ async fn call(omma: &Omma, command: &Value) -> Result<Value> {
                 .collect::<Result<_>>()?;
             let outcomes = omma.ingest(collection, stream::iter(images), IngestOptions::default());
             let effects: Vec<_> = outcomes.map(|outcome| outcome?.result).try_collect().await?;
-            let created = effects.iter().filter(|effect| **effect == PutEffect::Created).count();
+            let created = effects.iter().filter(|effect| **effect == WriteEffect::Created).count();
             json!({ "created": created, "count": effects.len() })
         }
         "get" => json!(omma.get_image(collection, text("id"), &ReadOptions::default()).await?),
@@ -108,7 +108,7 @@ async fn call(omma: &Omma, command: &Value) -> Result<Value> {
 fn image(image: &Value) -> Result<NewImage> {
     let id: String = given!(image.id);
     let bare = match image["picture"].as_str() {
-        Some(path) => image_from_picture(id, std::fs::read(path)?),
+        Some(path) => image_from_content(id, std::fs::read(path)?),
         None => image_from_embedding(id, given!(image.embedding)),
     };
     Ok(NewImage {

@@ -196,7 +196,7 @@ fn of_pictures(folder: &Path) -> Vec<Scenario> {
         ),
         scenario("put a picture", put("cat.jpg"), json!({ "effect": "created" })),
         scenario("put another picture", put("cup.jpg"), json!({ "effect": "created" })),
-        scenario("put what is no picture", put("make.py"), error("INVALID_PICTURE")),
+        scenario("put what is no picture", put("make.py"), error("INVALID_IMAGE")),
         scenario("search by a picture", search, json!({ "ids": ["cup.jpg", "cat.jpg"] })),
     ]
 }

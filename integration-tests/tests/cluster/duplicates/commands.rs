@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use omma_client::proto::{DuplicateKind, NewImage};
-use omma_client::{ReadOptions, image_from_embedding, image_from_picture};
+use omma_client::{ReadOptions, image_from_content, image_from_embedding};
 use omma_integration_tests::pictures::jpeg;
 use serde_json::{Value, json};
 
@@ -44,7 +44,7 @@ async fn groups_say_what_to_keep_and_decisions_stay() -> Result<()> {
     let images = &groups[0]["images"];
     ensure!(all(&groups, "/group_id") == ["1.jpg"], "{groups}");
     ensure!(
-        all(images, "/relation/kind")[1..] == ["identical", "same_picture", "same_picture", "part_of"],
+        all(images, "/relation/kind")[1..] == ["identical", "same_image", "same_image", "part_of"],
         "{images}"
     );
     ensure!(
@@ -67,7 +67,7 @@ async fn groups_say_what_to_keep_and_decisions_stay() -> Result<()> {
     );
     home.says(
         "duplicates list --csv",
-        "1.jpg,1-mirrored.jpg,true,,,same_picture,,,mirrored",
+        "1.jpg,1-mirrored.jpg,true,,,same_image,,,mirrored",
     )?;
     ensure!((hits(&home, "")?, hits(&home, " --distinct")?) == (6, 2));
 
@@ -124,11 +124,11 @@ async fn copies_are_found_at_the_door_and_in_other_collections() -> Result<()> {
     let asking = |id, seed| {
         anyhow::Ok(NewImage {
             find_duplicates: true,
-            ..image_from_picture(id, jpeg(&scene(seed), 40)?)
+            ..image_from_content(id, jpeg(&scene(seed), 40)?)
         })
     };
     let put = omma
-        .put_images("photos", vec![asking("known", 2)?, asking("unknown", 4)?])
+        .upsert_images("photos", vec![asking("known", 2)?, asking("unknown", 4)?])
         .await?;
     let kinds = |at: usize| {
         put[at]
@@ -137,13 +137,13 @@ async fn copies_are_found_at_the_door_and_in_other_collections() -> Result<()> {
             .map(|c| (c.id.as_str(), c.relation.clone().unwrap_or_default().kind()))
     };
     ensure!(
-        kinds(0).eq([("2.jpg", DuplicateKind::SamePicture)]) && kinds(1).count() == 0,
+        kinds(0).eq([("2.jpg", DuplicateKind::SameImage)]) && kinds(1).count() == 0,
         "{put:?}"
     );
 
     home.says("model add tiny/dinov2", "")?;
     home.says("collection create test --model dinov2", "")?;
-    omma.put_images("test", vec![asking("leaked", 3)?, asking("fresh", 5)?])
+    omma.upsert_images("test", vec![asking("leaked", 3)?, asking("fresh", 5)?])
         .await?;
     let leaks = home.json("duplicates -c test --in photos")?;
     ensure!(
@@ -158,7 +158,7 @@ async fn copies_are_found_at_the_door_and_in_other_collections() -> Result<()> {
     let values = omma.get_image("photos", "3.jpg", &options).await?.embeddings["efficientnet-lite0"]
         .values
         .clone();
-    omma.put_images(
+    omma.upsert_images(
         "photos",
         ["a", "b"].map(|id| image_from_embedding(id, values.clone())).into(),
     )

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Result, anyhow, ensure};
 use omma_client::proto::duplicate_service_client::DuplicateServiceClient;
 use omma_client::proto::*;
-use omma_client::{Omma, image_from_picture};
+use omma_client::{Omma, image_from_content};
 use omma_integration_tests::client::request_id;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::convergence::{Shape, not_converged};
@@ -23,7 +23,7 @@ const OTHERS: u64 = 100;
 
 async fn store(omma: &Omma, images: &[NewImage]) -> Result<()> {
     for some in images.chunks(16) {
-        omma.put_images("photos", some.to_vec())
+        omma.upsert_images("photos", some.to_vec())
             .await?
             .into_iter()
             .try_for_each(|put| put.result.map(drop))?;
@@ -59,9 +59,9 @@ async fn any_cluster_finds_the_same_groups() -> Result<()> {
         .collect::<Result<Vec<_>>>()?
         .into_iter()
         .flatten();
-    let mut images: Vec<_> = files.map(|(id, bytes)| image_from_picture(id, bytes)).collect();
+    let mut images: Vec<_> = files.map(|(id, bytes)| image_from_content(id, bytes)).collect();
     for n in 0..OTHERS {
-        images.push(image_from_picture(
+        images.push(image_from_content(
             format!("other-{n}"),
             jpeg(&draw(1000 + n, 120, 90), 90)?,
         ));

@@ -10,7 +10,7 @@ use image::imageops::{FilterType, replace, resize};
 use image::{Rgb, RgbImage};
 use omma_client::attributes::string;
 use omma_client::proto::{Field, NewImage, VectorSpace};
-use omma_client::{embedding_update, image_from_picture};
+use omma_client::{embedding_update, image_from_content};
 use omma_integration_tests::pictures::{jpeg, scene};
 
 use crate::home::Home;
@@ -264,12 +264,12 @@ async fn a_file_stays_if_its_image_has_supplied_values_that_the_kept_image_lacks
         .into_iter()
         .map(|id| embedding_update(id, "mine", vec![0.6, 0.8]))
         .collect();
-    let mut described = image_from_picture("more/described.jpg", jpeg(&scene(4), 90)?);
+    let mut described = image_from_content("more/described.jpg", jpeg(&scene(4), 90)?);
     described
         .file_attributes
         .insert("software".to_owned(), string("a detector"));
     updates.push(described);
-    omma.put_images(&collection, updates).await?;
+    omma.upsert_images(&collection, updates).await?;
 
     let output = home.says("duplicates free --hidden --to out --yes", "Moved 2 files")?;
     for reason in ["supplied embeddings", "the file attribute software"] {

@@ -1,7 +1,7 @@
 //! A search for duplicates either finds a copy, or says that it could not look.
 
 use anyhow::{Result, ensure};
-use omma_client::{CollectionOptions, Omma, image_from_embedding, image_from_picture};
+use omma_client::{CollectionOptions, Omma, image_from_content, image_from_embedding};
 use omma_integration_tests::cluster::Cluster;
 use omma_integration_tests::pictures::{jpeg, scene};
 use omma_proto::v1::{NewImage, VectorSpace};
@@ -22,8 +22,8 @@ async fn a_copy_is_found_unless_the_response_is_marked_incomplete() -> Result<()
             ..CollectionOptions::default()
         };
         omma.create_collection_with(name, options).await?;
-        let image = image_from_picture("a", jpeg(&scene(1), quality)?);
-        let outcome = omma.put_images(name, vec![image]).await?.remove(0);
+        let image = image_from_content("a", jpeg(&scene(1), quality)?);
+        let outcome = omma.upsert_images(name, vec![image]).await?.remove(0);
         ensure!(outcome.result.is_ok() && !outcome.duplicates_incomplete, "{outcome:?}");
     }
     let space = VectorSpace {
@@ -32,7 +32,7 @@ async fn a_copy_is_found_unless_the_response_is_marked_incomplete() -> Result<()
     };
     omma.create_collection(OTHER_SPACE, Some(space)).await?;
     let image = image_from_embedding("a", vec![1.0, 0.0]);
-    omma.put_images(OTHER_SPACE, vec![image]).await?.remove(0).result?;
+    omma.upsert_images(OTHER_SPACE, vec![image]).await?.remove(0).result?;
 
     let names = [WITH_THUMBNAILS, WITHOUT_THUMBNAILS, OTHER_SPACE];
     for collection in names {
@@ -54,9 +54,9 @@ async fn a_copy_is_found_unless_the_response_is_marked_incomplete() -> Result<()
 
         let image = NewImage {
             find_duplicates: true,
-            ..image_from_picture("copy", copy.clone())
+            ..image_from_content("copy", copy.clone())
         };
-        let outcome = omma.put_images(name, vec![image]).await?.remove(0);
+        let outcome = omma.upsert_images(name, vec![image]).await?.remove(0);
         ensure!(outcome.duplicates.is_empty() != is_complete, "{name}: {outcome:?}");
         ensure!(outcome.duplicates_incomplete != is_complete, "{name}: {outcome:?}");
     }

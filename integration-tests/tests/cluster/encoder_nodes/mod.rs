@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use futures::future::try_join_all;
-use omma_integration_tests::client::{Client, picture_image};
+use omma_integration_tests::client::{Client, image_with_content};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::storm::{encoder_faults, values};
 use omma_integration_tests::vectors::seed;
@@ -43,7 +43,7 @@ impl World {
     async fn put(&self, prefix: &str, count: usize) -> Result<()> {
         let image = |n: usize| NewImage {
             reencode: true,
-            ..picture_image(&format!("{prefix}{n}"), self.pictures[n % PICTURES].clone())
+            ..image_with_content(&format!("{prefix}{n}"), self.pictures[n % PICTURES].clone())
         };
         let results = self.client.put(NAME, (0..count).map(image).collect()).await?.results;
         results
@@ -65,7 +65,7 @@ impl World {
             for n in rounds().map(|round: usize| round % PICTURES) {
                 let found = self
                     .client
-                    .search(NAME, Target::Picture(self.pictures[n].clone()), 1)
+                    .search(NAME, Target::Image(self.pictures[n].clone()), 1)
                     .await?;
                 ensure!(found.hits.first().is_some_and(|hit| hit.score > 0.999), "{found:?}");
                 tokio::time::sleep(Duration::from_millis(100)).await;
@@ -158,7 +158,7 @@ async fn an_encoder_node_gets_all_models_from_a_secured_cluster() -> Result<()> 
     let has_both = async |_: &Cluster, status: GetClusterStatusResponse| {
         cluster.client()?.models().load_model(added.clone()).await?;
         let node = status.encoder_nodes.first().context("none has joined")?;
-        let is_running = |model: &&ModelStatus| model.device == "cpu" && model.pictures_per_second > 0.0;
+        let is_running = |model: &&ModelStatus| model.device == "cpu" && model.images_per_second > 0.0;
         // The test picture is the first one.
         let tested = node
             .models

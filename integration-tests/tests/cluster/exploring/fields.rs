@@ -89,7 +89,7 @@ fn fields() -> [Field; 4] {
         of("outlier"),
         Field {
             label_attribute: "kind".into(),
-            ..of("mislabelled")
+            ..of("mislabeled")
         },
     ]
 }
@@ -122,12 +122,12 @@ async fn tags_places_outliers_and_wrong_labels_are_found_kept_and_dropped() -> R
         )
         .await?;
     let has_all = async |_: &Cluster, _| {
-        ensure!(highest(&omma, "outlier").await?.len() + highest(&omma, "mislabelled.score").await?.len() == 246);
+        ensure!(highest(&omma, "outlier").await?.len() + highest(&omma, "mislabeled.score").await?.len() == 246);
         Ok(())
     };
     cluster.wait_until("the jobs follow", PATIENCE, has_all).await?;
     let odd = highest(&omma, "outlier").await?.remove(0);
-    let wrong = highest(&omma, "mislabelled.score").await?;
+    let wrong = highest(&omma, "mislabeled.score").await?;
     let wrong = wrong
         .iter()
         .find(|image| image.id != odd.id)
@@ -138,7 +138,7 @@ async fn tags_places_outliers_and_wrong_labels_are_found_kept_and_dropped() -> R
         "{odd:?}"
     );
     ensure!(
-        wrong.id == "120" && wrong.fields["mislabelled.label"] == string("boot"),
+        wrong.id == "120" && wrong.fields["mislabeled.label"] == string("boot"),
         "{wrong:?}"
     );
 
@@ -200,7 +200,7 @@ async fn their_names_are_taken_until_they_are_dropped(omma: &Omma, seed: u64) ->
     };
     let is_refused = async || {
         !omma
-            .put_images("shop", vec![namesake.clone()])
+            .upsert_images("shop", vec![namesake.clone()])
             .await
             .is_ok_and(|all| all[0].result.is_ok())
     };
@@ -218,9 +218,9 @@ async fn their_names_are_taken_until_they_are_dropped(omma: &Omma, seed: u64) ->
             .await?,
         )
     };
-    ensure!(is_refused().await && watch("mislabelled.score > 0.9").await.is_err());
+    ensure!(is_refused().await && watch("mislabeled.score > 0.9").await.is_err());
     ensure!(
-        omma.delete_matching("shop", filter::parse("not mislabelled.score < 0.9")?, |_| {})
+        omma.delete_matching("shop", filter::parse("not mislabeled.score < 0.9")?, |_| {})
             .await
             .is_err()
     );

@@ -24,7 +24,7 @@ async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<(
         "does not fit this field",
     )?;
     home.fails(
-        "collection add-field photos mislabelled --labels kind",
+        "collection add-field photos mislabeled --labels kind",
         "which no image has",
     )?;
     for again in [

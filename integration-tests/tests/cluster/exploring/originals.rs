@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use image::GenericImageView;
 use omma_client::attributes::string;
-use omma_client::{Omma, image_from_picture};
+use omma_client::{Omma, image_from_content};
 use omma_coordinator::access::Role::{Admin, Read, Write};
 use omma_coordinator::access::keys::new_key;
 use omma_integration_tests::folders::{binary, target_folder};
@@ -95,8 +95,8 @@ async fn only_readers_see_only_the_indexed_files_of_the_named_folder() -> Result
         "link.png",
         &run.join("secret.png").display().to_string(),
     ]
-    .map(|id| image_from_picture(id, secret.clone()));
-    let others = ["2024/a.png", "not-indexed.png"].map(|id| image_from_picture(id, own.clone()));
+    .map(|id| image_from_content(id, secret.clone()));
+    let others = ["2024/a.png", "not-indexed.png"].map(|id| image_from_content(id, own.clone()));
     let claim = [(
         "file_digest".to_owned(),
         string(blake3::hash(&secret).to_hex().as_str()),
@@ -104,12 +104,12 @@ async fn only_readers_see_only_the_indexed_files_of_the_named_folder() -> Result
     .into();
     let forged = NewImage {
         file_attributes: claim,
-        ..image_from_picture("any/not-indexed.png", own.clone())
+        ..image_from_content("any/not-indexed.png", own.clone())
     };
     let images = [&tricks[..], &others, &[forged]].concat();
     for name in ["photos", "other"] {
         omma.create_collection(name, None).await?;
-        omma.put_images(name, images.clone()).await?;
+        omma.upsert_images(name, images.clone()).await?;
     }
     omma.set_alias("live", "photos").await?;
 

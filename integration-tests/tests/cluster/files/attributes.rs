@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use omma_client::attributes::string;
-use omma_client::image_from_picture;
+use omma_client::image_from_content;
 use omma_client::proto::NewImage;
 use serde_json::json;
 
@@ -42,9 +42,9 @@ async fn the_users_attributes_win_and_the_files_follow_the_picture() -> Result<(
         let attributes = own.iter().map(|name| ((*name).to_owned(), string("mine"))).collect();
         let image = NewImage {
             attributes,
-            ..image_from_picture("a", picture)
+            ..image_from_content("a", picture)
         };
-        anyhow::Ok(omma.put_images("photos", vec![image]).await?.remove(0).result?)
+        anyhow::Ok(omma.upsert_images("photos", vec![image]).await?.remove(0).result?)
     };
     put(photo(1, 2019)?, &["camera"]).await?;
     let image = home.image("a")?;

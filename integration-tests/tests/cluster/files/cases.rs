@@ -124,7 +124,7 @@ async fn large_heics_are_scaled_down() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn dates_captions_and_films() -> Result<()> {
+async fn dates_captions_and_videos() -> Result<()> {
     let Some(home) = home("others").await? else {
         return Ok(());
     };
@@ -141,10 +141,10 @@ async fn dates_captions_and_films() -> Result<()> {
         "2 pictures in 1 archive",
     )?;
     ensure!(home.ids("archive = '00000.tar' and exists(caption)").await?.len() == 2);
-    if index(&home, "hdr-film-washed-out", "films")? {
-        check_scores(&home, ("hdr-film-washed-out", "cup.jpg", &[("hdr10.mp4#t=0.0", 0.94)]))?;
+    if index(&home, "hdr-video-washed-out", "videos")? {
+        check_scores(&home, ("hdr-video-washed-out", "cup.jpg", &[("hdr10.mp4#t=0.0", 0.94)]))?;
         home.says(
-            "count -c hdr-film-washed-out --by omma.colours --where film='hdr10.mp4'",
+            "count -c hdr-video-washed-out --by omma.colors --where video='hdr10.mp4'",
             "red",
         )?;
         let live = home.json("index cases/takeout-live-photos-twice/pictures -c live")?;

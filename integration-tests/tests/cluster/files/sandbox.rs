@@ -4,7 +4,7 @@ use std::net::TcpListener;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use omma_client::image_from_picture;
+use omma_client::image_from_content;
 use omma_common::error::Reason;
 use omma_integration_tests::folders::{repository, target_folder};
 
@@ -32,27 +32,27 @@ async fn five_misdeeds_cost_five_errors() -> Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let port = listener.local_addr()?.port().to_be_bytes();
     let misdeeds = [
-        (b'c', Reason::UnsupportedPicture, "has crashed"),
-        (b'l', Reason::PictureTooLarge, "longer than 2 s"),
-        (b'a', Reason::UnsupportedPicture, "exceeded its memory"),
-        (b'o', Reason::UnsupportedPicture, "it was refused"),
-        (b's', Reason::UnsupportedPicture, "it was refused"),
+        (b'c', Reason::UnsupportedImage, "has crashed"),
+        (b'l', Reason::ImageTooLarge, "longer than 2 s"),
+        (b'a', Reason::UnsupportedImage, "exceeded its memory"),
+        (b'o', Reason::UnsupportedImage, "it was refused"),
+        (b's', Reason::UnsupportedImage, "it was refused"),
     ];
     let mut images = Vec::new();
     for (n, (deed, ..)) in (0..).zip(misdeeds) {
-        images.push(image_from_picture(
+        images.push(image_from_content(
             format!("rogue{n}"),
             [&b"\0\0\0\x10ftypheic\0\0\0\0"[..], &[deed, 0], &port].concat(),
         ));
-        images.push(image_from_picture(format!("neighbour{n}"), picture(n)?));
+        images.push(image_from_content(format!("neighbor{n}"), picture(n)?));
     }
-    let outcomes = home.client().await?.put_images("photos", images).await?;
-    for ([rogue, neighbour], (_, reason, told)) in outcomes.as_chunks().0.iter().zip(misdeeds) {
+    let outcomes = home.client().await?.upsert_images("photos", images).await?;
+    for ([rogue, neighbor], (_, reason, told)) in outcomes.as_chunks().0.iter().zip(misdeeds) {
         let is_right = rogue
             .result
             .as_ref()
             .is_err_and(|error| error.reason() == Some(reason) && error.message().contains(told));
-        ensure!(is_right && neighbour.result.is_ok(), "{rogue:?} {neighbour:?}");
+        ensure!(is_right && neighbor.result.is_ok(), "{rogue:?} {neighbor:?}");
     }
     listener.set_nonblocking(true)?;
     ensure!(listener.accept().is_err() && home.server.ended().is_none());

@@ -28,7 +28,7 @@ fn signal_children(cluster: &Cluster, signal: &str) -> Result<()> {
 }
 
 async fn fill(cluster: &Cluster, name: &str) -> Result<()> {
-    let mut doomed = image_from_picture("doomed", jpeg(&scene(99), 90)?);
+    let mut doomed = image_from_content("doomed", jpeg(&scene(99), 90)?);
     doomed.attributes.insert("doomed".into(), boolean(true));
     cluster
         .client()?

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use omma_client::proto::*;
-use omma_client::{Omma, filter, image_from_picture};
+use omma_client::{Omma, filter, image_from_content};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::models;
 use omma_integration_tests::pictures::{jpeg, scene};
@@ -35,8 +35,8 @@ fn pairs(count: u64) -> Result<Vec<NewImage>> {
     let mut images = Vec::new();
     for n in 0..count {
         let file = jpeg(&scene(n), 90)?;
-        images.push(image_from_picture(format!("{n}-copy"), [&file[..], b"\n"].concat()));
-        images.push(image_from_picture(n.to_string(), file));
+        images.push(image_from_content(format!("{n}-copy"), [&file[..], b"\n"].concat()));
+        images.push(image_from_content(n.to_string(), file));
     }
     Ok(images)
 }

@@ -21,7 +21,7 @@ async fn a_restore_has_all_vectors_or_stores_nothing() -> Result<()> {
     let omma = home.client().await?;
     home.says("index pictures", "6 new")?;
     home.says("collection add-field photos own --dimension 2", "(supplied)")?;
-    omma.put_images("photos", vec![embedding_update("1.jpg", "own", vec![3.0, 4.0])])
+    omma.upsert_images("photos", vec![embedding_update("1.jpg", "own", vec![3.0, 4.0])])
         .await?
         .remove(0)
         .result?;
@@ -65,7 +65,7 @@ async fn a_restore_has_all_vectors_or_stores_nothing() -> Result<()> {
     ensure!(home.json("backup again --to second")?["digest"] == backup["digest"]);
     ensure!(home.json("search pictures/2.jpg -c again")?["hits"][0]["id"] == "2.jpg");
     let unnamed = omma
-        .put_images("again", vec![image_from_embedding("x", vec![1.0, 0.0])])
+        .upsert_images("again", vec![image_from_embedding("x", vec![1.0, 0.0])])
         .await;
     ensure!(
         !unnamed.is_ok_and(|put| put[0].result.is_ok()),

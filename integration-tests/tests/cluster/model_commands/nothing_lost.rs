@@ -46,7 +46,7 @@ async fn supplied_embeddings_follow_their_pictures() -> Result<()> {
             values.into(),
         )
     });
-    home.client().await?.put_images("photos", images.into()).await?;
+    home.client().await?.upsert_images("photos", images.into()).await?;
     home.says("index pictures", "2 new")?;
 
     // One file is renamed, two change places, and one gets another picture.

@@ -133,7 +133,7 @@ async fn whole_class(browser: &mut Browser) -> Result<()> {
 }
 
 async fn keep_and_undo(browser: &mut Browser) -> Result<()> {
-    click(browser, "nav [href$=same_picture]").await?;
+    click(browser, "nav [href$=same_image]").await?;
     shows(browser, "b Keep,b2 Look").await?;
     browser
         .wait("/mirrored, 25/s.test(document.querySelector('.cards').textContent)")

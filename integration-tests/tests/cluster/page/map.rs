@@ -40,7 +40,7 @@ const ENDLESS: &str = "(() => {
     };
 })()";
 
-/// Expects the collection of `thousand_pictures.rs`.
+/// Expects the collection of `thousand_images.rs`.
 pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
     let page = format!("http://127.0.0.1:{port}/?collection=thousand");
     browser.open(&format!("{page}#/map")).await?;

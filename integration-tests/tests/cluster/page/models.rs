@@ -63,7 +63,7 @@ pub(crate) async fn check(port: u16, complete: impl AsyncFnOnce() -> Result<()>)
             .wait(&format!("{CHOSEN} === '{chosen}' && {MODELS} === '' && {is_told}"))
             .await?;
     }
-    // Chromium logs the refusals.
+    // Chromium logs the rejections.
     browser.problems.retain(|problem| {
         !["status of 404", "status of 412"]
             .iter()

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use omma_client::{Omma, ReadOptions, SearchOptions, query};
-use omma_integration_tests::client::picture_image;
+use omma_integration_tests::client::image_with_content;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::folders::{binary, repository};
 use omma_integration_tests::note;
@@ -50,7 +50,7 @@ async fn serve(model: &str, precision: &str, least_cosine: f32) -> Result<Option
         client
             .store(
                 "photos",
-                vec![picture_image(photo, std::fs::read(folder.join(photo))?.into())],
+                vec![image_with_content(photo, std::fs::read(folder.join(photo))?.into())],
                 PATIENCE,
             )
             .await?;

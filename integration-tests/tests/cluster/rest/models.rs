@@ -44,7 +44,7 @@ pub(super) async fn check(rest: &Rest) -> Result<()> {
     let image = rest
         .json(200, Method::GET, &format!("{SEVERAL}/images/3"), Value::Null)
         .await?;
-    ensure!(image["needs_picture"] == true, "{image}");
+    ensure!(image["needs_content"] == true, "{image}");
     let found = search(rest, "image_id=0&field=tiny").await?;
     ensure!(
         found["fields"] == json!(["tiny"]) && found["missing_counts"] == json!({ "tiny": 1 }),

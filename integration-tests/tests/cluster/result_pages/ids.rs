@@ -24,7 +24,7 @@ async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<
         filter::text("product > 1 or id = '1'", []),
     ]);
     // Another embedding gives an image another document.
-    omma.put_images(
+    omma.upsert_images(
         NAME,
         ["2", "5"]
             .map(|id| NewImage {
@@ -87,7 +87,7 @@ async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<
         ..Default::default()
     };
     let amplified = filter::text(["a = $p"; 60].join(" or "), [("p", string("x".repeat(2000)))]);
-    let refusals = [
+    let rejections = [
         omma.create_subscription(watch("a", amplified.clone())).await.map(drop),
         omma.start_deletion(NAME, amplified.clone()).await.map(drop),
         omma.batch_search(
@@ -99,14 +99,14 @@ async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<
         .map(drop),
     ];
     ensure!(
-        refusals
+        rejections
             .iter()
             .all(|one| one.as_ref().is_err_and(|error| error.to_string().contains(" bytes"))),
-        "{refusals:?}"
+        "{rejections:?}"
     );
     omma.create_subscription(watch("s", filter::text("id = $id", [("id", string("21"))])))
         .await?;
-    omma.put_images(NAME, (20..23).map(image).collect()).await?;
+    omma.upsert_images(NAME, (20..23).map(image).collect()).await?;
     let events = omma
         .list_events(ListEventsRequest {
             collection: NAME.into(),
@@ -124,8 +124,8 @@ async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<
         "product != true and product != 1",
         "not (product < 2024-05-01)",
     ] {
-        let refusal = omma.start_deletion(NAME, filter::parse(mistyped)?).await.unwrap_err();
-        ensure!(refusal.to_string().contains("another type"), "{refusal}");
+        let rejection = omma.start_deletion(NAME, filter::parse(mistyped)?).await.unwrap_err();
+        ensure!(rejection.to_string().contains("another type"), "{rejection}");
     }
     let kept = filter::ids(["2", "7"]);
     client
@@ -141,7 +141,7 @@ async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<
         ],
         [2, 2]
     );
-    omma.put_images(
+    omma.upsert_images(
         NAME,
         vec![NewImage {
             attributes: [("id".to_owned(), string("a"))].into(),
@@ -149,10 +149,10 @@ async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<
         }],
     )
     .await?;
-    let refusal = omma
+    let rejection = omma
         .start_deletion(NAME, filter::parse("id != 'a'")?)
         .await
         .unwrap_err();
-    ensure!(refusal.to_string().contains("back-quotes"), "{refusal}");
+    ensure!(rejection.to_string().contains("back-quotes"), "{rejection}");
     Ok(())
 }

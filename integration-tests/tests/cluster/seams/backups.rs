@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use omma_client::attributes::string;
-use omma_client::{Omma, filter, image_from_picture};
+use omma_client::{Omma, filter, image_from_content};
 use omma_proto::v1::{CreateSubscriptionRequest, DecideDuplicatesRequest, ImageIds};
 
 use super::content::Content;
@@ -64,7 +64,7 @@ async fn change(omma: &Omma) -> Result<()> {
         .await?;
     omma.delete_images(NAME, vec!["scene".into()]).await?;
     let images =
-        [("long", "other"), ("new", "long")].map(|(id, shows)| Ok(image_from_picture(id, sample::picture(shows)?)));
+        [("long", "other"), ("new", "long")].map(|(id, shows)| Ok(image_from_content(id, sample::picture(shows)?)));
     store(omma, NAME, images.into_iter().collect::<Result<_>>()?).await
 }
 

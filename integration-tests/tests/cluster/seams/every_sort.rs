@@ -5,7 +5,7 @@ use futures::TryStreamExt;
 use omma_client::{IngestOptions, ListOptions, Omma, ReadOptions, SearchOptions, query};
 use omma_common::embeddings::Embeddings;
 use omma_integration_tests::cluster::Cluster;
-use omma_proto::v1::term::Target;
+use omma_proto::v1::weighted_target::Target;
 use omma_proto::v1::*;
 use prost_reflect::DescriptorPool;
 
@@ -131,7 +131,7 @@ impl Sort<'_> {
             "CreateSubscription" => self.write().await,
             // These are part of `read`, `duplicates` and `write`.
             "BatchGetImages" | "ListImages" | "CountImages" | "CompareCollections" => Ok(()),
-            "PutImages" | "IngestImages" | "DeleteImages" | "ListEvents" | "DeleteSubscription" => Ok(()),
+            "UpsertImages" | "IngestImages" | "DeleteImages" | "ListEvents" | "DeleteSubscription" => Ok(()),
             // These are at the end of `try_all`.
             "FindDuplicates" | "ListDuplicates" | "DecideDuplicates" | "ListSubscriptions" => Ok(()),
             "BeginBackup" | "ReadBackup" | "RestoreCollection" | "RestoreImages" => Ok(()),
@@ -253,7 +253,7 @@ impl Sort<'_> {
 
     async fn embed(&self) -> Result<()> {
         let input = vec![EmbedInput {
-            picture: picture("other")?,
+            image: picture("other")?,
             ..Default::default()
         }];
         let options = ReadOptions {

@@ -35,7 +35,7 @@ async fn start(name: &str, groups: usize) -> Result<(Cluster, Omma)> {
 
 /// Stores images, all of which must succeed.
 async fn store(omma: &Omma, collection: &str, images: Vec<NewImage>) -> Result<()> {
-    for outcome in omma.put_images(collection, images).await? {
+    for outcome in omma.upsert_images(collection, images).await? {
         outcome.result.with_context(|| outcome.id.clone())?;
     }
     Ok(())

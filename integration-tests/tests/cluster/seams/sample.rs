@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use bytes::Bytes;
 use image::imageops::crop_imm;
 use omma_client::attributes::string;
-use omma_client::{CollectionChanges, CollectionOptions, Omma, image_from_picture, with_embedding};
+use omma_client::{CollectionChanges, CollectionOptions, Omma, image_from_content, with_embedding};
 use omma_common::schema::source;
 use omma_common::{boxes, vector};
 use omma_integration_tests::cluster::Cluster;
@@ -70,7 +70,7 @@ pub(super) fn detail() -> Result<Bytes> {
 pub(super) fn image(id: &str) -> Result<NewImage> {
     let axis = IDS[..2].iter().position(|known| *known == id).unwrap_or(2);
     let image = with_embedding(
-        image_from_picture(id, picture(id)?),
+        image_from_content(id, picture(id)?),
         "own",
         Vec::from_iter((0..4).map(|n| f32::from(n == axis))),
     );

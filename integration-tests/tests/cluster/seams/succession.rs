@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context, Result, ensure};
 use omma_client::attributes::{boolean, timestamp};
 use omma_client::{
-    CollectionOptions, ListOptions, Omma, ReadOptions, attribute_update, embedding_update, filter, image_from_picture,
+    CollectionOptions, ListOptions, Omma, ReadOptions, attribute_update, embedding_update, filter, image_from_content,
     query, with_embedding,
 };
 use omma_common::duplicates::state::HIDDEN;
@@ -73,7 +73,7 @@ fn image(id: &str, Known { picture, is_public, .. }: Known) -> Result<NewImage> 
     let attributes = [("public".to_owned(), boolean(is_public))].into();
     Ok(NewImage {
         attributes,
-        ..image_from_picture(id, png(&draw(picture, 64, 48))?)
+        ..image_from_content(id, png(&draw(picture, 64, 48))?)
     })
 }
 
@@ -136,20 +136,20 @@ impl Model {
             ),
             Step::Rename(from, to) => {
                 let options = ReadOptions {
-                    include_carry_over: true,
+                    include_rename_token: true,
                     ..ReadOptions::default()
                 };
-                let carry_over = self
+                let rename_token = self
                     .omma
                     .batch_get_images(NAME, vec![from.into()], &options)
                     .await?
                     .remove(0)
-                    .carry_over;
+                    .rename_token;
                 (
                     to,
                     self.images[from],
                     NewImage {
-                        carry_over,
+                        rename_token,
                         ..image(to, self.images[from])?
                     },
                 )

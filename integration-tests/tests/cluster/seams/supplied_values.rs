@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
 use omma_client::attributes::{integer, string, strings, timestamp};
-use omma_client::{ReadOptions, image_from_picture};
+use omma_client::{ReadOptions, image_from_content};
 use omma_proto::v1::{AttributeUpdate, BoundingBox, NewImage};
 use prost_types::Timestamp;
 
@@ -46,7 +46,7 @@ async fn supplied_file_attributes_survive_reencoding_and_renaming() -> Result<()
             width: 0.5,
             height: 0.5,
         }],
-        ..image_from_picture("1.jpg", std::fs::read(folder.join("1.jpg"))?)
+        ..image_from_content("1.jpg", std::fs::read(folder.join("1.jpg"))?)
     };
     store(&omma, "photos", vec![image]).await?;
     supplied.insert("boxes".to_owned(), strings(["0.25,0.25,0.5,0.5"]));

@@ -5,7 +5,7 @@ use std::any::Any;
 use anyhow::{Result, ensure};
 use omma_common::filter::exists;
 use omma_common::vector::to_bytes;
-use omma_integration_tests::client::{by_vector, picture_image, vector_image};
+use omma_integration_tests::client::{by_vector, image_with_content, vector_image};
 use omma_integration_tests::pictures::{draw, jpeg};
 use omma_integration_tests::vectors::{generator, unit_vector};
 use omma_proto::attributes::string;
@@ -139,20 +139,20 @@ impl Tenant {
                 client.collections().learn_projection(request).await?;
             }
             Call::Put(count, bytes) => {
-                self.put(n, (0..count).map(|i| labelled(n * count + i, bytes)).collect())
+                self.put(n, (0..count).map(|i| labeled(n * count + i, bytes)).collect())
                     .await?
             }
             Call::Overwrite => self.put(n, vec![vector_image("same", embedding(n))]).await?,
             Call::Update => self.update(n).await?,
-            Call::PutPicture => self.put(n, vec![picture_image("picture", picture()?)]).await?,
+            Call::PutPicture => self.put(n, vec![image_with_content("picture", picture()?)]).await?,
             Call::Search => _ = client.search(&collection, by_vector(&embedding(n)), 100).await?,
             Call::SearchWithLongFilter => self.search_where(n, format!("n in ({}1)", "1,".repeat(1999))).await?,
             Call::Describe => _ = client.count(&collection).await?,
-            Call::SearchByPicture => _ = client.search(&collection, Target::Picture(picture()?), 1).await?,
+            Call::SearchByPicture => _ = client.search(&collection, Target::Image(picture()?), 1).await?,
             Call::SearchByWords => _ = client.search(&collection, Target::Text("dog".into()), 1).await?,
             Call::SendMuch => {
                 let padded = [&picture()?[..], &vec![0; 15 << 20]].concat();
-                client.search(&collection, Target::Picture(padded.into()), 1).await?;
+                client.search(&collection, Target::Image(padded.into()), 1).await?;
             }
         }
         Ok(None)
@@ -242,7 +242,7 @@ impl Tenant {
 }
 
 /// An image of one of four classes, whose names have about so many bytes.
-pub(super) fn labelled(n: usize, bytes: usize) -> NewImage {
+pub(super) fn labeled(n: usize, bytes: usize) -> NewImage {
     let attributes = [("label".to_owned(), string(format!("{}{}", n % 4, "x".repeat(bytes))))].into();
     NewImage {
         attributes,

@@ -7,18 +7,18 @@ use futures::future::join_all;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_proto::v1::{
     DeleteAliasRequest, DeleteCollectionRequest, ListAliasesRequest, ListCollectionsRequest, ListEventsRequest,
-    PutEffect,
+    WriteEffect,
 };
 use tokio::sync::Notify;
 use tokio::time::{Duration, sleep, timeout};
 
-use super::calls::{COLLECTIONS, Call, labelled};
+use super::calls::{COLLECTIONS, Call, labeled};
 use super::{PATIENCE, Tenant};
 
 /// A limit or a semaphore.
 struct Shared {
-    /// What its refusal names. Empty: calls wait there instead.
-    refusal: &'static str,
+    /// What its rejection names. Empty: calls wait there instead.
+    rejection: &'static str,
     call: Call,
     /// Calls of the first tenant that run at once.
     at_once: usize,
@@ -26,9 +26,9 @@ struct Shared {
     needs: (Call, usize),
 }
 
-const fn row(refusal: &'static str, call: Call, at_once: usize) -> Shared {
+const fn row(rejection: &'static str, call: Call, at_once: usize) -> Shared {
     Shared {
-        refusal,
+        rejection,
         call,
         at_once,
         needs: (Call::Put(1, 0), COLLECTIONS),
@@ -93,7 +93,7 @@ fn the_walk_has_every_limit_that_the_manual_names() {
     let flags = include_str!("../../../../docs/operations/multi-tenancy.md")
         .split('`')
         .filter(|quoted| quoted.starts_with("--max-"));
-    let without_row = flags.filter(|flag| SHARED.iter().all(|shared| shared.refusal != *flag));
+    let without_row = flags.filter(|flag| SHARED.iter().all(|shared| shared.rejection != *flag));
     // The walk ends with this one.
     assert_eq!(Vec::from_iter(without_row), ["--max-put-events"]);
 }
@@ -114,29 +114,29 @@ async fn what_one_tenant_has_exhausted_another_can_still_use() -> Result<()> {
     for shared in SHARED {
         begin_anew(&cluster, &tenants, shared.needs).await?;
         if let Err(error) = exhaust(&tenants, shared).await {
-            failures.push(format!("{:?} {}: {error:#}", shared.call, shared.refusal));
+            failures.push(format!("{:?} {}: {error:#}", shared.call, shared.rejection));
         }
     }
     ensure!(failures.is_empty(), "{}", failures.join("\n"));
 
     // Events count before they are made.
     begin_anew(&cluster, &tenants, (Call::Subscribe(1), 30)).await?;
-    let refusal = tenants[0]
+    let rejection = tenants[0]
         .call(Call::Put(101, 0), 0)
         .await
         .err()
         .context("1,010 events were accepted")?;
-    ensure!(format!("{refusal:#}").contains("(--max-put-events)"), "{refusal:#}");
+    ensure!(format!("{rejection:#}").contains("(--max-put-events)"), "{rejection:#}");
     ensure!(cluster.client()?.count(&tenants[0].collection(0)).await? == 100);
     // Each retry of one request stores more, and no image has its events twice.
     let client = tenants[1].client(0);
     let collection = tenants[1].collection(0);
     let results = client
-        .store(&collection, (0..250).map(|n| labelled(n, 0)).collect(), PATIENCE)
+        .store(&collection, (0..250).map(|n| labeled(n, 0)).collect(), PATIENCE)
         .await?
         .results;
     ensure!(
-        results.iter().all(|result| result.effect() == PutEffect::Created),
+        results.iter().all(|result| result.effect() == WriteEffect::Created),
         "{results:?}"
     );
     let list = ListEventsRequest {
@@ -173,7 +173,7 @@ async fn exhaust([one, two]: &[Tenant; 2], shared: &Shared) -> Result<()> {
                 .map(|kept| held.push(kept))
                 .err();
             let error = error.map(|error| format!("{error:#}")).unwrap_or_default();
-            if error.contains(shared.refusal) {
+            if error.contains(shared.rejection) {
                 exhausted.notify_one();
             }
             if !error.is_empty() {

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use omma_common::error::Reason;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
-use omma_integration_tests::refusal::Refusal;
+use omma_integration_tests::rejection::Rejection;
 use omma_proto::v1::backup_service_client::BackupServiceClient;
 use omma_proto::v1::*;
 
@@ -25,14 +25,14 @@ async fn a_tenant_neither_charges_nor_frees_what_is_not_its_own() -> Result<()> 
         tenant: "two".into(),
         ..Default::default()
     };
-    Refusal::of_call(client.collections().create_collection(create).await)?.is(Reason::PermissionDenied, "")?;
+    Rejection::of_call(client.collections().create_collection(create).await)?.is(Reason::PermissionDenied, "")?;
     ensure!(client.create(&name, None).await?.tenant == "one" && admin.create("own", None).await?.tenant == "own");
     let hand_over = UpdateCollectionRequest {
         collection: name.clone(),
         tenant: Some("three".into()),
         ..Default::default()
     };
-    Refusal::of_call(client.collections().update_collection(hand_over.clone()).await)?
+    Rejection::of_call(client.collections().update_collection(hand_over.clone()).await)?
         .is(Reason::PermissionDenied, "")?;
     let collection = admin
         .collections()

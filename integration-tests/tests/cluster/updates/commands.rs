@@ -13,7 +13,7 @@ async fn a_price_changes_alone_and_nothing_is_dropped_in_silence() -> Result<()>
     home.says("index pictures", "")?;
     home.says("collection add-field photos own --dimension 2", "")?;
     let omma = home.client().await?;
-    let put = async |image| anyhow::Ok(omma.put_images("photos", vec![image]).await?.remove(0));
+    let put = async |image| anyhow::Ok(omma.upsert_images("photos", vec![image]).await?.remove(0));
     put(embedding_update("1.jpg", "own", vec![1.0, 0.0])).await?.result?;
     let whole = ReadOptions {
         include_embeddings: true,
@@ -48,7 +48,7 @@ async fn a_price_changes_alone_and_nothing_is_dropped_in_silence() -> Result<()>
         put(embedding("1.jpg"))
             .await?
             .result
-            .is_err_and(|error| error.reason() == Some(Reason::ImageHasPicture))
+            .is_err_and(|error| error.reason() == Some(Reason::ImageHasContent))
     );
     let after = omma.get_image("photos", "1.jpg", &whole).await?;
     ensure!(
@@ -62,7 +62,7 @@ async fn a_price_changes_alone_and_nothing_is_dropped_in_silence() -> Result<()>
     std::fs::write(home.folder.join("pictures/1.jpg"), jpeg(&scene(77), 80)?)?;
     home.says("index pictures", "lost the field own")?;
     let dropped = put(NewImage {
-        drop_picture: true,
+        drop_content: true,
         ..embedding("2.jpg")
     })
     .await?

@@ -32,7 +32,7 @@ async fn updates_of_one_image_all_survive_and_see_each_other() -> Result<()> {
     };
     let mut outcomes = try_join_all((0..WRITERS).map(buy)).await?;
     outcomes.retain(|outcome| *outcome != Err(Some(Reason::ConditionNotMet)));
-    ensure!(outcomes == [Ok(PutEffect::Replaced)], "{outcomes:?}");
+    ensure!(outcomes == [Ok(WriteEffect::Updated)], "{outcomes:?}");
     Ok(())
 }
 

@@ -53,7 +53,7 @@ async fn an_update_or_a_delete_of_large_images_takes_several_log_entries_and_has
             .into_inner()
             .results;
         assert_eq!(Vec::from_iter(results.iter().map(|result| result.id.clone())), ids);
-        assert!(results.iter().all(|result| result.effect() == PutEffect::Replaced));
+        assert!(results.iter().all(|result| result.effect() == WriteEffect::Updated));
     }
     let between = log_index().await?;
     assert!(between - before >= 4, "{before} {between}");

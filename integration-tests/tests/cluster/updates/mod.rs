@@ -29,7 +29,7 @@ async fn start(options: ClusterOptions, count: i64) -> Result<(Cluster, Omma)> {
     Ok((cluster, omma))
 }
 
-async fn update(omma: &Omma, update: AttributeUpdate) -> Result<Result<PutEffect, Option<Reason>>> {
+async fn update(omma: &Omma, update: AttributeUpdate) -> Result<Result<WriteEffect, Option<Reason>>> {
     Ok(omma
         .update_attributes(NAME, vec![update])
         .await?
@@ -126,15 +126,15 @@ async fn conditions_limits_and_expiry_are_about_the_stored_image() -> Result<()>
     };
     let cheap = Some(filter::parse("price < 6")?);
     let steps = [
-        (tagged.clone(), Ok(PutEffect::Replaced)),
+        (tagged.clone(), Ok(WriteEffect::Updated)),
         (tagged, Err(Reason::ImageChanged)),
-        (set("price", 5), Ok(PutEffect::Unchanged)),
+        (set("price", 5), Ok(WriteEffect::Unchanged)),
         (
             AttributeUpdate {
                 condition: cheap.clone(),
                 ..set("price", 6)
             },
-            Ok(PutEffect::Replaced),
+            Ok(WriteEffect::Updated),
         ),
         (
             AttributeUpdate {
@@ -163,7 +163,7 @@ async fn conditions_limits_and_expiry_are_about_the_stored_image() -> Result<()>
                 remove: vec!["n".into(), "unknown".into()],
                 ..set("third", 1)
             },
-            Ok(PutEffect::Replaced),
+            Ok(WriteEffect::Updated),
         ),
     ];
     for (step, expected) in steps {

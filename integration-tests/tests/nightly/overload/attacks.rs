@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use bytes::Bytes;
 use image::{DynamicImage, ImageBuffer, ImageFormat, PixelWithColorType, Primitive, Rgba};
-use omma_integration_tests::client::{by_vector, picture_image, vector_image};
+use omma_integration_tests::client::{by_vector, image_with_content, vector_image};
 use omma_integration_tests::folders::shared_data;
 use omma_integration_tests::pictures::{draw, jpeg};
 use omma_proto::v1::query::Target;
@@ -45,7 +45,7 @@ async fn flood(name: &str, callers: usize, files: Vec<Bytes>, width: u32) -> Res
                             .and(None);
                     }
                     let id = format!("flood {n}");
-                    let answer = client.put(COLLECTION, vec![picture_image(&id, picture)]).await;
+                    let answer = client.put(COLLECTION, vec![image_with_content(&id, picture)]).await;
                     answer.is_ok_and(|answer| acknowledged(&answer)).then_some(id)
                 }
             });

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use bytes::Bytes;
 use omma_common::deadline::Deadline;
-use omma_integration_tests::client::{Client, picture_image};
+use omma_integration_tests::client::{Client, image_with_content};
 use omma_integration_tests::note;
 use omma_integration_tests::pictures::{draw, png};
 use omma_proto::v1::query::Target;
@@ -19,7 +19,7 @@ use super::{COLLECTION, PATIENCE, memory_is_bounded, percentile, search, started
 const TIME: Duration = Duration::from_secs(10);
 /// Largest p99 latency of served searches, and their deadline.
 const MOST_P99: Duration = Duration::from_secs(2);
-/// Largest p99 latency of refusals.
+/// Largest p99 latency of rejections.
 const MOST_SHED: Duration = Duration::from_millis(200);
 /// Least throughput from full capacity on, in percent of the capacity.
 const LEAST_SERVED: f64 = 70.0;
@@ -107,13 +107,13 @@ async fn above_capacity_the_served_share_keeps_its_latency() -> Result<()> {
     // A picture that takes long to decode, so that the load generator, on the same cores, can exceed the cluster's capacity.
     let picture = png(&draw(2, 1600, 1200))?;
     client
-        .store(COLLECTION, vec![picture_image("known", picture.clone())], PATIENCE)
+        .store(COLLECTION, vec![image_with_content("known", picture.clone())], PATIENCE)
         .await?;
     let clients: Vec<Client> = (0..4).map(|_| cluster.client()).collect::<Result<_>>()?;
     capacity(&clients, &picture).await?;
     let capacity = capacity(&clients, &picture).await?;
     note!("capacity: {capacity:.0} searches by picture a second");
-    note!("| of capacity | sent a second | served a second | p50 | p99 | refused a second | p99 of refusals |");
+    note!("| of capacity | sent a second | served a second | p50 | p99 | refused a second | p99 of rejections |");
     note!("|---|---|---|---|---|---|---|");
     for times in [0.5, 1.0, 2.0, 5.0] {
         let begun = Instant::now();
@@ -133,7 +133,7 @@ async fn above_capacity_the_served_share_keeps_its_latency() -> Result<()> {
         );
         ensure!(o.failed == 0, "{} failed otherwise", o.failed);
         ensure!(p99 < MOST_P99, "p99 at {times} ×: {p99:?}");
-        ensure!(shed < MOST_SHED, "p99 of refusals at {times} ×: {shed:?}");
+        ensure!(shed < MOST_SHED, "p99 of rejections at {times} ×: {shed:?}");
         ensure!(
             times < 1.0 || served > capacity / 100.0 * LEAST_SERVED,
             "{served} a second served at {times} ×"

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
-use omma_integration_tests::client::{Client, picture_image};
+use omma_integration_tests::client::{Client, image_with_content};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::note;
 use omma_integration_tests::pictures::{draw, jpeg};
@@ -43,7 +43,7 @@ async fn started(name: &str) -> Result<(Cluster, Client, Bytes)> {
     client.create(COLLECTION, None).await?;
     let picture = jpeg(&draw(1, 400, 300), 90)?;
     client
-        .store(COLLECTION, vec![picture_image("known", picture.clone())], PATIENCE)
+        .store(COLLECTION, vec![image_with_content("known", picture.clone())], PATIENCE)
         .await?;
     Ok((cluster, client, picture))
 }

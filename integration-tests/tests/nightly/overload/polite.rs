@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
-use omma_integration_tests::client::{Client, picture_image};
+use omma_integration_tests::client::{Client, image_with_content};
 use omma_integration_tests::cluster::Cluster;
 use omma_integration_tests::note;
 use omma_integration_tests::pictures::{draw, jpeg};
-use omma_proto::v1::{BatchGetImagesRequest, PutImagesResponse};
+use omma_proto::v1::{BatchGetImagesRequest, UpsertImagesResponse};
 use tokio::runtime::Runtime;
 
 use super::{COLLECTION, PATIENCE, memory_is_bounded, percentile, search};
@@ -47,7 +47,7 @@ async fn polite(client: &Client, picture: &Bytes, phase: &str) -> Result<Polite>
             let id = format!("{phase} {}", stored.len());
             let picture = jpeg(&draw(stored.len() as u64, 200, 200), 90)?;
             let begin = Instant::now();
-            let answer = client.put(COLLECTION, vec![picture_image(&id, picture)]).await?;
+            let answer = client.put(COLLECTION, vec![image_with_content(&id, picture)]).await?;
             ensure!(acknowledged(&answer), "{answer:?}");
             took.push(begin.elapsed());
             stored.push(id);
@@ -64,7 +64,7 @@ async fn polite(client: &Client, picture: &Bytes, phase: &str) -> Result<Polite>
     })
 }
 
-pub(super) fn acknowledged(answer: &PutImagesResponse) -> bool {
+pub(super) fn acknowledged(answer: &UpsertImagesResponse) -> bool {
     answer
         .results
         .iter()
@@ -140,7 +140,7 @@ pub(super) async fn compare(
     let client = cluster.client()?;
     let picture = jpeg(&draw(1, width, width * 3 / 4), 90)?;
     client
-        .store(COLLECTION, vec![picture_image("known", picture.clone())], PATIENCE)
+        .store(COLLECTION, vec![image_with_content("known", picture.clone())], PATIENCE)
         .await?;
     polite(&client, &picture, "warm").await?;
     let quiet = polite(&client, &picture, "quiet").await?;

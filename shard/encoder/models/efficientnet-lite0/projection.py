@@ -7,7 +7,7 @@
 
 No picture is needed. The classifier that was cut off the model has a direction for each of its 1000 classes; along their principal
 axes pictures differ in what they show. Each axis counts by its eigenvalue to the power of -1/4, so that the first few are not all.
-It is linear and nothing is centred, so directions of words go through it as pictures do.
+It is linear and nothing is centered, so directions of words go through it as pictures do.
 
 The file: 512 scales (32-bit floats, little-endian), then for each of the 1280 numbers 512 weights (8 bits, signed), each to be
 multiplied with its column's scale. Axes have no sign of their own: another machine may give other bytes, which are another vector

@@ -79,20 +79,20 @@ impl From<Verification> for Reply {
     ) -> Self {
         use omma_verify::Difference as Found;
         let differences = differences.into_iter().map(|difference| match difference {
-            Found::Rotated => Difference::Turned,
+            Found::Rotated => Difference::Rotated,
             Found::Mirrored => Difference::Mirrored,
-            Found::Grayscale => Difference::Grey,
+            Found::Grayscale => Difference::Grayscale,
             Found::Brightness => Difference::Brightness,
             Found::Sharpness => Difference::Sharpness,
             Found::Overlay => Difference::Overlay,
-            Found::Color => Difference::Colours,
+            Found::Color => Difference::Colors,
             Found::Content => Difference::Content,
         });
         let is_whole = kind == Kind::SecondIsPart;
         let kind = match kind {
-            Kind::SameImage => DuplicateKind::SamePicture,
+            Kind::SameImage => DuplicateKind::SameImage,
             Kind::FirstIsPart | Kind::SecondIsPart => DuplicateKind::PartOf,
-            Kind::AnotherShot => DuplicateKind::AnotherShot,
+            Kind::SimilarShot => DuplicateKind::SimilarShot,
         };
         Self {
             kind,
@@ -137,7 +137,7 @@ impl Reply {
         };
         let is_possible = matches!(
             self.kind,
-            DuplicateKind::SamePicture | DuplicateKind::PartOf | DuplicateKind::AnotherShot
+            DuplicateKind::SameImage | DuplicateKind::PartOf | DuplicateKind::SimilarShot
         );
         is_possible.then_some(Comparison {
             relation,
@@ -254,6 +254,6 @@ mod tests {
             reply(DuplicateKind::Identical, false, turned).checked().is_none(),
             "only digests can tell"
         );
-        assert!(reply(DuplicateKind::SamePicture, false, [0.0; 6]).checked().is_none());
+        assert!(reply(DuplicateKind::SameImage, false, [0.0; 6]).checked().is_none());
     }
 }

@@ -138,7 +138,7 @@ pub(super) fn gist(problem: &Problem) -> String {
     rest.split(" ; ").next().unwrap_or(rest).trim().to_owned()
 }
 
-/// A picture of waves, whose direction and length differ for each number and colour.
+/// A picture of waves, whose direction and length differ for each number and color.
 pub(crate) fn sample([channels, height, width]: [usize; 3], number: usize) -> impl Iterator<Item = f32> {
     (0..channels * height * width).map(move |at| {
         let x = at % width;

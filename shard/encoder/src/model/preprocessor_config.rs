@@ -94,7 +94,7 @@ pub(crate) fn checked(preprocessing: Preprocessing) -> Result<Preprocessing, Str
         return Err("has invalid numbers for rescaling or normalisation".into());
     }
     match preprocessing.output() {
-        None => Err("does not scale all pictures to one size: it needs a centre crop, or a height and a width".into()),
+        None => Err("does not scale all pictures to one size: it needs a center crop, or a height and a width".into()),
         Some((width, height)) => {
             side(width, "size")?;
             side(height, "size")?;
@@ -135,7 +135,7 @@ fn sizes(file: &File) -> Result<(Option<Resize>, Option<Rectangle>), String> {
             Resize::Exact { width, height }
         }
     };
-    // ConvNext: below 384, resizes to a larger size and crops the centre; from 384 on, ignores the aspect ratio.
+    // ConvNext: below 384, resizes to a larger size and crops the center; from 384 on, ignores the aspect ratio.
     match (file.crop_pct, resize, crop) {
         (Some(part), Resize::ShortestEdge(n), None) if part > 0.0 && part <= 1.0 => {
             let square = Resize::Exact { width: n, height: n };

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::framing::{Framing, View, Window, is_blank, shorter_side};
 use super::preprocess::{Preprocessing, full_size};
-use super::{named_colours, thumbnail};
+use super::{named_colors, thumbnail};
 use crate::error::{late, not_decoded};
 use crate::pipeline::Encoded;
 
@@ -67,7 +67,7 @@ struct Reply {
     decoded_size: (u32, u32),
     /// For each view of each model, whether it shows something.
     is_shown: Vec<bool>,
-    colours: Vec<String>,
+    colors: Vec<String>,
     facts: FileMetadata,
 }
 
@@ -131,7 +131,7 @@ impl Decoder {
             size,
             decoded_size: (width, height),
             is_shown,
-            colours,
+            colors,
             facts,
         } = reply.map_err(not_decoded)?;
         let mut rest = &bytes[..];
@@ -149,13 +149,13 @@ impl Decoder {
                 },
             ));
         }
-        let colours = named_colours::known(&colours);
+        let colors = named_colors::known(&colors);
         let file_attributes = file_attributes::from_json(&facts);
         Ok((
             inputs,
             Encoded {
                 thumbnail: rest.to_vec().into(),
-                colours,
+                colors,
                 file_attributes,
                 ..Encoded::default()
             },
@@ -200,7 +200,7 @@ fn failed(failure: Failure, time_limit: Duration) -> ApiError {
             format!("a process for decoding pictures {failure}"),
         ),
         Failure::Crashed(_) => ApiError::new(
-            Reason::UnsupportedPicture,
+            Reason::UnsupportedImage,
             format!("the decoder of this picture {failure}"),
         ),
         Failure::TooSlow => {
@@ -208,7 +208,7 @@ fn failed(failure: Failure, time_limit: Duration) -> ApiError {
             let message = format!(
                 "decoding the image takes longer than {seconds} s of CPU time: send it smaller, or raise --max-decode-seconds"
             );
-            ApiError::new(Reason::PictureTooLarge, message).with_limit("max-decode-seconds", time_limit.as_secs())
+            ApiError::new(Reason::ImageTooLarge, message).with_limit("max-decode-seconds", time_limit.as_secs())
         }
         Failure::Cancelled => late(),
     }
@@ -315,7 +315,7 @@ impl Prepare {
         } else if thumbnail {
             bytes.extend(thumbnail::thumbnail(file, pixels, profile, &mut self.0).map_err(not_prepared)?);
         }
-        let colours = named_colours::dominant(pixels, profile)
+        let colors = named_colors::dominant(pixels, profile)
             .into_iter()
             .map(str::to_owned)
             .collect();
@@ -323,7 +323,7 @@ impl Prepare {
             size,
             decoded_size: pixels.dimensions(),
             is_shown,
-            colours,
+            colors,
             facts: picture.metadata,
         })
     }

@@ -21,7 +21,7 @@ const REGION_SIDE: f32 = 0.4;
 /// No region of the grid is longer than this ratio of its sides, unless there would be more than `MAX_COLUMNS` in a row.
 const REGION_RATIO: f32 = 1.8;
 const MAX_COLUMNS: f32 = 8.0;
-/// Neighbouring windows overlap by at least this much of their length.
+/// Neighboring windows overlap by at least this much of their length.
 const OVERLAP: f32 = 0.25;
 
 /// What is embedded of a picture. All but the regions begin with the embedding of the picture itself.

@@ -1,9 +1,9 @@
 //! Converts RGB pixels to the input of a model: resize, crop, rescale, normalise; channels first.
 //!
-//! The arithmetic is that of Hugging Face's image processors on Pillow: resize with antialiasing, centre crop (padded
+//! The arithmetic is that of Hugging Face's image processors on Pillow: resize with antialiasing, center crop (padded
 //! with black where the picture is smaller), `(x · factor − mean) / std`. Resize and crop are one step: only the
-//! visible part is computed, so that even a picture of 1 × 20,000 pixels is cheap. Pictures of a single colour are
-//! darkened first: see `single_colour`.
+//! visible part is computed, so that even a picture of 1 × 20,000 pixels is cheap. Pictures of a single color are
+//! darkened first: see `single_color`.
 
 use image::RgbImage;
 use omma_decode::{DecodedImage, Extent};
@@ -11,14 +11,14 @@ use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
 use serde::{Deserialize, Serialize};
 
 use super::framing::View;
-use super::single_colour;
+use super::single_color;
 
 /// A resizer's buffers are freed after use if they are larger than this.
 const MAX_BUFFER_BYTES: usize = 8 << 20;
 
 /// Radius of the widest filter, Lanczos, in pixels of the smaller side of a resize.
 const MAX_FILTER_RADIUS: f64 = 3.0;
-/// Part of the difference to its neighbours that is added to each pixel of a picture decoded at a reduced size: its
+/// Part of the difference to its neighbors that is added to each pixel of a picture decoded at a reduced size: its
 /// pixels are means of squares, which blurs it slightly. Measured: with 1/16 to 1/20, embeddings are closest to those
 /// of the full picture.
 const SHARPENING: f64 = 1.0 / 18.0;
@@ -58,7 +58,7 @@ pub(crate) struct Preprocessing {
     pub resize: Option<Resize>,
     /// Filter for `resize`.
     pub filter: Filter,
-    /// Second step: width and height of the centre crop.
+    /// Second step: width and height of the center crop.
     pub crop: Option<(u32, u32)>,
     /// Third step: multiplies the values 0..=255.
     pub factor: f64,
@@ -218,10 +218,10 @@ impl Preprocessing {
         if picture.extent.is_some() {
             sharpen(&mut part, x, y);
         }
-        if let Some(colours) = &picture.color_conversion {
-            colours.apply(&mut part);
+        if let Some(colors) = &picture.color_conversion {
+            colors.apply(&mut part);
         }
-        single_colour::darken(&mut part);
+        single_color::darken(&mut part);
         resizer.free_buffers_above(MAX_BUFFER_BYTES);
         let mut padded = vec![0; self.bytes()];
         let rows = padded.chunks_exact_mut(3 * width as usize).skip(y.offset as usize);
@@ -309,7 +309,7 @@ fn sharpen(pixels: &mut [u8], x: Axis, y: Axis) {
         let own = rows[n];
         let above = rows[n.saturating_sub(1)];
         let below = rows[(n + 1).min(rows.len() - 1)];
-        // A pixel at the edge is its own neighbour.
+        // A pixel at the edge is its own neighbor.
         let padded = [&own[..3], own, &own[width - 3..]].concat();
         let beside = padded.iter().zip(&padded[6..]).zip(above.iter().zip(below));
         for ((into, own), ((left, right), (above, below))) in into.iter_mut().zip(own).zip(beside) {

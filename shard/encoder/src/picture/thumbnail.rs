@@ -14,7 +14,7 @@ const QUALITY: u8 = 75;
 /// cost more than storing up to twice the bytes.
 const MAX_REUSED: (usize, u32) = (32_000, 2 * SHORT_SIDE);
 
-/// Returns a JPEG thumbnail of `picture`, which was decoded from `file`; it is never larger than the picture. `colours`
+/// Returns a JPEG thumbnail of `picture`, which was decoded from `file`; it is never larger than the picture. `colors`
 /// converts it to sRGB.
 ///
 /// # Errors
@@ -22,13 +22,13 @@ const MAX_REUSED: (usize, u32) = (32_000, 2 * SHORT_SIDE);
 pub(crate) fn thumbnail(
     file: &[u8],
     picture: &RgbImage,
-    colours: Option<&SrgbConversion>,
+    colors: Option<&SrgbConversion>,
     resizer: &mut Resizer,
 ) -> Result<Vec<u8>, String> {
     let width = picture.width();
     let height = picture.height();
     // The metadata may be larger than the picture.
-    let is_reusable = colours.is_none()
+    let is_reusable = colors.is_none()
         && file.len() < 4 * MAX_REUSED.0
         && width.min(height) <= MAX_REUSED.1
         && width.max(height) <= MAX_LONG_SIDE;
@@ -41,7 +41,7 @@ pub(crate) fn thumbnail(
         bytes: picture.as_raw(),
     };
     let (small_width, small_height) = thumbnail_size(width, height);
-    if (small_width, small_height) == (width, height) && colours.is_none() {
+    if (small_width, small_height) == (width, height) && colors.is_none() {
         return encode_jpeg(pixels, QUALITY);
     }
     let whole = CropBox {
@@ -56,8 +56,8 @@ pub(crate) fn thumbnail(
         (small_width, small_height),
         Algorithm::Convolution(FilterType::Hamming),
     )?;
-    if let Some(colours) = colours {
-        colours.apply(&mut small);
+    if let Some(colors) = colors {
+        colors.apply(&mut small);
     }
     encode_jpeg(
         Pixels {

@@ -19,7 +19,7 @@ const SMALL_PART_DIVISOR: u64 = 8;
 const SMALL_DIVISOR: u64 = 4;
 
 /// Most memory for decoding one picture, in bytes, if `memory` is the total.
-pub const fn max_picture_memory(memory: u64) -> u64 {
+pub const fn max_image_memory(memory: u64) -> u64 {
     memory - memory / SMALL_PART_DIVISOR
 }
 
@@ -75,7 +75,7 @@ impl Drop for Share<'_> {
 impl Budget {
     /// The memory for decoding, in bytes.
     pub(crate) fn new(memory: u64) -> Self {
-        let parts = [max_picture_memory(memory), memory - max_picture_memory(memory)];
+        let parts = [max_image_memory(memory), memory - max_image_memory(memory)];
         Self {
             parts,
             per_tenant: parts.map(|part| part - part / 4),

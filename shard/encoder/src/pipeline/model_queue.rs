@@ -18,7 +18,7 @@ use super::picture::Decoded;
 use super::wait_estimate::WaitEstimate;
 use super::work::{Shared, spawn};
 use super::{EncoderCounters, Infer, Pipeline, Purpose, job_share};
-use crate::metrics::{BATCH_PICTURES, ENCODER_QUEUE_SECONDS, INFERENCE_SECONDS};
+use crate::metrics::{BATCH_IMAGES, ENCODER_QUEUE_SECONDS, INFERENCE_SECONDS};
 use crate::os;
 use crate::picture::preprocess::Preprocessing;
 
@@ -283,7 +283,7 @@ impl ModelQueue {
         let is_timed = self.pipeline.purpose == Purpose::Requests;
         if is_timed {
             INFERENCE_SECONDS.observe_duration(end - start);
-            BATCH_PICTURES.observe(batch.len() as f64);
+            BATCH_IMAGES.observe(batch.len() as f64);
         }
         for (mut job, embedding) in batch.into_iter().zip(vectors) {
             job.ticket.trace.interval("inference queue", job.queued_at, start, &[]);

@@ -65,8 +65,8 @@ fn config() -> EncoderConfig {
     EncoderConfig {
         // Inference has a processor of its own.
         device: Device::Cuda(0),
-        max_picture_bytes: 100_000,
-        max_picture_pixels: 100_000,
+        max_image_bytes: 100_000,
+        max_image_pixels: 100_000,
         decode_threads: 2,
         max_batch: 4,
         queue: 256,
@@ -249,16 +249,16 @@ async fn bad_pictures_and_bad_models_cause_one_error() {
     ] {
         let error = run(Arc::clone(&good), Bytes::from_static(bytes)).await;
         assert!(
-            error.reason == Reason::InvalidPicture && error.message.contains(told),
+            error.reason == Reason::InvalidImage && error.message.contains(told),
             "{error}"
         );
     }
     let error = run(Arc::clone(&good), vec![7u8; 100_001].into()).await;
-    assert_eq!(error.reason, Reason::PictureTooLarge);
+    assert_eq!(error.reason, Reason::ImageTooLarge);
     assert_eq!(
         error.metadata,
         [
-            ("limit_name", "max-picture-bytes".to_owned()),
+            ("limit_name", "max-image-bytes".to_owned()),
             ("limit", "100000".to_owned())
         ]
     );
@@ -345,7 +345,7 @@ async fn a_flood_that_waits_for_inference_leaves_a_decoder_free() {
             Deadline::after(Duration::from_secs(5)),
         )
         .await;
-    assert_eq!(reason(&no_picture), Some(Reason::InvalidPicture));
+    assert_eq!(reason(&no_picture), Some(Reason::InvalidImage));
     drop(release);
     assert!(calls.join_all().await.iter().all(Result::is_ok));
 }
@@ -415,8 +415,8 @@ async fn on_shared_cores_a_flood_occupies_no_more_threads_than_cores() {
 #[tokio::test]
 async fn a_slow_picture_times_out_and_its_decoder_is_replaced() {
     let config = EncoderConfig {
-        max_picture_bytes: 1 << 30,
-        max_picture_pixels: 100_000_000,
+        max_image_bytes: 1 << 30,
+        max_image_pixels: 100_000_000,
         decode_threads: 1,
         decode_timeout: Duration::from_millis(10),
         decode_memory: 1 << 30,
@@ -433,7 +433,7 @@ async fn a_slow_picture_times_out_and_its_decoder_is_replaced() {
     for _ in 0..3 {
         let error = pipeline.encode(large.clone(), Flow::COMMON, soon()).await.unwrap_err();
         assert!(
-            error.reason == Reason::PictureTooLarge && error.message.contains("longer than 0.01 s"),
+            error.reason == Reason::ImageTooLarge && error.message.contains("longer than 0.01 s"),
             "{error}"
         );
     }

@@ -119,7 +119,7 @@ impl Shared {
             .iter()
             .map(|model| model.setup.preprocessing.clone())
             .zip(ticket.order.framings.clone());
-        let max_pixels = self.config.max_picture_pixels;
+        let max_pixels = self.config.max_image_pixels;
         let options = ticket.order.options;
         let request = Request {
             max_pixels,

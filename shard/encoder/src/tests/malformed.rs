@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use omma_common::error::ApiError;
-use omma_common::limits::DEFAULT_MAX_PICTURE_PIXELS;
+use omma_common::limits::DEFAULT_MAX_IMAGE_PIXELS;
 use omma_decode::DecodeRequest;
 use omma_test_support::shared_data;
 use rustix::time::{ClockId, clock_gettime};
@@ -32,7 +32,7 @@ fn timed(bytes: &[u8]) -> (Result<image::RgbImage, ApiError>, Duration) {
     let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap();
     let start = now();
     let whole = DecodeRequest {
-        max_pixels: DEFAULT_MAX_PICTURE_PIXELS,
+        max_pixels: DEFAULT_MAX_IMAGE_PIXELS,
         min_short_side: u32::MAX,
         page: 0,
         reserve: &mut |_| Ok(()),

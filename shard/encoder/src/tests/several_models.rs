@@ -59,7 +59,7 @@ fn the_default_model_is_not_loaded_again() {
 #[tokio::test]
 async fn jobs_obey_the_limits_and_notice_changed_files() {
     let encoder = Encoder::start(EncoderConfig {
-        max_picture_pixels: 1000,
+        max_image_pixels: 1000,
         workers: 1,
         ..config()
     })
@@ -69,7 +69,7 @@ async fn jobs_obey_the_limits_and_notice_changed_files() {
     let large = encoder
         .encode_in_background(picture(1, ImageFormat::Png), &model, 0, deadline())
         .await;
-    assert_eq!(large.unwrap_err().reason, Reason::PictureTooLarge);
+    assert_eq!(large.unwrap_err().reason, Reason::ImageTooLarge);
     let other = fixture("batch1.onnx");
     std::fs::copy(
         other.path().join("onnx/model.onnx"),

@@ -13,7 +13,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::vector;
 
 use crate::model::projection::Projection;
-use crate::picture::named_colours;
+use crate::picture::named_colors;
 use table::{Table, WordVector};
 
 /// Longest text, in bytes.
@@ -28,9 +28,9 @@ pub struct TextEmbedding {
     pub embedding: Option<Vec<f32>>,
     /// Words that the model does not know, in lower case and in the text's order. They have no effect.
     pub unknown: Vec<String>,
-    /// Colours that the text asks for; they are not part of the embedding. Each has several names, any of which
+    /// Colors that the text asks for; they are not part of the embedding. Each has several names, any of which
     /// matches.
-    pub colours: Vec<&'static [&'static str]>,
+    pub colors: Vec<&'static [&'static str]>,
 }
 
 /// The text has no words, or only such as "the".
@@ -46,7 +46,7 @@ pub fn common_words(text: &str) -> Vec<String> {
     static ALL: LazyLock<Option<Words>> = LazyLock::new(|| Words::built_in(None));
     let is_common = |word: &String| {
         let word = std::slice::from_ref(word);
-        named_colours::requested(word, |_| false).is_some() || ALL.iter().any(|all| all.longest_phrase(word).is_some())
+        named_colors::requested(word, |_| false).is_some() || ALL.iter().any(|all| all.longest_phrase(word).is_some())
     };
     omma_common::words::asked(text).into_iter().filter(is_common).collect()
 }
@@ -69,7 +69,7 @@ impl Words {
         let words = split(text);
         let mut embedding = vec![0.0; self.table.dimension];
         let mut unknown = Vec::new();
-        let mut colours = Vec::new();
+        let mut colors = Vec::new();
         let is_thing = |word: &str| {
             self.longest_phrase(&[word.to_owned()])
                 .is_some_and(|(_, meaning)| !meaning.parts.is_empty())
@@ -77,12 +77,12 @@ impl Words {
         let mut rest = words.as_slice();
         while let [first, others @ ..] = rest {
             let phrase = self.longest_phrase(rest);
-            // "Red panda" is a thing and asks for no colour.
+            // "Red panda" is a thing and asks for no color.
             let in_phrase = |length: usize| phrase.is_some_and(|(longer, _)| longer > length);
             if let Some((names, length)) =
-                named_colours::requested(rest, is_thing).filter(|(_, length)| !in_phrase(*length))
+                named_colors::requested(rest, is_thing).filter(|(_, length)| !in_phrase(*length))
             {
-                colours.push(names);
+                colors.push(names);
                 rest = &rest[length..];
             } else if let Some((length, meaning)) = phrase {
                 self.table.add(meaning, &mut embedding);
@@ -93,7 +93,7 @@ impl Words {
             }
         }
         let names_things = embedding.iter().any(|x| *x != 0.0);
-        if !names_things && colours.is_empty() && unknown.is_empty() {
+        if !names_things && colors.is_empty() && unknown.is_empty() {
             return Err(nothing());
         }
         if let Some(projection) = &self.projection {
@@ -104,7 +104,7 @@ impl Words {
         Ok(TextEmbedding {
             embedding,
             unknown,
-            colours,
+            colors,
         })
     }
 

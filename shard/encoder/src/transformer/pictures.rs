@@ -97,7 +97,7 @@ impl Layers<'_> {
         let kernel = self.tensors.read(&kernel)?.numbers;
         if kernel.len() != channels * inputs {
             return Err(format!(
-                "its tensor {}.weight is not for square patches of three colours",
+                "its tensor {}.weight is not for square patches of three colors",
                 names.patches
             )
             .into());

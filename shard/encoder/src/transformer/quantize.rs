@@ -3,7 +3,7 @@
 //! Weights have a scale for each output, and activations one for each token (vector-wise quantization: Dettmers et al.
 //! 2022). A few tokens of a vision transformer are a thousand times larger than the others, so one scale for all would
 //! erase those. It would also make an embedding depend on the other pictures of its batch. A few channels of a token are that
-//! large, too, so an orthogonal matrix first spreads each over its neighbours, in activations and weights alike (Hadamard
+//! large, too, so an orthogonal matrix first spreads each over its neighbors, in activations and weights alike (Hadamard
 //! rotation: Ashkboos et al. 2024).
 //!
 //! The runtime's `MatMulNBits`, with a scale for each block of channels, is slower than floats on processors without VNNI.
@@ -131,7 +131,7 @@ fn rotated(numbers: &[f32]) -> Vec<f32> {
 
 /// The rotated weights as signed bytes, and the scale of each row.
 ///
-/// Without VNNI, a processor adds the products of two neighbours in 16 bits, with saturation. So the limit also holds for
+/// Without VNNI, a processor adds the products of two neighbors in 16 bits, with saturation. So the limit also holds for
 /// the sum of each pair: rounding makes it 128 at most, and 128 × 255 fits.
 fn quantized(weights: &Matrix<'_>) -> (Vec<u8>, Vec<f32>) {
     // Adding this rounds a small float to an integer, which is then in its lowest bits. Unlike `round`, it is vectorised.

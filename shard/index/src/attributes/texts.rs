@@ -6,7 +6,7 @@ use omma_common::attribute_keys::{StringDigest, string_digest};
 use omma_common::limits::MAX_PREFIX_BYTES;
 use omma_common::words::{self, score};
 use omma_proto::internal::v1::Word;
-use omma_proto::v1::{AttributeValue, TextFit};
+use omma_proto::v1::{AttributeValue, TextMatchKind};
 use roaring::RoaringBitmap;
 
 use super::dictionary::{Dictionary, Rows, union};
@@ -87,7 +87,7 @@ impl Texts {
     }
 
     /// The rows that have a word with each [`words::fit`], or with a better one.
-    pub(super) fn fitting(&self, asked: &Word) -> [(TextFit, RoaringBitmap); 3] {
+    pub(super) fn fitting(&self, asked: &Word) -> [(TextMatchKind, RoaringBitmap); 3] {
         let text = &asked.text;
         let get = |word: &str| self.words.get(word.as_bytes());
         let longer = words::is_prefix(asked).then(|| self.words.beginning_with(text.as_bytes()));
@@ -95,11 +95,14 @@ impl Texts {
         let mistyped = words::may_be_mistyped(asked).then(|| self.one_error_from(text));
         [
             (
-                TextFit::Exact,
+                TextMatchKind::Exact,
                 union(asked.compounds.iter().chain([text]).filter_map(|word| get(word))),
             ),
-            (TextFit::Prefix, union(longer.into_iter().flatten().chain(singular))),
-            (TextFit::Typo, union(mistyped.into_iter().flatten())),
+            (
+                TextMatchKind::Prefix,
+                union(longer.into_iter().flatten().chain(singular)),
+            ),
+            (TextMatchKind::Typo, union(mistyped.into_iter().flatten())),
         ]
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BinaryHeap};
 
 use omma_common::words::{integer, score};
 use omma_proto::internal::v1::{Word, Words};
-use omma_proto::v1::TextFit;
+use omma_proto::v1::TextMatchKind;
 use roaring::RoaringBitmap;
 
 use super::{AttributeIndex, Selection};
@@ -86,7 +86,7 @@ impl AttributeIndex {
         for (name, column) in attributes.iter().filter_map(|name| self.columns.get_key_value(name)) {
             let equal = integer(&word.text).map(|own| {
                 (
-                    TextFit::Exact,
+                    TextMatchKind::Exact,
                     column.integers.in_range(self.keys.len(), |n| n.cmp(&own)),
                 )
             });

@@ -1,10 +1,10 @@
 //! Codes of two bits for each number, after Gao and Long, "RaBitQ" (2024), and its extension to more bits (Gao et al., 2025).
 //!
-//! An embedding less the centre is its *residual*. Its code has the numbers of that after a rotation, each rounded to ±1 or ±3 steps.
+//! An embedding less the center is its *residual*. Its code has the numbers of that after a rotation, each rounded to ±1 or ±3 steps.
 //! The scales of a row are the length of its residual, and the factor that makes estimates unbiased.
 //!
-//! The error of an estimate grows with the length of what is compared with the code. So the part of a query along the centre is split off:
-//! its product with a residual r is known, because 2 c·r = 1 − |c|² − |r|². That helps texts, which are far from the centre of pictures.
+//! The error of an estimate grows with the length of what is compared with the code. So the part of a query along the center is split off:
+//! its product with a residual r is known, because 2 c·r = 1 − |c|² − |r|². That helps texts, which are far from the center of pictures.
 //!
 //! A row that is nearly equal to the query is compared with the query's own code instead. At such small angles that estimate is better,
 //! and equal codes score highest: so an image is found by its embedding even among thousands of frames of one scene.
@@ -36,31 +36,31 @@ pub(crate) fn code_bytes(dimension: usize) -> usize {
     dimension.next_multiple_of(BLOCK).max(MIN_NUMBERS) / 4
 }
 
-/// Makes the codes around one centre.
+/// Makes the codes around one center.
 #[derive(Debug)]
 pub(crate) struct Quantiser {
-    pub(crate) centre: Vec<f32>,
-    rotated_centre: Vec<f32>,
+    pub(crate) center: Vec<f32>,
+    rotated_center: Vec<f32>,
     rotation: Rotation,
 }
 
 impl Quantiser {
-    /// Each centre has its own rotation. One that is a mean of decoded codes has their errors, which would bias codes of the same rotation.
-    pub(super) fn new(centre: Vec<f32>) -> Self {
-        let rotation = Rotation::new(4 * code_bytes(centre.len()), &centre);
+    /// Each center has its own rotation. One that is a mean of decoded codes has their errors, which would bias codes of the same rotation.
+    pub(super) fn new(center: Vec<f32>) -> Self {
+        let rotation = Rotation::new(4 * code_bytes(center.len()), &center);
         Self {
-            rotated_centre: rotation.apply(&centre),
-            centre,
+            rotated_center: rotation.apply(&center),
+            center,
             rotation,
         }
     }
 
-    /// A rotated embedding less so many `centres`.
-    fn residual(&self, rotated: &[f32], centres: f32) -> Vec<f32> {
+    /// A rotated embedding less so many `centers`.
+    fn residual(&self, rotated: &[f32], centers: f32) -> Vec<f32> {
         rotated
             .iter()
-            .zip(&self.rotated_centre)
-            .map(|(own, centre)| own - centres * centre)
+            .zip(&self.rotated_center)
+            .map(|(own, center)| own - centers * center)
             .collect()
     }
 
@@ -79,13 +79,13 @@ impl Quantiser {
         let scale = row.scales[0] / dot(&levels, &levels).sqrt();
         levels
             .iter()
-            .zip(&self.rotated_centre)
-            .map(|(level, centre)| centre + level * scale)
+            .zip(&self.rotated_center)
+            .map(|(level, center)| center + level * scale)
             .collect()
     }
 
     pub(super) fn decode(&self, row: &Row) -> Vec<f32> {
-        self.rotation.undo(self.decode_rotated(row), self.centre.len())
+        self.rotation.undo(self.decode_rotated(row), self.center.len())
     }
 
     pub(super) fn query(&self, embedding: &[f32]) -> Query {
@@ -93,11 +93,11 @@ impl Quantiser {
     }
 
     pub(super) fn query_of_rotated(&self, rotated: &[f32]) -> Query {
-        let along = dot(rotated, &self.rotated_centre);
-        let centre_squared = dot(&self.centre, &self.centre);
-        // Any number of centres gives right estimates. A large one would magnify rounding errors.
-        let centres = (along / centre_squared.max(f32::MIN_POSITIVE)).clamp(-1.0, 2.0);
-        let residual = self.residual(rotated, centres);
+        let along = dot(rotated, &self.rotated_center);
+        let center_squared = dot(&self.center, &self.center);
+        // Any number of centers gives right estimates. A large one would magnify rounding errors.
+        let centers = (along / center_squared.max(f32::MIN_POSITIVE)).clamp(-1.0, 2.0);
+        let residual = self.residual(rotated, centers);
         let step = residual.iter().fold(1e-20, |most, number| number.abs().max(most)) / 127.0;
         let numbers = Vec::from_iter(
             residual
@@ -110,8 +110,8 @@ impl Quantiser {
             numbers,
             step,
             squares: dot(&residual, &residual),
-            offset: along + centres * (1.0 - centre_squared) / 2.0,
-            slope: centres / 2.0,
+            offset: along + centers * (1.0 - center_squared) / 2.0,
+            slope: centers / 2.0,
             own,
             own_length,
         }
@@ -229,7 +229,7 @@ mod tests {
             .iter()
             .enumerate()
             {
-                // Any centre will do.
+                // Any center will do.
                 let quantiser = Quantiser::new(vectors[0].iter().map(|x| x / 2.0).collect());
                 let codes: Vec<_> = vectors.iter().map(|vector| quantiser.encode(vector)).collect();
                 let row = |n: usize| Row {

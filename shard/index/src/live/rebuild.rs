@@ -1,5 +1,5 @@
 //! Replaces segments by a new one while the index answers: to drop removed rows, to merge small segments, or to change the codec. The
-//! new one has its own centre.
+//! new one has its own center.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ const ONE_IN: usize = 4;
 const MIN_REMOVED: usize = 64;
 /// Rows that a rebuild copies or links at once.
 const CHUNK: usize = 1024;
-/// The fewest and the most rows whose mean becomes the centre of codes.
+/// The fewest and the most rows whose mean becomes the center of codes.
 const MIN_ROWS: usize = 128;
 const SAMPLE: usize = 2_000;
 /// An early changeover comes at this fraction of the usual size.
@@ -120,7 +120,7 @@ impl LiveIndex {
             .rposition(|segment| segment.rows.codec.is_codes() != to_codes)
         {
             let segments = self.segments();
-            // The last segment may be too young for a centre of its own.
+            // The last segment may be too young for a center of its own.
             let codec = self.codec_for(
                 &segments[if segments[at].rows.len() < MIN_ROWS { 0 } else { at }..],
                 to_codes,
@@ -240,7 +240,7 @@ fn copy<E>(from: &Rows, rows: &[usize], to: &Rows, stored: Stored<E>) -> Result<
     Ok(())
 }
 
-/// The most worn segment, or else two sealed ones that can be merged; with the neighbours that can join. Each segment is given by its
+/// The most worn segment, or else two sealed ones that can be merged; with the neighbors that can join. Each segment is given by its
 /// living and its removed rows. A merged one has at most `limit` rows.
 fn overdue(segments: &[(usize, usize)], limit: usize) -> Option<Range<usize>> {
     // Each rebuild is followed by a checkpoint of all segments, which a few removed rows are not worth.
@@ -269,12 +269,12 @@ fn overdue(segments: &[(usize, usize)], limit: usize) -> Option<Range<usize>> {
     let first = worn.map(|(at, _)| at).or_else(small)?;
     let mut run = first..first + 1;
     let mut rows = segments[first].0;
-    let neighbours = |run: &Range<usize>| {
+    let neighbors = |run: &Range<usize>| {
         [run.end, run.start.wrapping_sub(1)]
             .into_iter()
             .filter(|at| *at < segments.len())
     };
-    while let Some(at) = neighbours(&run).find(|at| joins(rows, segments[*at].0)) {
+    while let Some(at) = neighbors(&run).find(|at| joins(rows, segments[*at].0)) {
         (run, rows) = (run.start.min(at)..run.end.max(at + 1), rows + segments[at].0);
     }
     Some(run)
@@ -285,7 +285,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn worn_and_small_segments_are_rebuilt_with_the_neighbours_that_fit() {
+    fn worn_and_small_segments_are_rebuilt_with_the_neighbors_that_fit() {
         assert_eq!(overdue(&[(0, 0)], 1_000), None);
         assert_eq!(overdue(&[(700, 300), (500, 500), (1_000, 0)], 1_000), Some(1..2));
         assert_eq!(

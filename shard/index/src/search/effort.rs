@@ -185,7 +185,7 @@ impl<'a> Effort<'a> {
 }
 
 /// The mean of the [`K`] best `scores`, the highest first, each by its [`weight`]. The last one stands for those that are missing.
-/// The best one alone would not tell how hard a query is: it may be a copy of a picture that has no other neighbours.
+/// The best one alone would not tell how hard a query is: it may be a copy of a picture that has no other neighbors.
 pub(crate) fn closeness(mut scores: impl Iterator<Item = f32>, share: f32) -> f32 {
     let mut score = -1.0;
     let mut sum = 0.0;

@@ -14,12 +14,12 @@ pub(crate) fn of_unit_length(mut vector: Vec<f32>) -> Vec<f32> {
     vector
 }
 
-/// `count` unit vectors around `clusters` centres, well apart from each other.
+/// `count` unit vectors around `clusters` centers, well apart from each other.
 pub(crate) fn clustered(rng: &mut SmallRng, count: usize, dimension: usize, clusters: usize) -> Vec<Vec<f32>> {
-    let centres: Vec<Vec<f32>> = (0..clusters)
+    let centers: Vec<Vec<f32>> = (0..clusters)
         .map(|_| (0..dimension).map(|_| normal(rng)).collect())
         .collect();
-    let point = |i: usize| of_unit_length(centres[i % clusters].iter().map(|x| x + 0.5 * normal(rng)).collect());
+    let point = |i: usize| of_unit_length(centers[i % clusters].iter().map(|x| x + 0.5 * normal(rng)).collect());
     (0..count).map(point).collect()
 }
 
@@ -32,13 +32,13 @@ pub(crate) fn overlapping(rng: &mut SmallRng, count: usize, dimension: usize, cl
             .map(|_| (0..dimension).map(|_| normal(rng)).collect())
             .collect()
     };
-    let centres: Vec<Vec<f32>> = rows(clusters);
+    let centers: Vec<Vec<f32>> = rows(clusters);
     let shared: Vec<Vec<f32>> = rows(RANK);
     let own: Vec<Vec<f32>> = rows(clusters * RANK);
     let point = |i: usize| {
         let cluster = i % clusters;
         let spread = 2.0 / (2.0 * RANK as f32).sqrt();
-        let mut row: Vec<f32> = centres[cluster].iter().map(|x| x + 0.2 * normal(rng)).collect();
+        let mut row: Vec<f32> = centers[cluster].iter().map(|x| x + 0.2 * normal(rng)).collect();
         for direction in own[cluster * RANK..][..RANK].iter().chain(&shared) {
             let by = spread * normal(rng) / 2f32.sqrt();
             row.iter_mut().zip(direction).for_each(|(x, y)| *x += by * y);
@@ -71,14 +71,14 @@ pub(crate) fn far(rng: &mut SmallRng, count: usize, dimension: usize) -> Vec<Vec
 
 /// `each` unit vectors of one subject after the other. Subjects share a direction, and some are much denser than others.
 pub(crate) fn subjects(rng: &mut SmallRng, subjects: usize, each: usize, dimension: usize) -> Vec<Vec<f32>> {
-    let centres = far(rng, subjects + 1, dimension);
+    let centers = far(rng, subjects + 1, dimension);
     let mut all = Vec::new();
-    for centre in &centres[1..] {
+    for center in &centers[1..] {
         let spread = rng.random_range(0.25..1.1) / (2.0 * dimension as f32).sqrt();
         let mut point = || {
-            centre
+            center
                 .iter()
-                .zip(&centres[0])
+                .zip(&centers[0])
                 .map(|(own, mean)| own + mean + spread * normal(rng))
                 .collect()
         };

@@ -132,7 +132,7 @@ fn a_walk_that_has_found_two_pictures_of_a_sum_still_looks_for_the_third() {
 }
 
 #[test]
-fn copies_of_a_picture_without_other_neighbours_do_not_make_it_look_easy() {
+fn copies_of_a_picture_without_other_neighbors_do_not_make_it_look_easy() {
     let rng = &mut SmallRng::seed_from_u64(25);
     let lone = far(rng, 100, 64);
     let noise = far(rng, 100, 64);

@@ -216,7 +216,7 @@ fn thousands_of_alike_images_just_behind_the_hits_hide_none_and_an_exact_search_
     }
 }
 
-/// Their centres are means of decoded codes.
+/// Their centers are means of decoded codes.
 #[test]
 fn later_and_rebuilt_segments_find_as_much_as_the_first() {
     let rng = &mut SmallRng::seed_from_u64(24);

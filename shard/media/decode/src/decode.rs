@@ -305,7 +305,7 @@ impl DecodeRequest<'_> {
         if pixel_count > limit {
             let message = format!(
                 "the picture says that it has {width} x {height} pixels; the server has memory to decode {limit}: send \
-                 it smaller, or raise its --max-picture-pixels (and --max-decode-memory-mib)"
+                 it smaller, or raise its --max-image-pixels (and --max-decode-memory-mib)"
             );
             return Err(DecodeError::TooLarge {
                 message,

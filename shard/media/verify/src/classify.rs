@@ -48,7 +48,7 @@ pub(crate) fn with_global_alignment(first: &Thumbnail, second: &Thumbnail, trans
         });
     }
 
-    let is_conclusive = verification.kind != Kind::AnotherShot || comparison.is_aligned;
+    let is_conclusive = verification.kind != Kind::SimilarShot || comparison.is_aligned;
     let is_related = is_conclusive || comparison.correlation >= SAME_SCENE_CORRELATION;
     is_related.then_some(GlobalResult {
         verification,
@@ -73,7 +73,7 @@ pub(crate) fn with_feature_alignment(
     comparison.content_differs |= comparison.is_featureless;
     let verification = build_verification(first, second, overlap.transform(), &comparison);
 
-    let is_related = verification.kind != Kind::AnotherShot
+    let is_related = verification.kind != Kind::SimilarShot
         || estimate.inlier_count >= SAME_SCENE_INLIERS
         || (comparison.correlation >= SAME_SCENE_CORRELATION && !comparison.is_featureless);
     is_related.then_some(verification)
@@ -125,13 +125,13 @@ fn build_verification(
 ) -> Verification {
     let framing = compare_framing(first, second, transform);
     let kind = if comparison.content_differs || comparison.is_recolored {
-        Kind::AnotherShot
+        Kind::SimilarShot
     } else {
         framing.kind
     };
 
     let has_overlay = comparison.has_overlay || (framing.has_border && kind == Kind::SameImage);
-    let content_differs = comparison.content_differs || framing.kind == Kind::AnotherShot;
+    let content_differs = comparison.content_differs || framing.kind == Kind::SimilarShot;
     let differences: Vec<Difference> = [
         (Difference::Rotated, transform.is_rotated()),
         (Difference::Mirrored, transform.is_mirrored()),
@@ -158,7 +158,7 @@ fn build_verification(
         .then(transform)
         .then(Affine::scaling(second.size()).inverse());
     let is_edited =
-        [0, 1].map(|image| kind != Kind::AnotherShot && (comparison.is_edited[image] || framing.is_padded[image]));
+        [0, 1].map(|image| kind != Kind::SimilarShot && (comparison.is_edited[image] || framing.is_padded[image]));
     Verification {
         kind,
         transform: normalized_transform.0,

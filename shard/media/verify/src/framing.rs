@@ -68,18 +68,18 @@ pub(crate) fn compare_framing(first: &Thumbnail, second: &Thumbnail, transform: 
 
     let kind = if first_margin.width.max(second_margin.width) <= EDGE_TOLERANCE {
         if center_offset(first, second, transform) > MAX_CENTER_OFFSET {
-            Kind::AnotherShot
+            Kind::SimilarShot
         } else {
             Kind::SameImage
         }
     } else if transform.anisotropy() > MAX_ANISOTROPY {
-        Kind::AnotherShot
+        Kind::SimilarShot
     } else if !is_axis_aligned && is_rotated_in_place(first, second, transform) {
         Kind::SameImage
     } else {
         match (first_margin.has_content(), second_margin.has_content()) {
             // Each image shows something that the other does not, so the camera has moved.
-            (true, true) => Kind::AnotherShot,
+            (true, true) => Kind::SimilarShot,
             (true, false) if first_margin.area_fraction > MIN_CROPPED_FRACTION => Kind::SecondIsPart,
             (false, true) if second_margin.area_fraction > MIN_CROPPED_FRACTION => Kind::FirstIsPart,
             _ => Kind::SameImage,

@@ -8,7 +8,7 @@
 //! 2. It compares the pixels in the area where the aligned images overlap (module `pixels`).
 //! 3. It examines what each image shows outside the overlap (module `framing`).
 //!
-//! Users delete duplicates, so a false positive loses data. Uncertain pairs are classified as [`Kind::AnotherShot`].
+//! Users delete duplicates, so a false positive loses data. Uncertain pairs are classified as [`Kind::SimilarShot`].
 //!
 //! [`locate()`] finds an image inside another one, even if it is too small there to have keypoints. It uses
 //! multi-scale template matching, refines the best candidates, and accepts one only if gradients and colors agree.

@@ -14,7 +14,7 @@ pub enum Kind {
     SecondIsPart,
     /// The images show the same scene or layout, but neither is a copy of the other. Uncertain pairs also get this
     /// kind.
-    AnotherShot,
+    SimilarShot,
 }
 
 /// One way in which two related images differ.
@@ -32,10 +32,10 @@ pub enum Difference {
     Sharpness,
     /// One image has a caption, a watermark or a border.
     Overlay,
-    /// The tint or saturation differs. With [`Kind::AnotherShot`], an object may also have a different color.
+    /// The tint or saturation differs. With [`Kind::SimilarShot`], an object may also have a different color.
     Color,
     /// The images show different objects, or were taken from different viewpoints. Only occurs with
-    /// [`Kind::AnotherShot`].
+    /// [`Kind::SimilarShot`].
     Content,
 }
 

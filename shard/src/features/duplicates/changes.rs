@@ -7,7 +7,7 @@ use omma_common::duplicates::state;
 use omma_common::error::ApiError;
 use omma_common::schema::built_in::DUPLICATES;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{DuplicateChange, GroupRequestHeader, PutMode, PutRecord};
+use omma_proto::internal::v1::{DuplicateChange, GroupRequestHeader, UpsertMode, UpsertRecord};
 use prost::Message;
 
 use crate::group::state_machine::StateError;
@@ -36,18 +36,18 @@ pub(crate) async fn store(
                 .map(|change| record(&snapshot, change))
                 .collect::<Result<_, _>>()
         });
-        let put = command_for(header, request_id, Command::Put(put_of(header, records.await?)));
+        let put = command_for(header, request_id, Command::Upsert(put_of(header, records.await?)));
         if let Some((_, index)) = shard.try_propose(put, deadline).await? {
             return Ok(index);
         }
     }
 }
 
-fn record(snapshot: &Snapshot, change: &DuplicateChange) -> Result<PutRecord, StateError> {
+fn record(snapshot: &Snapshot, change: &DuplicateChange) -> Result<UpsertRecord, StateError> {
     let stored = snapshot.document(&change.id, [DUPLICATES])?.unwrap_or_default();
-    Ok(PutRecord {
+    Ok(UpsertRecord {
         id: change.id.clone(),
-        mode: PutMode::Update.into(),
+        mode: UpsertMode::Update.into(),
         values: [(
             DUPLICATES,
             state::to_value(&state::changed(state::read(&stored.values), change)),
@@ -57,11 +57,11 @@ fn record(snapshot: &Snapshot, change: &DuplicateChange) -> Result<PutRecord, St
         expected_versions: [(DUPLICATES, stored.versions.get(&DUPLICATES).copied().unwrap_or(0))].into(),
         // A retry may choose another image to stand in.
         intent: DuplicateChange {
-            stand_in: 0,
+            kept_copy: 0,
             ..change.clone()
         }
         .encode_to_vec()
         .into(),
-        ..PutRecord::default()
+        ..UpsertRecord::default()
     })
 }

@@ -16,7 +16,7 @@ use omma_common::schema::built_in::{FILE, MATCHES, THUMBNAIL};
 use omma_common::schema::{FieldView, Schema};
 use omma_common::vector::to_bytes;
 use omma_encoder::{BUILT_IN_NAME, Candidate, Compared, Comparison, NotCompared};
-use omma_proto::internal::v1::{EncodePictureRequest, GroupHit, GroupRequestHeader, Match, Matches};
+use omma_proto::internal::v1::{EncodeImageRequest, GroupHit, GroupRequestHeader, Match, Matches};
 use omma_proto::v1::{Duplicate, DuplicatesOfImage, SkipReason};
 
 use super::subject::{Identity, Subject, seen_from};
@@ -261,8 +261,8 @@ impl<'a> Finder<'a> {
         let background = purpose == Purpose::Job;
         match node
             .encode_anywhere(
-                EncodePictureRequest {
-                    picture,
+                EncodeImageRequest {
+                    content: picture,
                     vector_space_id,
                     client,
                     background,

@@ -147,7 +147,7 @@ impl Graph {
             representatives: vec![None; self.images.len()],
             in_doubt: Vec::new(),
         };
-        for is_wanted in [is_copy, |kind| kind == DuplicateKind::AnotherShot] {
+        for is_wanted in [is_copy, |kind| kind == DuplicateKind::SimilarShot] {
             for representative in 0..self.images.len() {
                 if groups.representatives[representative].is_none_or(|own| own == representative) {
                     self.gather(representative, is_wanted, &mut groups);

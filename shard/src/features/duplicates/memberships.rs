@@ -23,7 +23,7 @@ pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<D
         let shows_all = own
             .relation
             .as_ref()
-            .is_none_or(|to| to.is_whole || to.kind <= DuplicateKind::SamePicture as i32);
+            .is_none_or(|to| to.is_whole || to.kind <= DuplicateKind::SameImage as i32);
         // Whoever hides a representative has chosen one of the others, be it a crop or another shot.
         let was_representative = graph.images[group]
             .state
@@ -43,7 +43,7 @@ pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<D
     }
     let change = |(at, (image, membership)): (usize, (&Entry, Option<Membership>))| {
         let (decision, stand_in) = match (image.state.decision(), representatives[at]) {
-            (Decision::Hidden, Some(group)) if shown.contains(&(group, image.state.stand_in)) => (None, 0),
+            (Decision::Hidden, Some(group)) if shown.contains(&(group, image.state.kept_copy)) => (None, 0),
             (Decision::Hidden, Some(group)) if let Some(best) = best_shown.get(&group) => {
                 (Some(Decision::Hidden), *best)
             }
@@ -57,7 +57,7 @@ pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<D
             expected_etag: Some(image.etag.clone()),
             membership: Some(membership.unwrap_or_default()),
             decision: decision.map(Into::into),
-            stand_in,
+            kept_copy: stand_in,
             ..DuplicateChange::default()
         })
     };
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn another_shot_does_not_stand_in_for_a_copy_whose_original_is_gone() {
+    fn similar_shot_does_not_stand_in_for_a_copy_whose_original_is_gone() {
         for was_representative in [false, true] {
             let mut images = [1, 2].map(|n| Entry {
                 id: n.to_string(),
@@ -173,7 +173,7 @@ mod tests {
             graph.relations.insert(
                 ([1; 16], [2; 16]),
                 Some(Relation {
-                    kind: DuplicateKind::AnotherShot.into(),
+                    kind: DuplicateKind::SimilarShot.into(),
                     ..identical()
                 }),
             );

@@ -81,7 +81,7 @@ impl Subject {
         let files = [File(&self.shot), File(&other.shot)];
         let are = |format| files.map(|file| file.text("format") == Some(format));
         let kind = match is_copy(relation.kind()) {
-            true if are("DICOM") == [true; 2] || are_other_shots(files) => DuplicateKind::AnotherShot,
+            true if are("DICOM") == [true; 2] || are_other_shots(files) => DuplicateKind::SimilarShot,
             true if are("RAW")[0] != are("RAW")[1] => DuplicateKind::RawPair,
             _ => return relation,
         };
@@ -130,29 +130,29 @@ mod tests {
         };
         let shot = of(json!({ "taken": "2020-01-01T10:00:00.2Z", "camera": "X", "exposure": "f/2.0" }));
         let same = Relation {
-            kind: DuplicateKind::SamePicture.into(),
+            kind: DuplicateKind::SameImage.into(),
             ..Relation::default()
         };
         for (other, expected) in [
-            (json!({ "format": "PNG" }), DuplicateKind::SamePicture),
+            (json!({ "format": "PNG" }), DuplicateKind::SameImage),
             (
                 json!({ "taken": "2020-01-01T10:00:00Z", "camera": "X" }),
-                DuplicateKind::SamePicture,
+                DuplicateKind::SameImage,
             ),
-            (json!({ "taken": "2020-01-01T11:00:00Z" }), DuplicateKind::SamePicture),
+            (json!({ "taken": "2020-01-01T11:00:00Z" }), DuplicateKind::SameImage),
             (
                 json!({ "taken": "2020-01-01T10:00:09Z", "taken_source": "guessed" }),
-                DuplicateKind::SamePicture,
+                DuplicateKind::SameImage,
             ),
-            (json!({ "taken": "2020-01-01T10:00:01Z" }), DuplicateKind::AnotherShot),
-            (json!({ "taken": "2020-01-01T10:00:00.6Z" }), DuplicateKind::AnotherShot),
+            (json!({ "taken": "2020-01-01T10:00:01Z" }), DuplicateKind::SimilarShot),
+            (json!({ "taken": "2020-01-01T10:00:00.6Z" }), DuplicateKind::SimilarShot),
             (
                 json!({ "taken": "2020-01-01T10:00:00Z", "exposure": "f/2.0, +1.0 EV" }),
-                DuplicateKind::AnotherShot,
+                DuplicateKind::SimilarShot,
             ),
             (
                 json!({ "taken": "2020-01-01T11:00:00Z", "camera": "X" }),
-                DuplicateKind::AnotherShot,
+                DuplicateKind::SimilarShot,
             ),
             (json!({ "format": "RAW" }), DuplicateKind::RawPair),
         ] {

@@ -1,7 +1,7 @@
 //! A model's embedding of the whole picture, and of the views of a long one.
 
 use omma_common::schema::{FieldView, source};
-use omma_proto::internal::v1::PictureParts;
+use omma_proto::internal::v1::ImageParts;
 
 use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
 
@@ -14,11 +14,11 @@ impl Deriver for Embedder {
         Input::Picture
     }
 
-    fn parts(&self) -> Option<PictureParts> {
-        Some(PictureParts::Views)
+    fn parts(&self) -> Option<ImageParts> {
+        Some(ImageParts::Views)
     }
 
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
-        Box::pin(image.embed(field, PictureParts::Views))
+        Box::pin(image.embed(field, ImageParts::Views))
     }
 }

@@ -1,4 +1,4 @@
-//! How empty a picture is: the share of its area in which the colour hardly changes. Unlike the entropy of its levels, that also
+//! How empty a picture is: the share of its area in which the color hardly changes. Unlike the entropy of its levels, that also
 //! sees a wall in uneven light, and is not raised by noise.
 
 use omma_encoder::RgbImage;

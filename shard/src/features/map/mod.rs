@@ -16,7 +16,7 @@ pub(super) const SOURCE: Source = Source {
 };
 
 /// Landmarks that pull at an image.
-const NEIGHBOURS: usize = 8;
+const NEIGHBORS: usize = 8;
 /// A landmark pulls half as much from so far away. The whole map has a side of 1.
 const REACH: f32 = 0.003;
 const STEPS: usize = 8;
@@ -60,12 +60,12 @@ fn place(weights: &[f32], embedding: &[f32]) -> Option<([f32; 2], usize)> {
     let own_squares = dot(&own, &own);
     for [row @ .., x, y, cluster] in landmarks.as_chunks::<{ MAP_ROWS + 3 }>().0 {
         let squares = own_squares - 2.0 * dot(&own, row) + dot(row, row);
-        if near.get(NEIGHBOURS - 1).is_none_or(|(worst, ..)| squares < *worst) {
+        if near.get(NEIGHBORS - 1).is_none_or(|(worst, ..)| squares < *worst) {
             near.insert(
                 near.partition_point(|(other, ..)| *other <= squares),
                 (squares, [*x, *y], *cluster as usize),
             );
-            near.truncate(NEIGHBOURS);
+            near.truncate(NEIGHBORS);
         }
     }
     // A landmark's own image has next to no distance, and so gets its place.
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_joins_its_neighbours_and_never_the_gap_between_them() {
+    fn an_image_joins_its_neighbors_and_never_the_gap_between_them() {
         let weights = map(&[
             (0.0, [0.10, 0.1, 0.0]),
             (0.1, [0.102, 0.1, 0.0]),

@@ -1,4 +1,4 @@
-//! How odd an image is: its mean cosine distance to its nearest neighbours (Angiulli and Pizzuti, 2002).
+//! How odd an image is: its mean cosine distance to its nearest neighbors (Angiulli and Pizzuti, 2002).
 
 use omma_common::schema::{FieldView, values};
 use omma_proto::attributes::float;
@@ -8,19 +8,19 @@ use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
 pub(super) const SOURCE: Source =
     Source::number("outlier", "the distance to the nearest images, from 0 to 2", &Outlier);
 
-/// Strangers often come in numbers. With only ten neighbours, they would vouch for each other.
-const NEIGHBOURS: usize = 64;
+/// Strangers often come in numbers. With only ten neighbors, they would vouch for each other.
+const NEIGHBORS: usize = 64;
 
 struct Outlier;
 
 impl Deriver for Outlier {
     fn input(&self) -> Input {
-        Input::Neighbours
+        Input::Neighbors
     }
 
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
         Box::pin(async move {
-            let near = image.neighbours(field, NEIGHBOURS, None).await?;
+            let near = image.neighbors(field, NEIGHBORS, None).await?;
             let distances = near
                 .iter()
                 .fold(0.0, |sum, hit| sum + f64::from(1.0 - hit.score).clamp(0.0, 2.0));

@@ -39,10 +39,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_white_backdrop_counts_less_than_a_clipped_colour() {
-        let with = |rows, colour| {
+    fn a_white_backdrop_counts_less_than_a_clipped_color() {
+        let with = |rows, color| {
             overexposure(&RgbImage::from_fn(1, 10, |_, y| {
-                Rgb(if y < rows { colour } else { [90, 120, 249] })
+                Rgb(if y < rows { color } else { [90, 120, 249] })
             }))
         };
         assert_eq!(

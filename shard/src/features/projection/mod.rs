@@ -59,21 +59,21 @@ pub(crate) async fn project(
         .ok_or_else(|| ApiError::new(Reason::Internal, "an embedding does not fit its projection"))
 }
 
-/// The product of each row of `Projection.weights` with an embedding less the centre. `None` if they are not for one of this length.
+/// The product of each row of `Projection.weights` with an embedding less the center. `None` if they are not for one of this length.
 pub(super) fn products(weights: &[f32], embedding: &[f32]) -> Option<Vec<f32>> {
     let dimension = embedding.len();
-    let (centre, rows) = weights
+    let (center, rows) = weights
         .split_at_checked(dimension)
         .filter(|(_, rows)| dimension > 0 && rows.len() % dimension == 0)?;
-    let centred: Vec<f32> = embedding.iter().zip(centre).map(|(own, mean)| own - mean).collect();
-    Some(rows.chunks_exact(dimension).map(|row| dot(row, &centred)).collect())
+    let centered: Vec<f32> = embedding.iter().zip(center).map(|(own, mean)| own - mean).collect();
+    Some(rows.chunks_exact(dimension).map(|row| dot(row, &centered)).collect())
 }
 
 /// These products, with unit length.
 fn apply(weights: &[f32], embedding: &[f32]) -> Option<Vec<f32>> {
     let mut projected = products(weights, embedding)?;
     let rows = projected.len();
-    // The centre itself has no direction, but its image must be stored.
+    // The center itself has no direction, but its image must be stored.
     if vector::normalise(&mut projected, rows).is_err() {
         projected.fill((1.0 / rows as f32).sqrt());
     }
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_embedding_is_centred_mapped_and_scaled() {
+    fn an_embedding_is_centered_mapped_and_scaled() {
         let weights = [[0.5, 0.0, 0.0], [6.0, 0.0, 0.0], [0.0, 0.0, 0.0]].concat();
         assert_eq!(apply(&weights, &[1.0, 0.0, 0.0]), Some(vec![1.0, 0.0]));
         assert_eq!(apply(&weights, &[0.0, 1.0, 0.0]), Some(vec![-1.0, 0.0]));

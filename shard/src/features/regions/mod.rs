@@ -1,7 +1,7 @@
 //! A model's embeddings of parts of the picture: of a grid, or of the boxes that its sender has named.
 
 use omma_common::schema::{FieldView, source};
-use omma_proto::internal::v1::PictureParts;
+use omma_proto::internal::v1::ImageParts;
 
 use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
 
@@ -14,8 +14,8 @@ impl Deriver for Regions {
         Input::Picture
     }
 
-    fn parts(&self) -> Option<PictureParts> {
-        Some(PictureParts::Regions)
+    fn parts(&self) -> Option<ImageParts> {
+        Some(ImageParts::Regions)
     }
 
     fn is_outdated(&self, image: &Draft<'_>) -> bool {
@@ -23,6 +23,6 @@ impl Deriver for Regions {
     }
 
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
-        Box::pin(image.embed(field, PictureParts::Regions))
+        Box::pin(image.embed(field, ImageParts::Regions))
     }
 }

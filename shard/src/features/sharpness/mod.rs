@@ -34,14 +34,14 @@ fn luma([red, green, blue]: [u8; 3]) -> u64 {
     299 * u64::from(red) + 587 * u64::from(green) + 114 * u64::from(blue)
 }
 
-/// The share of the differences between neighbours that a blur along the lines removes; `None` if there are none.
+/// The share of the differences between neighbors that a blur along the lines removes; `None` if there are none.
 fn lost_share(lines: usize, length: usize, grey: impl Fn(usize, usize) -> u64) -> Option<f64> {
     let mut all = 0;
     let mut lost = 0;
     for line in 0..lines {
         for at in 1..length {
             let sharp = WINDOW * grey(line, at).abs_diff(grey(line, at - 1));
-            // The windows of two neighbours differ only in their ends. Beyond the border, its pixel repeats.
+            // The windows of two neighbors differ only in their ends. Beyond the border, its pixel repeats.
             let first = at.saturating_sub(RADIUS + 1);
             let last = (at + RADIUS).min(length - 1);
             let blurred = grey(line, last).abs_diff(grey(line, first));

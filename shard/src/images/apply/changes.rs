@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
-    ImageCommand, ImageOutcome, ImageRefusal, StoredCollection, StoredOutcome, SubscriptionKey,
+    ImageCommand, ImageOutcome, ImageRejection, StoredCollection, StoredOutcome, SubscriptionKey,
 };
 use prost::Message;
 
@@ -66,7 +66,7 @@ impl<'a> PendingChanges<'a> {
             command: Some(operation),
         }) = ImageCommand::decode(bytes.clone())
         else {
-            return Ok(rejected(ImageRefusal::Invalid).encode_to_vec().into());
+            return Ok(rejected(ImageRejection::Invalid).encode_to_vec().into());
         };
 
         if request_id.is_empty() {
@@ -92,7 +92,7 @@ impl<'a> PendingChanges<'a> {
         // describe images that no longer exist, and executing the request again could damage the new collection.
         let was_replaced = |earlier_uid: u64| earlier_uid != uid && self.is_dropped(earlier_uid) == Some(true);
         if stored.iter().any(|earlier| was_replaced(earlier.collection_uid)) {
-            return Ok(rejected(ImageRefusal::RequestIdReused).encode_to_vec().into());
+            return Ok(rejected(ImageRejection::RequestIdReused).encode_to_vec().into());
         }
 
         let may_be_new = |part| self.slots.may_be_new(slot_of_part(part));
@@ -101,7 +101,7 @@ impl<'a> PendingChanges<'a> {
             ControlFlow::Continue(known_effects) => known_effects,
         };
 
-        let is_partial = matches!(&operation, Command::Put(put) if put.is_partial)
+        let is_partial = matches!(&operation, Command::Upsert(put) if put.is_partial)
             || matches!(&operation, Command::Delete(delete) if delete.is_partial);
         let is_delete = matches!(operation, Command::Delete(_));
         let mut outcome = self.execute_remaining(uid, index, operation, &stored, &known_effects)?;
@@ -160,7 +160,7 @@ impl<'a> PendingChanges<'a> {
     /// Executes an operation without checking for retries.
     fn execute(&mut self, uid: u64, index: u64, operation: Command) -> Result<ImageOutcome, StateError> {
         match operation {
-            Command::Put(put) => self.put(uid, index, put),
+            Command::Upsert(put) => self.put(uid, index, put),
             Command::SetFields(set) => self.set_fields(uid, index, set),
             Command::Delete(delete) => self.delete(uid, index, delete),
             Command::Drop(_) => Ok(self.drop_collection(uid)),
@@ -214,15 +214,15 @@ impl<'a> PendingChanges<'a> {
 /// Whether an outcome is stored for retries. A rejection is not stored if the request will be sent again and may
 /// succeed.
 fn is_final(outcome: &ImageOutcome, request_scope: u64) -> bool {
-    match outcome.refusal() {
+    match outcome.rejection() {
         // The images belong to another group now, or will arrive here later.
-        ImageRefusal::SlotsMoved => false,
+        ImageRejection::SlotsMoved => false,
         // The coordinator retries with the new schema.
-        ImageRefusal::StaleSchema => false,
+        ImageRejection::StaleSchema => false,
         // The leader reads the images again and retries.
-        ImageRefusal::Raced => false,
+        ImageRejection::Raced => false,
         // If the request has a scope, the coordinator retries with the collection that now has the requested name.
-        ImageRefusal::CollectionDropped => request_scope == 0,
+        ImageRejection::CollectionDropped => request_scope == 0,
         _ => true,
     }
 }

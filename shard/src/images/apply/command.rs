@@ -4,7 +4,7 @@ use bytes::Bytes;
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
-    DeleteRecords, ImageCommand, ImageOutcome, ImageRefusal, PutMode, PutRecord, PutRecords,
+    DeleteRecords, ImageCommand, ImageOutcome, ImageRejection, UpsertMode, UpsertRecord, UpsertRecords,
 };
 use prost::Message;
 
@@ -36,7 +36,7 @@ pub fn encode(request_id: &str, collection_uid: u64, command: Command) -> Bytes 
 /// The state machine in this process encoded the outcome, so invalid bytes indicate a bug. They are reported as a
 /// rejection with the reason `Invalid`.
 pub fn decode_outcome(outcome: &Bytes) -> ImageOutcome {
-    ImageOutcome::decode(outcome.clone()).unwrap_or_else(|_| rejected(ImageRefusal::Invalid))
+    ImageOutcome::decode(outcome.clone()).unwrap_or_else(|_| rejected(ImageRejection::Invalid))
 }
 
 /// A 16-byte hash of what the client sent. It distinguishes a retry from a different request that reuses the request
@@ -44,7 +44,7 @@ pub fn decode_outcome(outcome: &Bytes) -> ImageOutcome {
 pub(in crate::images) fn fingerprint(command: &Command) -> Bytes {
     let mut hasher = blake3::Hasher::new();
     match command {
-        Command::Put(put) => {
+        Command::Upsert(put) => {
             hash_bytes(&mut hasher, b"put");
             for record in &put.records {
                 hash_write(&mut hasher, put, record);
@@ -73,7 +73,7 @@ fn hash_deletion(hasher: &mut blake3::Hasher, delete: &DeleteRecords, id: &str) 
 }
 
 /// Hashes the write of one image. If the record has an `intent`, that replaces the hash of its contents.
-fn hash_write(hasher: &mut blake3::Hasher, put: &PutRecords, record: &PutRecord) {
+fn hash_write(hasher: &mut blake3::Hasher, put: &UpsertRecords, record: &UpsertRecord) {
     hash_bytes(hasher, record.id.as_bytes());
     if !record.intent.is_empty() {
         hash_bytes(hasher, &record.intent);
@@ -83,7 +83,7 @@ fn hash_write(hasher: &mut blake3::Hasher, put: &PutRecords, record: &PutRecord)
     if let Some(schema) = &put.schema {
         hash_client_data(hasher, schema, &record.content_digest, &record.values);
     }
-    if record.mode() == PutMode::Update {
+    if record.mode() == UpsertMode::Update {
         hash_bytes(hasher, b"update");
     }
     if let Some(etag) = &record.expected_etag {
@@ -102,8 +102,8 @@ pub(in crate::images) fn slot_of_part(part: u64) -> u16 {
 /// Parts let a group recognize a retry even if a slot move has changed how the request is split across groups.
 pub(in crate::images) fn parts(command: &Command) -> Vec<u64> {
     match command {
-        Command::Put(put) => {
-            let to_part = |record: &PutRecord| part(b"put", &record.id, |hasher| hash_write(hasher, put, record));
+        Command::Upsert(put) => {
+            let to_part = |record: &UpsertRecord| part(b"put", &record.id, |hasher| hash_write(hasher, put, record));
             put.records.iter().map(to_part).collect()
         }
         Command::Delete(delete) => {
@@ -129,9 +129,9 @@ fn part(kind: &[u8], id: &str, hash_operation: impl Fn(&mut blake3::Hasher)) -> 
 }
 
 /// The outcome of a command that was rejected and had no effect.
-pub(in crate::images) fn rejected(reason: ImageRefusal) -> ImageOutcome {
+pub(in crate::images) fn rejected(reason: ImageRejection) -> ImageOutcome {
     ImageOutcome {
-        refusal: reason as i32,
+        rejection: reason as i32,
         ..ImageOutcome::default()
     }
 }
@@ -144,19 +144,19 @@ mod tests {
     use crate::images::tests::support::{FIRST, one_vector, put_in};
 
     /// The fingerprint of a write after `change` has modified its record.
-    fn fingerprint_with(change: impl FnOnce(&mut PutRecord)) -> Bytes {
+    fn fingerprint_with(change: impl FnOnce(&mut UpsertRecord)) -> Bytes {
         let values = [(FIRST, vec![1, 2, 3, 4].into()), (ATTRIBUTES, vec![5].into())].into();
-        let mut record = PutRecord {
+        let mut record = UpsertRecord {
             id: "a".into(),
             values,
             content_digest: vec![7].into(),
-            ..PutRecord::default()
+            ..UpsertRecord::default()
         };
         change(&mut record);
         fingerprint(&put_in(one_vector(1), vec![record]))
     }
 
-    fn overwrite_value(record: &mut PutRecord, field: u32) {
+    fn overwrite_value(record: &mut UpsertRecord, field: u32) {
         record.values.insert(field, vec![9; 4].into());
     }
 
@@ -171,7 +171,7 @@ mod tests {
         assert_ne!(fingerprint_with(|record| record.id = "b".into()), base);
         assert_ne!(fingerprint_with(|record| record.content_digest = vec![8].into()), base);
         assert_ne!(fingerprint_with(|record| overwrite_value(record, ATTRIBUTES)), base);
-        assert_ne!(fingerprint_with(|record| record.set_mode(PutMode::Update)), base);
+        assert_ne!(fingerprint_with(|record| record.set_mode(UpsertMode::Update)), base);
         assert_ne!(
             fingerprint_with(|record| record.expected_etag = Some(String::new())),
             base

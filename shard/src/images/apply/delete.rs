@@ -1,7 +1,7 @@
 //! Applies deletes, and drops collections.
 
 use omma_common::slot::slot_of;
-use omma_proto::internal::v1::{DeleteRecords, ImageOutcome, ImageRefusal};
+use omma_proto::internal::v1::{DeleteRecords, ImageOutcome, ImageRejection};
 
 use super::changes::PendingChanges;
 use super::command::{RECORDS_PER_COMMAND, rejected};
@@ -16,15 +16,15 @@ impl PendingChanges<'_> {
     /// Deletes images by id. An image whose expected version or etag does not match is kept, and reported as not found.
     pub(super) fn delete(&mut self, uid: u64, index: u64, delete: DeleteRecords) -> Result<ImageOutcome, StateError> {
         if delete.ids.len() > RECORDS_PER_COMMAND {
-            return Ok(rejected(ImageRefusal::Invalid));
+            return Ok(rejected(ImageRejection::Invalid));
         }
         if !delete.ids.iter().all(|id| self.slots.is_writable(slot_of(id))) {
-            return Ok(rejected(ImageRefusal::SlotsMoved));
+            return Ok(rejected(ImageRejection::SlotsMoved));
         }
         match self.is_dropped(uid) {
             // This group has never stored an image of the collection.
             None => return Ok(retry::delete_outcome(vec![false; delete.ids.len()])),
-            Some(true) => return Ok(rejected(ImageRefusal::CollectionDropped)),
+            Some(true) => return Ok(rejected(ImageRejection::CollectionDropped)),
             Some(false) => {}
         }
 

@@ -2,7 +2,7 @@
 //! that has given up its last slots.
 
 use omma_proto::internal::v1::{
-    AdoptEvents, EventPlace, ForgetEvents, ImageOutcome, ImageRefusal, StoredEvent, SubscriptionKey,
+    AdoptEvents, EventPlace, ForgetEvents, ImageOutcome, ImageRejection, StoredEvent, SubscriptionKey,
 };
 
 use super::changes::PendingChanges;
@@ -53,10 +53,10 @@ impl PendingChanges<'_> {
     pub(super) fn forget_events(&mut self, uid: u64, forget: ForgetEvents) -> Result<ImageOutcome, StateError> {
         // Each replica removes the events of a dropped collection at its own pace, so they must not be read here.
         if self.is_dropped(uid) != Some(false) {
-            return Ok(rejected(ImageRefusal::CollectionDropped));
+            return Ok(rejected(ImageRejection::CollectionDropped));
         }
         if forget.expired.len() + forget.orphaned.len() > RECORDS_PER_COMMAND {
-            return Ok(rejected(ImageRefusal::Invalid));
+            return Ok(rejected(ImageRejection::Invalid));
         }
 
         let mut writer = self.writer(uid);
@@ -76,11 +76,11 @@ impl PendingChanges<'_> {
     pub(super) fn adopt_events(&mut self, uid: u64, adopt: AdoptEvents) -> Result<ImageOutcome, StateError> {
         let schema = adopt.schema.unwrap_or_default();
         if schema.last_id == 0 || is_malformed(&schema, &[]) || adopt.events.len() > RECORDS_PER_COMMAND {
-            return Ok(rejected(ImageRefusal::Invalid));
+            return Ok(rejected(ImageRejection::Invalid));
         }
         match self.set_schema(uid, &schema) {
             // The events of a dropped collection are not needed.
-            Err(ImageRefusal::CollectionDropped) => return Ok(ImageOutcome::default()),
+            Err(ImageRejection::CollectionDropped) => return Ok(ImageOutcome::default()),
             Err(reason) => return Ok(rejected(reason)),
             Ok(()) => {}
         }

@@ -5,9 +5,9 @@ use omma_common::schema::stored;
 use omma_common::schema::values::Values;
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{
-    ComputedValue, ImageOutcome, ImageRefusal, PutMode, PutRecord, SetFields, StoredSchema,
+    ComputedValue, ImageOutcome, ImageRejection, SetFields, StoredSchema, UpsertMode, UpsertRecord,
 };
-use omma_proto::v1::PutEffect;
+use omma_proto::v1::WriteEffect;
 
 use super::changes::PendingChanges;
 use super::command::rejected;
@@ -26,9 +26,9 @@ impl PendingChanges<'_> {
     /// Field ids only grow, so the merge is safe even if `new` is stale. A field above the collection's `last_id` is
     /// added. A field that `new` lacks is dropped only if its id is at most `new.last_id`. The values of dropped fields
     /// are removed in the background.
-    pub(super) fn set_schema(&mut self, uid: u64, new: &StoredSchema) -> Result<(), ImageRefusal> {
+    pub(super) fn set_schema(&mut self, uid: u64, new: &StoredSchema) -> Result<(), ImageRejection> {
         if self.is_dropped(uid) == Some(true) {
-            return Err(ImageRefusal::CollectionDropped);
+            return Err(ImageRejection::CollectionDropped);
         }
 
         let Writer {
@@ -46,7 +46,7 @@ impl PendingChanges<'_> {
             if let Some(existing) = schema.fields.get(id)
                 && (existing.kind != field.kind || existing.dimension != field.dimension)
             {
-                return Err(ImageRefusal::Dimension);
+                return Err(ImageRejection::Dimension);
             }
         }
 
@@ -78,13 +78,13 @@ impl PendingChanges<'_> {
     ///
     /// Commands that carry computed values need this check. The job that backfills a new field may already have passed
     /// their images, which would then never get a value for it.
-    pub(super) fn set_current_schema(&mut self, uid: u64, new: &StoredSchema) -> Result<(), ImageRefusal> {
+    pub(super) fn set_current_schema(&mut self, uid: u64, new: &StoredSchema) -> Result<(), ImageRejection> {
         self.set_schema(uid, new)?;
         let is_current = new.last_id >= schema_of(self.writer(uid).collection).last_id;
         if is_current {
             Ok(())
         } else {
-            Err(ImageRefusal::StaleSchema)
+            Err(ImageRejection::StaleSchema)
         }
     }
 
@@ -94,15 +94,15 @@ impl PendingChanges<'_> {
         let to_record = |computed: &ComputedValue| {
             let mut values = computed.dependents.clone();
             values.insert(set.field_id, computed.value.clone());
-            PutRecord {
+            UpsertRecord {
                 values,
-                mode: PutMode::Update.into(),
-                ..PutRecord::default()
+                mode: UpsertMode::Update.into(),
+                ..UpsertRecord::default()
             }
         };
         let records: Vec<_> = set.values.iter().map(to_record).collect();
         if schema.last_id == 0 || is_malformed(&schema, &records) {
-            return Ok(rejected(ImageRefusal::Invalid));
+            return Ok(rejected(ImageRejection::Invalid));
         }
         if let Err(reason) = self.set_current_schema(uid, &schema) {
             return Ok(rejected(reason));
@@ -139,15 +139,15 @@ impl Writer<'_, '_> {
         field: FieldId,
         computed: &ComputedValue,
         mut new: Values,
-    ) -> Result<PutEffect, StateError> {
+    ) -> Result<WriteEffect, StateError> {
         let images = self.images();
         let schema = schema_of(self.collection);
         let Some(input_field) = schema.fields.get(&field).map(|definition| definition.input_id) else {
-            return Ok(PutEffect::Unspecified);
+            return Ok(WriteEffect::Unspecified);
         };
         let record = images.record(computed.doc)?;
         let Some(record) = record.filter(|record| self.slots.is_writable(slot_of(&record.id))) else {
-            return Ok(PutEffect::Unspecified);
+            return Ok(WriteEffect::Unspecified);
         };
 
         new.retain(|id, value| schema.fields.contains_key(id) && (computed.replaces || !value.is_empty()));
@@ -162,16 +162,16 @@ impl Writer<'_, '_> {
         let old = images.with_values(computed.doc, record, needed_fields)?;
 
         if old.values.contains_key(&field) && !computed.replaces {
-            return Ok(PutEffect::Unchanged);
+            return Ok(WriteEffect::Unchanged);
         }
         if old.versions.get(&input_field).copied().unwrap_or(0) != computed.input_version {
-            return Ok(PutEffect::Unspecified);
+            return Ok(WriteEffect::Unspecified);
         }
 
         let mut values = old.values.clone();
         values.extend(new);
         values.retain(|_, value| !value.is_empty());
         self.update(&old, version, values);
-        Ok(PutEffect::Replaced)
+        Ok(WriteEffect::Updated)
     }
 }

@@ -11,10 +11,10 @@ use omma_common::schema::update::updated;
 use omma_common::schema::{stored, values};
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{
-    AttributeLimits, EventPlace, ImageOutcome, ImageRefusal, PutRecord, PutRecords, RecordProblem, RecordRemark,
-    StoredEvent, StoredField, StoredRecord, StoredSchema,
+    AttributeLimits, EventPlace, ImageOutcome, ImageRejection, RecordProblem, RecordRemark, StoredEvent, StoredField,
+    StoredRecord, StoredSchema, UpsertRecord, UpsertRecords,
 };
-use omma_proto::v1::{AttributeUpdate, FieldKind, PutEffect};
+use omma_proto::v1::{AttributeUpdate, FieldKind, WriteEffect};
 
 use super::changes::PendingChanges;
 use super::command::{RECORDS_PER_COMMAND, rejected};
@@ -27,11 +27,11 @@ use crate::images::{Document, Expiry, schema_of};
 impl PendingChanges<'_> {
     /// Applies a batch of writes. A rejection applies to the whole batch; other preconditions are checked for each
     /// image.
-    pub(super) fn put(&mut self, uid: u64, index: u64, put: PutRecords) -> Result<ImageOutcome, StateError> {
-        let PutRecords {
+    pub(super) fn put(&mut self, uid: u64, index: u64, put: UpsertRecords) -> Result<ImageOutcome, StateError> {
+        let UpsertRecords {
             schema,
             records,
-            put_micros,
+            write_micros,
             expiry_attribute,
             last_subscription_id,
             group_id,
@@ -40,10 +40,10 @@ impl PendingChanges<'_> {
         } = put;
         let schema = schema.unwrap_or_default();
         if schema.last_id == 0 || is_malformed(&schema, &records) {
-            return Ok(rejected(ImageRefusal::Invalid));
+            return Ok(rejected(ImageRejection::Invalid));
         }
         if !records.iter().all(|record| self.slots.is_writable(slot_of(&record.id))) {
-            return Ok(rejected(ImageRefusal::SlotsMoved));
+            return Ok(rejected(ImageRejection::SlotsMoved));
         }
         if let Err(reason) = self.set_current_schema(uid, &schema) {
             return Ok(rejected(reason));
@@ -53,34 +53,34 @@ impl PendingChanges<'_> {
         if let Some(last_subscription_id) = last_subscription_id {
             // The images were not matched against a subscription that an earlier write already knew.
             if last_subscription_id < writer.collection.last_subscription_id {
-                return Ok(rejected(ImageRefusal::StaleSchema));
+                return Ok(rejected(ImageRejection::StaleSchema));
             }
             writer.collection.last_subscription_id = last_subscription_id;
         }
         for record in &records {
             if !writer.has_expected_versions(record)? {
-                return Ok(rejected(ImageRefusal::Raced));
+                return Ok(rejected(ImageRejection::Raced));
             }
         }
 
         let mut outcome = ImageOutcome::default();
         let expiry = Expiry {
             attribute: expiry_attribute,
-            until: timestamp(put_micros),
+            until: timestamp(write_micros),
         };
         for (position, record) in records.into_iter().enumerate() {
             let version = keys::version(index, position);
             // Timestamps one microsecond apart preserve the order of the images in a request.
-            let put_micros = put_micros.saturating_add(position as i64);
+            let write_micros = write_micros.saturating_add(position as i64);
             let (effect, remark) = match &record.update {
                 Some(update) => {
                     writer.update_attributes(version, &record, update, limits.unwrap_or_default(), &expiry)?
                 }
-                None => writer.put(version, &record, put_micros, &expiry)?,
+                None => writer.put(version, &record, write_micros, &expiry)?,
             };
 
-            if matches!(effect, PutEffect::Created | PutEffect::Replaced) {
-                writer.add_match_events(&record, group_id, version, put_micros);
+            if matches!(effect, WriteEffect::Created | WriteEffect::Updated) {
+                writer.add_match_events(&record, group_id, version, write_micros);
             }
             outcome.effects.push(effect as i32);
             if remark != RecordRemark::default() {
@@ -92,18 +92,18 @@ impl PendingChanges<'_> {
 }
 
 /// The result of writing one record. The effect is `Unspecified` if the record was not written.
-type Written = (PutEffect, RecordRemark);
+type Written = (WriteEffect, RecordRemark);
 
 fn not_written(problem: RecordProblem) -> Written {
     let remark = RecordRemark {
         problem: problem.into(),
         ..RecordRemark::default()
     };
-    (PutEffect::Unspecified, remark)
+    (WriteEffect::Unspecified, remark)
 }
 
 /// Whether the etag precondition of `write` holds, if it has one. An image that does not exist has the empty etag.
-fn has_expected_etag(schema: &StoredSchema, live: Option<&Document>, write: &PutRecord) -> bool {
+fn has_expected_etag(schema: &StoredSchema, live: Option<&Document>, write: &UpsertRecord) -> bool {
     let Some(expected) = &write.expected_etag else {
         return true;
     };
@@ -115,7 +115,7 @@ fn has_expected_etag(schema: &StoredSchema, live: Option<&Document>, write: &Put
 
 impl Writer<'_, '_> {
     /// Stores an event for each subscription that `record` matched. `origin` is the id of the group that wrote it.
-    fn add_match_events(&mut self, record: &PutRecord, origin: GroupId, version: Version, put_micros: i64) {
+    fn add_match_events(&mut self, record: &UpsertRecord, origin: GroupId, version: Version, write_micros: i64) {
         for matched in &record.matches {
             let place = EventPlace {
                 subscription_id: matched.subscription_id,
@@ -127,14 +127,14 @@ impl Writer<'_, '_> {
                 image_id: record.id.clone(),
                 score: matched.score,
                 r#box: matched.r#box,
-                put_micros,
+                write_micros,
                 forgotten_key: 0,
             });
         }
     }
 
     /// Whether the values that the leader read to prepare `record` are still current. A missing value has version 0.
-    fn has_expected_versions(&self, record: &PutRecord) -> Result<bool, StateError> {
+    fn has_expected_versions(&self, record: &UpsertRecord) -> Result<bool, StateError> {
         if record.expected_versions.is_empty() {
             return Ok(true);
         }
@@ -151,7 +151,7 @@ impl Writer<'_, '_> {
     fn update_attributes(
         &mut self,
         version: Version,
-        write: &PutRecord,
+        write: &UpsertRecord,
         update: &AttributeUpdate,
         limits: AttributeLimits,
         expiry: &Expiry,
@@ -181,10 +181,10 @@ impl Writer<'_, '_> {
         }
 
         Ok(match updated(old.as_predecessor(), update, limits) {
-            Ok(new) if new == old.values => (PutEffect::Unchanged, RecordRemark::default()),
+            Ok(new) if new == old.values => (WriteEffect::Unchanged, RecordRemark::default()),
             Ok(new) => {
                 self.update(&old, version, new);
-                (PutEffect::Replaced, RecordRemark::default())
+                (WriteEffect::Updated, RecordRemark::default())
             }
             Err(problem) => not_written(problem),
         })
@@ -194,7 +194,7 @@ impl Writer<'_, '_> {
     pub(super) fn put(
         &mut self,
         version: Version,
-        write: &PutRecord,
+        write: &UpsertRecord,
         now: i64,
         expiry: &Expiry,
     ) -> Result<Written, StateError> {
@@ -207,8 +207,8 @@ impl Writer<'_, '_> {
         let Some(next) = next.filter(|_| has_expected_etag(schema, live, write)) else {
             return Ok(Written::default());
         };
-        if write.keeps_picture && live.is_some_and(|old| !old.record.content_digest.is_empty()) {
-            return Ok(not_written(RecordProblem::HasPicture));
+        if write.keeps_content && live.is_some_and(|old| !old.record.content_digest.is_empty()) {
+            return Ok(not_written(RecordProblem::HasContent));
         }
 
         let dropped_field_ids = live
@@ -244,7 +244,7 @@ impl Writer<'_, '_> {
 }
 
 /// Whether a command has too many records, an inconsistent schema, or a value that does not match its field.
-pub(super) fn is_malformed(schema: &StoredSchema, records: &[PutRecord]) -> bool {
+pub(super) fn is_malformed(schema: &StoredSchema, records: &[UpsertRecord]) -> bool {
     let is_valid_field = |(id, field): (&FieldId, &StoredField)| {
         *id <= schema.last_id && field.input_id < *id && stored::has_embeddings(field) == (field.dimension > 0)
     };

@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{ImageOutcome, ImageRefusal, RecordRemark, StoredOutcome};
+use omma_proto::internal::v1::{ImageOutcome, ImageRejection, RecordRemark, StoredOutcome};
 use omma_proto::v1::DuplicatesOfImage;
 use prost::Message;
 
@@ -21,7 +21,7 @@ const MAX_OUTCOMES: usize = 1024;
 /// size of a command, because an image can appear in the outcomes of several attempts.
 const MAX_PARTS: usize = 2 * RECORDS_PER_COMMAND;
 
-/// The effect of a request on one image: a `PutEffect` for a write; for a delete, 1 if the image existed and 0
+/// The effect of a request on one image: a `WriteEffect` for a write; for a delete, 1 if the image existed and 0
 /// otherwise.
 pub(in crate::images) type Effect = i32;
 
@@ -62,7 +62,7 @@ pub(super) fn look_up(
     if is_same_request && !parts.is_empty() {
         ControlFlow::Continue(effects)
     } else {
-        ControlFlow::Break(rejected(ImageRefusal::RequestIdReused).encode_to_vec().into())
+        ControlFlow::Break(rejected(ImageRejection::RequestIdReused).encode_to_vec().into())
     }
 }
 
@@ -82,7 +82,7 @@ pub(in crate::images) fn known_effects(stored: &[StoredOutcome], parts: &[u64]) 
 ///
 /// The result is sorted by image id. If an image appears in both, the stored report takes precedence.
 pub(in crate::images) fn duplicates(stored: &[StoredOutcome], remaining: Option<&Command>) -> Vec<DuplicatesOfImage> {
-    let records = if let Some(Command::Put(put)) = remaining {
+    let records = if let Some(Command::Upsert(put)) = remaining {
         &put.records[..]
     } else {
         &[]
@@ -114,7 +114,7 @@ pub(in crate::images) fn remarks(stored: &[StoredOutcome]) -> BTreeMap<String, R
 /// The ids of the images that `command` writes. Empty for any command other than a put.
 pub(super) fn written_ids(command: &Command) -> HashSet<String> {
     match command {
-        Command::Put(put) => put.records.iter().map(|record| record.id.clone()).collect(),
+        Command::Upsert(put) => put.records.iter().map(|record| record.id.clone()).collect(),
         _ => HashSet::new(),
     }
 }
@@ -135,7 +135,7 @@ pub(super) fn remaining(mut command: Command, known: &[Option<Effect>]) -> Optio
     }
 
     match &mut command {
-        Command::Put(put) => retain_new(&mut put.records, known),
+        Command::Upsert(put) => retain_new(&mut put.records, known),
         Command::Delete(delete) => {
             retain_new(&mut delete.ids, known);
             retain_new(&mut delete.versions, known);
@@ -153,7 +153,7 @@ fn retain_new<T>(items: &mut Vec<T>, known: &[Option<Effect>]) {
 
 /// Merges the `known` effects with the `outcome` of the [`remaining`] command, in the order of the original request.
 pub(super) fn merge_outcomes(outcome: ImageOutcome, known: &[Option<Effect>], is_delete: bool) -> ImageOutcome {
-    if outcome.refusal() != ImageRefusal::Unspecified || known.iter().all(Option::is_none) {
+    if outcome.rejection() != ImageRejection::Unspecified || known.iter().all(Option::is_none) {
         return outcome;
     }
 
@@ -192,12 +192,12 @@ mod tests {
     use std::ops::ControlFlow::{Break, Continue};
 
     use omma_proto::internal::v1::DeleteRecords;
-    use omma_proto::v1::PutEffect;
+    use omma_proto::v1::WriteEffect;
 
     use super::*;
 
     /// Builds the stored outcomes of one request from `(fingerprint, parts, effects)`. All but the first are imported.
-    fn outcomes(attempts: &[(u8, &[u64], &[PutEffect])]) -> Vec<StoredOutcome> {
+    fn outcomes(attempts: &[(u8, &[u64], &[WriteEffect])]) -> Vec<StoredOutcome> {
         let mut stored = Vec::new();
         for (position, (fingerprint, parts, effects)) in (0..).zip(attempts) {
             let outcome = ImageOutcome {
@@ -223,7 +223,7 @@ mod tests {
     }
 
     fn id_reused() -> Found {
-        Break(rejected(ImageRefusal::RequestIdReused).encode_to_vec().into())
+        Break(rejected(ImageRejection::RequestIdReused).encode_to_vec().into())
     }
 
     fn is_exact_retry(found: Found) -> bool {
@@ -232,16 +232,16 @@ mod tests {
 
     #[test]
     fn parts_are_known_whichever_group_executed_them() {
-        use PutEffect::{Created, Replaced};
+        use WriteEffect::{Created, Updated};
         // One request was split across two groups, whose slots have since been merged into one.
-        let both = outcomes(&[(1, &[5, 6], &[Created, Replaced]), (2, &[101], &[Replaced])]);
+        let both = outcomes(&[(1, &[5, 6], &[Created, Updated]), (2, &[101], &[Updated])]);
         assert_eq!(look_up_request(&outcomes(&[]), 1, &[5]), Continue(vec![]));
         assert!(is_exact_retry(look_up_request(&both, 2, &[101])));
-        let effects = |all: &[PutEffect]| Found::Continue(all.iter().map(|effect| Some(*effect as i32)).collect());
-        assert_eq!(look_up_request(&both, 3, &[6]), effects(&[Replaced]));
+        let effects = |all: &[WriteEffect]| Found::Continue(all.iter().map(|effect| Some(*effect as i32)).collect());
+        assert_eq!(look_up_request(&both, 3, &[6]), effects(&[Updated]));
         assert_eq!(
             look_up_request(&both, 3, &[101, 5, 6]),
-            effects(&[Replaced, Created, Replaced])
+            effects(&[Updated, Created, Updated])
         );
         assert_eq!(
             look_up_request(&both, 3, &[5, 102]),
@@ -276,7 +276,7 @@ mod tests {
 
     #[test]
     fn imported_outcomes_do_not_block_this_groups_own_part() {
-        use PutEffect::{Created, Replaced};
+        use WriteEffect::{Created, Updated};
         // Image 5 was imported with its slot before the part with image 7 was written.
         let original = outcomes(&[(1, &[5], &[Created])]).remove(0);
         let mut imported = vec![StoredOutcome {
@@ -300,7 +300,7 @@ mod tests {
             "this group has executed its part"
         );
         assert_eq!(
-            look_up_request(&outcomes(&[(1, &[5], &[Replaced])]), 2, &[7]),
+            look_up_request(&outcomes(&[(1, &[5], &[Updated])]), 2, &[7]),
             id_reused()
         );
     }
@@ -321,7 +321,7 @@ mod tests {
         let whole = merge_outcomes(delete_outcome(vec![false, true]), &known, true);
         assert_eq!((whole.deleted_count, whole.existed), (2, vec![false, true, true]));
         let rejection = ImageOutcome {
-            refusal: ImageRefusal::SlotsMoved.into(),
+            rejection: ImageRejection::SlotsMoved.into(),
             ..ImageOutcome::default()
         };
         assert_eq!(merge_outcomes(rejection.clone(), &known, true), rejection);

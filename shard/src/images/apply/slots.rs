@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{
-    ImageOutcome, ImageRefusal, ImportRecords, PurgeRecords, SlotState, StepSlots, StoredOutcome,
+    ImageOutcome, ImageRejection, ImportRecords, PurgeRecords, SlotState, StepSlots, StoredOutcome,
 };
 
 use super::changes::PendingChanges;
@@ -33,7 +33,7 @@ impl PendingChanges<'_> {
     pub(super) fn step_slots(&mut self, index: u64, step: &StepSlots) -> ImageOutcome {
         match self.change_slots(|slots| slots.step(index, step)) {
             Some(()) => ImageOutcome::default(),
-            None => rejected(ImageRefusal::OutOfStep),
+            None => rejected(ImageRejection::OutOfStep),
         }
     }
 
@@ -51,13 +51,13 @@ impl PendingChanges<'_> {
         } = import;
         let schema = schema.unwrap_or_default();
         let (Some(from), Some(to)) = (from, to) else {
-            return Ok(rejected(ImageRefusal::Invalid));
+            return Ok(rejected(ImageRejection::Invalid));
         };
         if is_malformed(&schema, &records) {
-            return Ok(rejected(ImageRefusal::Invalid));
+            return Ok(rejected(ImageRejection::Invalid));
         }
         let Some(arriving) = self.change_slots(|slots| slots.import(move_id, from, to, records.len())) else {
-            return Ok(rejected(ImageRefusal::OutOfStep));
+            return Ok(rejected(ImageRejection::OutOfStep));
         };
 
         for dropped in dropped_uids {

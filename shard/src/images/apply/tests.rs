@@ -7,10 +7,10 @@ use omma_common::schema::built_in::{ATTRIBUTES, THUMBNAIL};
 use omma_proto::attributes::integer;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
-    AttributeLimits, DeleteRecords, DropRecords, ImageCommand, ImageOutcome, ImageRefusal, PutMode, PutRecord,
-    PutRecords, StoredValue,
+    AttributeLimits, DeleteRecords, DropRecords, ImageCommand, ImageOutcome, ImageRejection, StoredValue, UpsertMode,
+    UpsertRecord, UpsertRecords,
 };
-use omma_proto::v1::{AttributeUpdate, PutEffect};
+use omma_proto::v1::{AttributeUpdate, WriteEffect};
 use prost::Message;
 
 use super::command::encode;
@@ -40,8 +40,8 @@ fn put(request_id: &str, ids: &[&str], x: f32) -> Bytes {
 }
 
 /// Encodes a write of the image `a`, always with the same content digest.
-fn put_image(mode: PutMode, x: f32, thumbnail: &'static str) -> Bytes {
-    let record = PutRecord {
+fn upsert_image(mode: UpsertMode, x: f32, thumbnail: &'static str) -> Bytes {
+    let record = UpsertRecord {
         content_digest: vec![7].into(),
         mode: mode.into(),
         ..embedded("a", &[x, 0.0])
@@ -84,15 +84,15 @@ fn puts_are_created_replaced_or_unchanged() {
     let effects = |outcome: ImageOutcome| outcome.effects().collect::<Vec<_>>();
     assert_eq!(
         effects(run(&mut changes, 1, &put("", &["a", "b"], 1.0))),
-        [PutEffect::Created; 2]
+        [WriteEffect::Created; 2]
     );
     assert_eq!(
         effects(run(&mut changes, 2, &put("", &["a"], 1.0))),
-        [PutEffect::Unchanged]
+        [WriteEffect::Unchanged]
     );
     assert_eq!(
         effects(run(&mut changes, 3, &put("", &["a"], -1.0))),
-        [PutEffect::Replaced]
+        [WriteEffect::Updated]
     );
     assert_eq!(run(&mut changes, 4, &delete(&["a", "x"])).deleted_count, 1);
     assert_eq!(changes.collections[&1].image_count, 1);
@@ -102,16 +102,16 @@ fn puts_are_created_replaced_or_unchanged() {
 fn the_same_content_replaces_an_image_only_when_reencoding() {
     let (_dir, data) = empty();
     let mut changes = PendingChanges::new(&data);
-    let mut effect = |index, x, mode| run(&mut changes, index, &put_image(mode, x, "")).effects().next();
-    assert_eq!(effect(1, 1.0, PutMode::Unspecified), Some(PutEffect::Created));
-    let from_another_machine = effect(2, -1.0, PutMode::Unspecified);
+    let mut effect = |index, x, mode| run(&mut changes, index, &upsert_image(mode, x, "")).effects().next();
+    assert_eq!(effect(1, 1.0, UpsertMode::Unspecified), Some(WriteEffect::Created));
+    let from_another_machine = effect(2, -1.0, UpsertMode::Unspecified);
     assert_eq!(
         from_another_machine,
-        Some(PutEffect::Unchanged),
+        Some(WriteEffect::Unchanged),
         "another machine may compute a different embedding for the same content"
     );
-    assert_eq!(effect(3, -1.0, PutMode::Reencode), Some(PutEffect::Replaced));
-    assert_eq!(effect(4, -1.0, PutMode::Reencode), Some(PutEffect::Unchanged));
+    assert_eq!(effect(3, -1.0, UpsertMode::Reencode), Some(WriteEffect::Updated));
+    assert_eq!(effect(4, -1.0, UpsertMode::Reencode), Some(WriteEffect::Unchanged));
     let Document { doc, values, .. } = stored(&mut changes, "a");
     assert_eq!(
         (keys::index_of(doc), &values[&FIRST]),
@@ -126,14 +126,14 @@ fn reencoding_adds_or_replaces_the_thumbnail() {
     let mut changes = PendingChanges::new(&data);
     // An image that only gains a computed value counts as unchanged.
     let puts = [
-        ("", PutEffect::Created),
-        ("old", PutEffect::Unchanged),
-        ("new", PutEffect::Replaced),
-        ("new", PutEffect::Unchanged),
+        ("", WriteEffect::Created),
+        ("old", WriteEffect::Unchanged),
+        ("new", WriteEffect::Updated),
+        ("new", WriteEffect::Unchanged),
     ];
     for (index, (thumbnail, effect)) in (1..).zip(puts) {
         assert_eq!(
-            run(&mut changes, index, &put_image(PutMode::Reencode, 1.0, thumbnail))
+            run(&mut changes, index, &upsert_image(UpsertMode::Reencode, 1.0, thumbnail))
                 .effects()
                 .next(),
             Some(effect)
@@ -149,7 +149,11 @@ fn reencoding_adds_or_replaces_the_thumbnail() {
 fn an_update_of_attributes_touches_no_vector_index() {
     let (_dir, data) = empty();
     let mut changes = PendingChanges::new(&data);
-    run(&mut changes, 1, &put_image(PutMode::Unspecified, 1.0, "thumbnail"));
+    run(
+        &mut changes,
+        1,
+        &upsert_image(UpsertMode::Unspecified, 1.0, "thumbnail"),
+    );
     run(&mut changes, 2, &put("", &["b"], 1.0));
     for (index, id) in [(3, "a"), (4, "b")] {
         let before = stored(&mut changes, id);
@@ -159,7 +163,7 @@ fn an_update_of_attributes_touches_no_vector_index() {
             set: [("price".into(), integer(5))].into(),
             ..Default::default()
         });
-        let records = vec![PutRecord {
+        let records = vec![UpsertRecord {
             id: id.into(),
             update,
             ..Default::default()
@@ -169,14 +173,14 @@ fn an_update_of_attributes_touches_no_vector_index() {
             bytes: 100,
             list_strings: 0,
         });
-        let put = PutRecords {
+        let put = UpsertRecords {
             schema: one_vector(2),
             records,
             limits,
             ..Default::default()
         };
 
-        run(&mut changes, index, &encode("", 1, Command::Put(put)));
+        run(&mut changes, index, &encode("", 1, Command::Upsert(put)));
 
         assert!(matches!(changes.index_changes[&1][..], [IndexChange::Update { .. }]));
         assert_eq!(changes.staged.batch.len(), staged_keys + 1);
@@ -207,7 +211,10 @@ fn a_request_id_cannot_be_reused_for_a_different_request() {
     });
     let others = [put("r", &["b"], 1.0), put("r", &["a"], -1.0), encode("r", 1, delete)];
     for (other, index) in others.iter().zip(2..) {
-        assert_eq!(run(&mut changes, index, other).refusal(), ImageRefusal::RequestIdReused);
+        assert_eq!(
+            run(&mut changes, index, other).rejection(),
+            ImageRejection::RequestIdReused
+        );
     }
     assert_eq!(changes.collections[&1].image_count, 1);
 }
@@ -258,12 +265,12 @@ fn a_dropped_collection_rejects_all_later_writes() {
     .into();
     assert_eq!(run(&mut changes, 2, &drop).deleted_count, 1);
     assert_eq!(
-        run(&mut changes, 3, &put("", &["a"], 1.0)).refusal(),
-        ImageRefusal::CollectionDropped
+        run(&mut changes, 3, &put("", &["a"], 1.0)).rejection(),
+        ImageRejection::CollectionDropped
     );
     assert_eq!(
-        run(&mut changes, 4, &delete(&["a"])).refusal(),
-        ImageRefusal::CollectionDropped
+        run(&mut changes, 4, &delete(&["a"])).rejection(),
+        ImageRejection::CollectionDropped
     );
 }
 
@@ -310,22 +317,22 @@ fn malformed_commands_are_rejected() {
     let (_dir, data) = empty();
     let mut changes = PendingChanges::new(&data);
     assert_eq!(
-        run(&mut changes, 1, &Bytes::from_static(&[0xff; 7])).refusal(),
-        ImageRefusal::Invalid
+        run(&mut changes, 1, &Bytes::from_static(&[0xff; 7])).rejection(),
+        ImageRejection::Invalid
     );
-    assert_eq!(run(&mut changes, 2, &Bytes::new()).refusal(), ImageRefusal::Invalid);
+    assert_eq!(run(&mut changes, 2, &Bytes::new()).rejection(), ImageRejection::Invalid);
     run(&mut changes, 3, &put("", &["a"], 1.0));
     let put_one_dimension = |schema| encode("", 1, put_in(schema, vec![embedded("a", &[1.0])]));
     assert_eq!(
-        run(&mut changes, 4, &put_one_dimension(one_vector(1))).refusal(),
-        ImageRefusal::Dimension
+        run(&mut changes, 4, &put_one_dimension(one_vector(1))).rejection(),
+        ImageRejection::Dimension
     );
     assert_eq!(
-        run(&mut changes, 5, &put_one_dimension(one_vector(2))).refusal(),
-        ImageRefusal::Invalid
+        run(&mut changes, 5, &put_one_dimension(one_vector(2))).rejection(),
+        ImageRejection::Invalid
     );
     assert_eq!(
-        run(&mut changes, 6, &put_one_dimension(None)).refusal(),
-        ImageRefusal::Invalid
+        run(&mut changes, 6, &put_one_dimension(None)).rejection(),
+        ImageRejection::Invalid
     );
 }

@@ -114,7 +114,7 @@ impl ImageState {
             for event in events_after(&table, uid, &head, 0).take(room) {
                 let event = event?;
                 match kept_from {
-                    Some(from) if event.put_micros >= from && place_of(&event).key > head.forgotten_key => break,
+                    Some(from) if event.write_micros >= from && place_of(&event).key > head.forgotten_key => break,
                     Some(_) => old.expired.push(place_of(&event)),
                     None => old.orphaned.push(place_of(&event)),
                 }

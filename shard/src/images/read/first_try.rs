@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering;
 
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{GroupRequestHeader, ImageOutcome, PutRecord, PutRecords};
+use omma_proto::internal::v1::{GroupRequestHeader, ImageOutcome, UpsertRecord, UpsertRecords};
 
 use crate::group::state_machine::StateError;
 use crate::images::apply::{command, retry};
@@ -35,7 +35,7 @@ impl ImageState {
         &self,
         header: &GroupRequestHeader,
         request_id: &str,
-        records: &[PutRecord],
+        records: &[UpsertRecord],
     ) -> Result<FirstTry, StateError> {
         let data = self.data();
         let scope = outcomes::scope(header.request_scope, header.collection_uid);
@@ -58,7 +58,7 @@ impl ImageState {
             return Ok(FirstTry::default());
         };
 
-        let parts = command::parts(&Command::Put(PutRecords {
+        let parts = command::parts(&Command::Upsert(UpsertRecords {
             records: records.to_vec(),
             ..Default::default()
         }));

@@ -75,7 +75,7 @@ impl Snapshot {
             .with_values(doc, StoredRecord::default(), etag_fields.chain(fields.iter().copied()))?
             .values;
         let etag = etag::compute(schema, &record.content_digest, &values);
-        let needs_picture = self.needs_picture(doc, &values)?;
+        let needs_content = self.needs_content(doc, &values)?;
 
         values.retain(|field, _| fields.contains(field));
         let StoredRecord {
@@ -88,21 +88,21 @@ impl Snapshot {
             content_digest,
             create_micros,
             etag,
-            needs_picture,
+            needs_content,
             values,
         })
     }
 
     /// Whether a document lacks a field that no job can compute from stored data, so that the client must send the
     /// image file again. `loaded` holds the values that were already read.
-    fn needs_picture(&self, doc: DocId, loaded: &Values) -> Result<bool, StateError> {
+    fn needs_content(&self, doc: DocId, loaded: &Values) -> Result<bool, StateError> {
         let collection = self.collection();
         let lacks = |field| {
             let may_lack = image_count_of(collection, field) < collection.image_count && !loaded.contains_key(&field);
             Ok::<_, StateError>(may_lack && self.images().value(field, doc)?.is_none())
         };
         for (id, field) in schema_of(collection).fields.range(LAST_RESERVED + 1..) {
-            if field.origin() == Origin::Picture && lacks(*id)? && (!follows_from_thumbnail(field) || lacks(THUMBNAIL)?)
+            if field.origin() == Origin::Content && lacks(*id)? && (!follows_from_thumbnail(field) || lacks(THUMBNAIL)?)
             {
                 return Ok(true);
             }

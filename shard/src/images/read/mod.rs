@@ -8,7 +8,7 @@ mod first_try;
 mod get;
 pub(super) mod list;
 mod nearest;
-pub(super) mod neighbours;
+pub(super) mod neighbors;
 pub mod recall;
 pub(super) mod scan;
 mod skipped;

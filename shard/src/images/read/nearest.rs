@@ -11,7 +11,7 @@ use omma_common::topk::TopK;
 use omma_index::SearchOptions;
 
 use super::batch::read_all;
-use super::neighbours::{EmbeddingReader, Nearest, Neighbour, Scope, best_part};
+use super::neighbors::{EmbeddingReader, Nearest, Neighbor, Scope, best_part};
 use super::snapshot::Snapshot;
 use crate::group::state_machine::StateError;
 use crate::images::DocId;
@@ -92,7 +92,7 @@ impl Snapshot {
     ///
     /// # Errors
     /// Fails if the field is dropped, or if an embedding cannot be read.
-    pub(crate) fn nearest(&self, query: Nearest, scope: &Scope) -> Result<Vec<Neighbour>, StateError> {
+    pub(crate) fn nearest(&self, query: Nearest, scope: &Scope) -> Result<Vec<Neighbor>, StateError> {
         let Nearest {
             field,
             embedding,
@@ -141,7 +141,7 @@ impl Snapshot {
             if let Some(record) = record?
                 && let Some(score) = best_part(embedding, &record.embeddings)
             {
-                top.push(Neighbour {
+                top.push(Neighbor {
                     doc: vector.doc_of(*version),
                     score,
                     record,

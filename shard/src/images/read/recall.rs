@@ -8,7 +8,7 @@ use omma_common::topk::TopK;
 use omma_index::SearchOptions;
 use omma_proto::internal::v1::GroupHit;
 
-use super::neighbours::{Nearest, Scope, best_part};
+use super::neighbors::{Nearest, Scope, best_part};
 use crate::group::state_machine::StateError;
 use crate::images::state::ImageState;
 use crate::images::store::documents::{open_embeddings, values_from};

@@ -12,7 +12,7 @@ use omma_common::ids::FieldId;
 use omma_common::schema::stored;
 use omma_common::schema::succession::Predecessor;
 use omma_common::schema::values::{self, Values};
-use omma_proto::internal::v1::{PutMode, PutRecord, StoredCollection, StoredRecord, StoredSchema, StoredValue};
+use omma_proto::internal::v1::{StoredCollection, StoredRecord, StoredSchema, StoredValue, UpsertMode, UpsertRecord};
 use prost::encoding::decode_varint;
 
 use super::keys::{self, DocId, Version};
@@ -69,19 +69,19 @@ impl Document {
     }
 
     /// Converts the document to a write that restores it. All of its values must be loaded.
-    pub(in crate::images) fn into_put(self) -> PutRecord {
+    pub(in crate::images) fn into_put(self) -> UpsertRecord {
         let StoredRecord {
             id,
             content_digest,
             create_micros,
         } = self.record;
-        PutRecord {
+        UpsertRecord {
             id,
-            mode: PutMode::Restore.into(),
+            mode: UpsertMode::Restore.into(),
             values: self.values,
             content_digest,
             create_micros,
-            ..PutRecord::default()
+            ..UpsertRecord::default()
         }
     }
 }

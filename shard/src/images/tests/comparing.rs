@@ -57,7 +57,7 @@ fn replicas_are_compared_at_equal_indexes() {
     let mut other = log.clone();
     let changed = other
         .iter()
-        .position(|(index, command)| *index > 130 && matches!(command, Command::Put(_)))
+        .position(|(index, command)| *index > 130 && matches!(command, Command::Upsert(_)))
         .unwrap();
     other[changed].1 = put(&[("odd".to_owned(), unit(&mut rng))]);
     apply_in_chunks(&states[2], &other[..250], &mut rng);

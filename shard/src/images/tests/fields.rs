@@ -7,8 +7,8 @@ use omma_common::schema::values;
 use omma_common::slot::SLOTS;
 use omma_proto::attributes::float;
 use omma_proto::internal::v1::{
-    ComputedValue, GroupImage, ImageRefusal, PutMode, PutRecord, SetFields, SlotAction, SlotRange, StepSlots,
-    StoredSchema,
+    ComputedValue, GroupImage, ImageRejection, SetFields, SlotAction, SlotRange, StepSlots, StoredSchema, UpsertMode,
+    UpsertRecord,
 };
 
 use super::support::{SECOND, SUPPLIED, delete, embedding_value, nearest, schema, update, with_attributes};
@@ -27,17 +27,17 @@ fn embed(field: FieldId, content: u64) -> Vec<f32> {
 
 /// A write of an image with embeddings in `fields`. Its thumbnail encodes `content`, and its attribute `odd` is the
 /// parity.
-fn put_record(id: &str, content: u64, fields: &[FieldId]) -> PutRecord {
+fn upsert_record(id: &str, content: u64, fields: &[FieldId]) -> UpsertRecord {
     let bytes = Bytes::from(content.to_le_bytes().to_vec());
     let embeddings = fields
         .iter()
         .map(|field| (*field, embedding_value(&embed(*field, content))));
     let values = embeddings.chain([(THUMBNAIL, bytes.clone())]).collect();
-    let record = PutRecord {
+    let record = UpsertRecord {
         id: id.to_owned(),
         values,
         content_digest: bytes,
-        ..PutRecord::default()
+        ..UpsertRecord::default()
     };
     with_attributes(record, [("odd".to_owned(), float((content % 2) as f64))].into())
 }
@@ -140,7 +140,7 @@ fn a_backfilled_field_survives_concurrent_writes_restarts_snapshots_and_the_drop
         &state,
         put_in(
             schema(FIRST, &[FIRST]),
-            contents.iter().map(|(id, n)| put_record(id, *n, &[FIRST])).collect(),
+            contents.iter().map(|(id, n)| upsert_record(id, *n, &[FIRST])).collect(),
         ),
     );
     run(&state, put_in(both_fields(), Vec::new()));
@@ -163,7 +163,7 @@ fn a_backfilled_field_survives_concurrent_writes_restarts_snapshots_and_the_drop
                 contents.remove(&id);
                 run(&state, delete(vec![id]));
             } else {
-                run(&state, put_in(both_fields(), vec![put_record(&id, new, fields)]));
+                run(&state, put_in(both_fields(), vec![upsert_record(&id, new, fields)]));
                 contents.insert(id, new);
             }
         }
@@ -227,7 +227,7 @@ fn a_backfilled_embedding_keeps_its_document_and_is_exported_by_a_slot_move() {
         1,
         put_in(
             both_fields(),
-            vec![put_record("a", 1, &[FIRST]), put_record("b", 2, &[FIRST])],
+            vec![upsert_record("a", 1, &[FIRST]), upsert_record("b", 2, &[FIRST])],
         ),
     );
     let before = state.stats().digest;
@@ -247,15 +247,18 @@ fn a_backfilled_embedding_keeps_its_document_and_is_exported_by_a_slot_move() {
     let first_pass = state.export(1, Default::default()).unwrap().batch.unwrap();
     apply(&state, 4, set_second(computed(&state, 1)));
     let second_pass = state.export(1, first_pass.to.unwrap()).unwrap().batch.unwrap();
-    let sent = |records: Vec<PutRecord>| records.into_iter().map(|record| record.values).collect::<Vec<_>>();
+    let sent = |records: Vec<UpsertRecord>| records.into_iter().map(|record| record.values).collect::<Vec<_>>();
     assert_eq!(
         sent(first_pass.records),
         [
-            put_record("a", 1, &[FIRST, SECOND]).values,
-            put_record("b", 2, &[FIRST]).values
+            upsert_record("a", 1, &[FIRST, SECOND]).values,
+            upsert_record("b", 2, &[FIRST]).values
         ]
     );
-    assert_eq!(sent(second_pass.records), [put_record("b", 2, &[FIRST, SECOND]).values]);
+    assert_eq!(
+        sent(second_pass.records),
+        [upsert_record("b", 2, &[FIRST, SECOND]).values]
+    );
     assert_eq!(written_at("b"), 1);
 }
 
@@ -266,14 +269,14 @@ fn a_stale_schema_rejects_a_put_and_never_restores_a_dropped_field() {
     apply(
         &state,
         1,
-        put_in(schema(SECOND, &[SECOND]), vec![put_record("a", 1, &[SECOND])]),
+        put_in(schema(SECOND, &[SECOND]), vec![upsert_record("a", 1, &[SECOND])]),
     );
-    let late = put_in(schema(FIRST, &[FIRST]), vec![put_record("b", 2, &[FIRST])]);
-    assert_eq!(apply(&state, 2, late).refusal(), ImageRefusal::StaleSchema);
+    let late = put_in(schema(FIRST, &[FIRST]), vec![upsert_record("b", 2, &[FIRST])]);
+    assert_eq!(apply(&state, 2, late).rejection(), ImageRejection::StaleSchema);
     apply(
         &state,
         3,
-        put_in(both_fields(), vec![put_record("c", 3, &[FIRST, SECOND])]),
+        put_in(both_fields(), vec![upsert_record("c", 3, &[FIRST, SECOND])]),
     );
     let stored = state.collection(UID).unwrap();
     let added: Vec<_> = schema_of(&stored).fields.range(FIRST..).map(|(id, _)| *id).collect();
@@ -296,31 +299,31 @@ fn an_image_keeps_its_embeddings_until_its_content_is_replaced() {
     let supplied = || values::whole_embedding(&image(&state, "a").values, SUPPLIED);
     let supply = |id, n| update(id, SUPPLIED, embedding_value(&embed(SUPPLIED, n)));
     let without_thumbnail = |record| with_value(record, THUMBNAIL, Bytes::new());
-    effect(without_thumbnail(put_record("a", 1, &[FIRST])));
-    assert!(image(&state, "a").needs_picture);
-    assert_eq!(effect(put_record("a", 1, &[FIRST, SECOND])), PutEffect::Unchanged);
+    effect(without_thumbnail(upsert_record("a", 1, &[FIRST])));
+    assert!(image(&state, "a").needs_content);
+    assert_eq!(effect(upsert_record("a", 1, &[FIRST, SECOND])), WriteEffect::Unchanged);
     let GroupImage {
-        etag, needs_picture, ..
+        etag, needs_content, ..
     } = image(&state, "a");
-    assert!(!needs_picture);
+    assert!(!needs_content);
     assert_eq!(
         [effect(supply("a", 5)), effect(supply("a", 5))],
-        [PutEffect::Replaced, PutEffect::Unchanged]
+        [WriteEffect::Updated, WriteEffect::Unchanged]
     );
     assert_ne!(image(&state, "a").etag, etag);
     assert_eq!(
         [effect(supply("a", 6)), effect(supply("absent", 6))],
-        [PutEffect::Replaced, PutEffect::Unspecified]
+        [WriteEffect::Updated, WriteEffect::Unspecified]
     );
     assert_eq!(supplied(), Some(embed(SUPPLIED, 6)));
     assert_eq!(
-        effect(with_value(put_record("a", 1, &[FIRST]), ATTRIBUTES, Bytes::new())),
-        PutEffect::Replaced
+        effect(with_value(upsert_record("a", 1, &[FIRST]), ATTRIBUTES, Bytes::new())),
+        WriteEffect::Updated
     );
     assert_eq!(fields(), [FIRST, SECOND, SUPPLIED]);
-    let reencode = PutRecord {
-        mode: PutMode::Reencode.into(),
-        ..put_record("a", 1, &[FIRST])
+    let reencode = UpsertRecord {
+        mode: UpsertMode::Reencode.into(),
+        ..upsert_record("a", 1, &[FIRST])
     };
     effect(reencode.clone());
     assert_eq!(
@@ -330,15 +333,15 @@ fn an_image_keeps_its_embeddings_until_its_content_is_replaced() {
     );
     effect(with_value(reencode, FIRST, embedding_value(&embed(FIRST, 9))));
     assert_eq!(fields(), [FIRST, SUPPLIED]);
-    effect(put_record("a", 2, &[FIRST]));
+    effect(upsert_record("a", 2, &[FIRST]));
     assert_eq!(fields(), [FIRST]);
 
     // When an image first gets content, its model embeddings are replaced and its client-supplied embeddings are kept.
-    effect(without_thumbnail(PutRecord {
+    effect(without_thumbnail(UpsertRecord {
         content_digest: Bytes::new(),
-        ..put_record("a", 3, &[SECOND, SUPPLIED])
+        ..upsert_record("a", 3, &[SECOND, SUPPLIED])
     }));
-    effect(put_record("a", 4, &[FIRST]));
+    effect(upsert_record("a", 4, &[FIRST]));
     assert_eq!(
         (fields(), supplied()),
         (vec![FIRST, SUPPLIED], Some(embed(SUPPLIED, 3)))
@@ -357,7 +360,12 @@ fn repeatedly_updated_embeddings_are_found_once_across_restarts() {
     apply(
         &state,
         1,
-        write(contents.iter().map(|(id, n)| put_record(id, *n, &[SUPPLIED])).collect()),
+        write(
+            contents
+                .iter()
+                .map(|(id, n)| upsert_record(id, *n, &[SUPPLIED]))
+                .collect(),
+        ),
     );
     for round in 2..6 {
         let change = |_| {

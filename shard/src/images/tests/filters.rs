@@ -10,7 +10,7 @@ use omma_common::topk::rank;
 use omma_index::attributes::matches;
 use omma_index::dot;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{DeleteRecords, PutRecords};
+use omma_proto::internal::v1::{DeleteRecords, UpsertRecords};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, EqualsCondition, Filter};
@@ -27,16 +27,16 @@ type Attributes = BTreeMap<String, AttributeValue>;
 
 const K: usize = 5;
 
-fn put(items: &[(String, Vec<f32>, Attributes)], put_micros: i64) -> Command {
+fn put(items: &[(String, Vec<f32>, Attributes)], write_micros: i64) -> Command {
     let record = |(id, embedding, attributes): &(String, Vec<f32>, Attributes)| {
         with_attributes(embedded(id, embedding), attributes.clone())
     };
     let records = items.iter().map(record).collect();
-    Command::Put(PutRecords {
+    Command::Upsert(UpsertRecords {
         schema: one_vector(DIMENSION),
         records,
-        put_micros,
-        ..PutRecords::default()
+        write_micros,
+        ..UpsertRecords::default()
     })
 }
 

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{DeleteRecords, PutRecords, StoredSchema};
+use omma_proto::internal::v1::{DeleteRecords, StoredSchema, UpsertRecords};
 use omma_proto::v1::{Filter, Quantization};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -231,12 +231,12 @@ fn graphs_use_the_quantization_of_the_collection() {
     let mut rng = StdRng::seed_from_u64(seed());
     let items: Vec<_> = (0..2_500).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
     let quantized = |items: &[(String, Vec<f32>)], quantization: Quantization| match put(items) {
-        Command::Put(put) => {
+        Command::Upsert(put) => {
             let schema = put.schema.map(|schema| StoredSchema {
                 quantization: quantization.into(),
                 ..schema
             });
-            Command::Put(PutRecords { schema, ..put })
+            Command::Upsert(UpsertRecords { schema, ..put })
         }
         other => other,
     };

@@ -2,7 +2,7 @@
 
 use omma_common::filter::parse;
 use omma_common::schema::built_in::ATTRIBUTES;
-use omma_proto::internal::v1::PutRecord;
+use omma_proto::internal::v1::UpsertRecord;
 
 use super::filters::numbered;
 use super::support::{SUPPLIED, attributes_value, delete, embedding_value, nearest, schema, update, with_attributes};
@@ -14,11 +14,11 @@ const K: usize = 10;
 
 /// A write whose content digest is derived from its embedding, so that a new embedding creates a new document. In
 /// contrast, an [`update`] of the embedding keeps the content, and therefore the document.
-fn image(id: &str, embedding: &[f32]) -> PutRecord {
-    let record = PutRecord {
+fn image(id: &str, embedding: &[f32]) -> UpsertRecord {
+    let record = UpsertRecord {
         id: id.to_owned(),
         content_digest: embedding_value(embedding),
-        ..PutRecord::default()
+        ..UpsertRecord::default()
     };
     with_attributes(with_value(record, SUPPLIED, embedding_value(embedding)), numbered(0))
 }
@@ -47,7 +47,7 @@ fn a_search_of_a_snapshot_is_unaffected_by_later_writes() {
     let state = open(&dir);
     let mut index = 1..;
     let query = unit(rng);
-    let mut run = |command| assert_eq!(apply(&state, index.next().unwrap(), command).refusal, 0);
+    let mut run = |command| assert_eq!(apply(&state, index.next().unwrap(), command).rejection, 0);
     let write = |records| put_in(schema(SUPPLIED, &[SUPPLIED]), records);
     let items: Vec<_> = (0..IMAGES).map(|n| (format!("i{n}"), unit(rng))).collect();
     run(write(

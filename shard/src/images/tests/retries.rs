@@ -70,7 +70,7 @@ fn all_replicas_forget_a_request_at_the_same_index() {
         first,
         second,
     ];
-    let [created, replaced] = [PutEffect::Created, PutEffect::Replaced].map(|effect| vec![effect as i32]);
+    let [created, replaced] = [WriteEffect::Created, WriteEffect::Updated].map(|effect| vec![effect as i32]);
     let effects = [
         &created,
         &replaced,

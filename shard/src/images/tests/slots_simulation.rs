@@ -21,7 +21,7 @@ use group::Group;
 use omma_common::slot::{SLOTS, SlotSet, slot_of};
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::*;
-use omma_proto::v1::PutEffect;
+use omma_proto::v1::WriteEffect;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -188,23 +188,23 @@ impl Simulation {
                     ..Default::default()
                 }),
                 Some(_) => {
-                    let record = |(id, embedding): &(String, Option<Vec<f32>>)| PutRecord {
+                    let record = |(id, embedding): &(String, Option<Vec<f32>>)| UpsertRecord {
                         // Some images always have the same content, so writing them again is a re-encoding.
                         content_digest: if id.len() % 2 == 0 {
                             vec![7].into()
                         } else {
                             Default::default()
                         },
-                        mode: PutMode::Reencode.into(),
+                        mode: UpsertMode::Reencode.into(),
                         ..embedded(id, embedding.as_ref().unwrap())
                     };
                     put_in(one_vector(DIMENSION), items.iter().map(record).collect())
                 }
             };
             let outcome = self.groups[g].propose(encode(&self.requests[request].request_id, UID, command));
-            match outcome.refusal() {
-                ImageRefusal::Unspecified => self.check_outcome(request, &items, &outcome),
-                ImageRefusal::SlotsMoved => self.rejected_writes += 1,
+            match outcome.rejection() {
+                ImageRejection::Unspecified => self.check_outcome(request, &items, &outcome),
+                ImageRejection::SlotsMoved => self.rejected_writes += 1,
                 reason => panic!("{reason:?} for {}", self.requests[request].request_id),
             }
         }
@@ -223,9 +223,9 @@ impl Simulation {
                 Some(embedding) => self
                     .model
                     .get(id)
-                    .map_or(PutEffect::Created, |old| match old == embedding {
-                        true => PutEffect::Unchanged,
-                        false => PutEffect::Replaced,
+                    .map_or(WriteEffect::Created, |old| match old == embedding {
+                        true => WriteEffect::Unchanged,
+                        false => WriteEffect::Updated,
                     }) as i32,
                 None => i32::from(self.model.contains_key(id)),
             };

@@ -10,7 +10,7 @@ use omma_common::schema::{source, stored, values};
 use omma_common::vector::to_bytes;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
-    DeleteRecords, GroupHit, GroupQuery, GroupRequestHeader, PutMode, PutRecord, PutRecords, StoredSchema,
+    DeleteRecords, GroupHit, GroupQuery, GroupRequestHeader, StoredSchema, UpsertMode, UpsertRecord, UpsertRecords,
 };
 use omma_proto::v1::{Field, FieldKind, Filter, VectorSpace};
 
@@ -88,39 +88,39 @@ pub(crate) fn attributes_value(attributes: Attributes) -> Bytes {
 }
 
 /// A write of an image without content, with an embedding in [`FIRST`].
-pub(crate) fn embedded(id: &str, embedding: &[f32]) -> PutRecord {
-    PutRecord {
+pub(crate) fn embedded(id: &str, embedding: &[f32]) -> UpsertRecord {
+    UpsertRecord {
         id: id.to_owned(),
         values: [(FIRST, embedding_value(embedding))].into(),
-        ..PutRecord::default()
+        ..UpsertRecord::default()
     }
 }
 
-pub(crate) fn with_value(mut record: PutRecord, field: FieldId, value: impl Into<Bytes>) -> PutRecord {
+pub(crate) fn with_value(mut record: UpsertRecord, field: FieldId, value: impl Into<Bytes>) -> UpsertRecord {
     record.values.insert(field, value.into());
     record
 }
 
-pub(crate) fn with_attributes(record: PutRecord, attributes: Attributes) -> PutRecord {
+pub(crate) fn with_attributes(record: UpsertRecord, attributes: Attributes) -> UpsertRecord {
     with_value(record, ATTRIBUTES, attributes_value(attributes))
 }
 
 /// A write that changes one value of an existing image.
-pub(crate) fn update(id: &str, field: FieldId, value: Bytes) -> PutRecord {
-    PutRecord {
+pub(crate) fn update(id: &str, field: FieldId, value: Bytes) -> UpsertRecord {
+    UpsertRecord {
         id: id.to_owned(),
-        mode: PutMode::Update.into(),
+        mode: UpsertMode::Update.into(),
         values: [(field, value)].into(),
         ..Default::default()
     }
 }
 
 /// A command that writes `records` with the given schema.
-pub(crate) fn put_in(schema: Option<StoredSchema>, records: Vec<PutRecord>) -> Command {
-    Command::Put(PutRecords {
+pub(crate) fn put_in(schema: Option<StoredSchema>, records: Vec<UpsertRecord>) -> Command {
+    Command::Upsert(UpsertRecords {
         schema,
         records,
-        ..PutRecords::default()
+        ..UpsertRecords::default()
     })
 }
 

@@ -56,7 +56,7 @@ impl Photos {
     fn run(&mut self, command: Command) -> usize {
         self.index += 1;
         let bytes = encode("", UID, command.clone()).len();
-        assert_eq!(apply(&self.state, self.index, command).refusal, 0);
+        assert_eq!(apply(&self.state, self.index, command).rejection, 0);
         bytes
     }
 

@@ -53,17 +53,17 @@ impl Cluster {
     }
 
     /// Applies a command, and returns the id of its job. Asserts that a rejected command changes nothing.
-    fn run(&mut self, command: Command) -> Result<u64, MetadataRefusal> {
+    fn run(&mut self, command: Command) -> Result<u64, MetadataRejection> {
         let before = self.0.clone();
         let outcome = apply_at(&mut self.0, before.version + 1, command);
-        let Some(Outcome::Refusal(reason)) = outcome.outcome else {
+        let Some(Outcome::Rejection(reason)) = outcome.outcome else {
             return Ok(outcome.job_id);
         };
         assert_eq!(self.0, before);
         Err(reason.try_into().unwrap())
     }
 
-    fn add_field(&mut self, field: Field) -> Result<u64, MetadataRefusal> {
+    fn add_field(&mut self, field: Field) -> Result<u64, MetadataRejection> {
         self.run(Command::AddField(AddField {
             collection: "c".into(),
             field: Some(field),
@@ -71,7 +71,7 @@ impl Cluster {
         }))
     }
 
-    fn drop_field(&mut self, name: &str) -> Result<u64, MetadataRefusal> {
+    fn drop_field(&mut self, name: &str) -> Result<u64, MetadataRejection> {
         self.run(Command::DropField(DropField {
             collection: "c".into(),
             field: name.into(),
@@ -79,7 +79,7 @@ impl Cluster {
         }))
     }
 
-    fn start_deletion(&mut self) -> Result<u64, MetadataRefusal> {
+    fn start_deletion(&mut self) -> Result<u64, MetadataRejection> {
         let filter = Some(omma_common::filter::exists("a"));
         self.run(Command::StartDeletion(StartDeletion {
             collection_uid: 1,
@@ -88,7 +88,7 @@ impl Cluster {
         }))
     }
 
-    fn set_job_state(&mut self, job_id: u64, state: JobState) -> Result<u64, MetadataRefusal> {
+    fn set_job_state(&mut self, job_id: u64, state: JobState) -> Result<u64, MetadataRejection> {
         self.run(Command::SetJobState(SetJobState {
             job_id,
             state: state.into(),
@@ -142,9 +142,9 @@ fn a_new_field_becomes_the_default_once_every_slot_is_backfilled() {
     assert_eq!(cluster.add_field(model_field("new")), Ok(job));
     assert_eq!(
         cluster.add_field(background_field("new")),
-        Err(MetadataRefusal::FieldExists)
+        Err(MetadataRejection::FieldExists)
     );
-    assert_eq!(cluster.drop_field("old"), Err(MetadataRefusal::FieldInUse));
+    assert_eq!(cluster.drop_field("old"), Err(MetadataRejection::FieldInUse));
 
     let repeated = cluster.finish(job, (0, 2047), 0);
     cluster.run(repeated).unwrap();
@@ -164,12 +164,12 @@ fn a_new_field_becomes_the_default_once_every_slot_is_backfilled() {
 
     assert_eq!(
         cluster.set_job_state(job, JobState::Paused),
-        Err(MetadataRefusal::JobEnded)
+        Err(MetadataRejection::JobEnded)
     );
 
     cluster.drop_field("old").unwrap();
     assert_eq!(cluster.0.models.len(), 2, "the default model stays");
-    assert_eq!(cluster.drop_field("new"), Err(MetadataRefusal::FieldInUse));
+    assert_eq!(cluster.drop_field("new"), Err(MetadataRejection::FieldInUse));
 }
 
 #[test]
@@ -185,7 +185,7 @@ fn a_field_that_was_restored_while_backfilling_does_not_become_the_default() {
         .run(create(collection_of("c", vec![model_field("old"), unfinished])))
         .unwrap();
     let job = cluster.add_field(model_field("new")).unwrap();
-    assert_eq!(cluster.drop_field("old"), Err(MetadataRefusal::FieldInUse));
+    assert_eq!(cluster.drop_field("old"), Err(MetadataRejection::FieldInUse));
     cluster.finish(job, ALL_SLOTS, 0);
     assert_eq!(cluster.state_and_default(job), (JobState::Done, "old"));
 }
@@ -214,7 +214,7 @@ fn a_paused_job_counts_its_last_step_and_ends_when_it_is_resumed() {
             job_id: job,
             ..Default::default()
         })),
-        Err(MetadataRefusal::JobEnded)
+        Err(MetadataRejection::JobEnded)
     );
     cluster.finish(job, ALL_SLOTS, 0);
     assert_eq!(cluster.state_and_default(job), (JobState::Paused, "old"));
@@ -272,7 +272,7 @@ fn the_job_of_a_background_field_stays_open_until_the_field_is_dropped() {
         .unwrap();
     assert_eq!(
         cluster.add_field(background_field("new")),
-        Err(MetadataRefusal::ModelNotFound)
+        Err(MetadataRejection::ModelNotFound)
     );
 }
 
@@ -342,12 +342,15 @@ fn a_regions_field_is_dropped_with_its_input_and_is_never_the_default() {
     };
     assert_eq!(
         cluster.run(regions("new", "parts")),
-        Err(MetadataRefusal::FieldNotFound)
+        Err(MetadataRejection::FieldNotFound)
     );
     cluster.add_field(model_field("new")).unwrap();
     let job = cluster.run(regions("new", "parts")).unwrap();
     assert_eq!(cluster.run(regions("new", "parts")), Ok(job));
-    assert_eq!(cluster.run(regions("new", "again")), Err(MetadataRefusal::FieldExists));
+    assert_eq!(
+        cluster.run(regions("new", "again")),
+        Err(MetadataRejection::FieldExists)
+    );
 
     let entry = &mut cluster.0.collections[0];
     fields::complete_backfill(entry, entry.last_field_id);
@@ -358,9 +361,9 @@ fn a_regions_field_is_dropped_with_its_input_and_is_never_the_default() {
     );
     assert_eq!(
         fields::choose_default(entry, "parts"),
-        Err(MetadataRefusal::FieldNotFound)
+        Err(MetadataRejection::FieldNotFound)
     );
-    assert_eq!(cluster.drop_field("old"), Err(MetadataRefusal::FieldInUse));
+    assert_eq!(cluster.drop_field("old"), Err(MetadataRejection::FieldInUse));
 
     cluster.drop_field("new").unwrap();
     assert_eq!(cluster.collection().fields.len(), 1);

@@ -21,7 +21,7 @@ const MAX_SLOT_MOVES: usize = 2;
 /// Returns the next steps. They are all of one kind, because each kind changes the state that the next is planned for.
 pub(super) fn next(view: &ClusterView) -> Vec<Step> {
     let metadata = view.metadata;
-    if metadata.moves_paused || metadata.wanted_groups == 0 {
+    if metadata.moves_paused || metadata.target_groups == 0 {
         return Vec::new();
     }
 

@@ -34,7 +34,7 @@ fn unrecorded_move(view: &ClusterView, group: &Group) -> Option<Step> {
         .voters
         .iter()
         .find(|id| !group.replicas.contains(id) && view.node(**id).is_some())?;
-    let reason = view.eviction_reason(from).unwrap_or(MoveReason::Spread);
+    let reason = view.eviction_reason(from).unwrap_or(MoveReason::Rebalance);
     Some(Step::StartMove {
         group: group.group_id,
         from,
@@ -102,7 +102,7 @@ mod tests {
             group: 1,
             from: 3,
             to: 5,
-            reason: MoveReason::Spread,
+            reason: MoveReason::Rebalance,
         };
         assert_eq!(next(&[1, 2, 5], None), (Some(start), None));
 

@@ -243,7 +243,7 @@ impl ClusterView<'_> {
         match self.node(node_id).map(Node::state) {
             None | Some(NodeState::Replaced) => Some(MoveReason::Replaced),
             Some(NodeState::Draining | NodeState::Drained) => Some(MoveReason::Drain),
-            _ if self.health(node_id) == Health::Lost => Some(MoveReason::Away),
+            _ if self.health(node_id) == Health::Lost => Some(MoveReason::Offline),
             _ => None,
         }
     }

@@ -111,7 +111,7 @@ fn should_continue(view: &ClusterView, replica_move: &ReplicaMove) -> bool {
 
     match replica_move.reason() {
         // The source may have come back, or its drain may have been canceled.
-        MoveReason::Away | MoveReason::Drain => {
+        MoveReason::Offline | MoveReason::Drain => {
             view.eviction_reason(from).is_some() || view.health(from) == Health::Away
         }
         _ => true,

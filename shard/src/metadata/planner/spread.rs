@@ -263,7 +263,7 @@ fn balancing_moves(view: &ClusterView, mut placement: Placement) -> Vec<Step> {
         && busy_targets.insert(best.to)
     {
         placement.apply(best, image_count(view, best.group));
-        steps.push(best.start(MoveReason::Spread));
+        steps.push(best.start(MoveReason::Rebalance));
         movable.remove(&best.group);
     }
     steps

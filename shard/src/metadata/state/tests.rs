@@ -31,7 +31,7 @@ fn formed_cluster() -> Metadata {
     assert!(matches!(outcome, Outcome::Done(_)));
     assert_eq!(
         run(&mut metadata, 2, Command::FormCluster(form)),
-        refusal(MetadataRefusal::ClusterExists)
+        rejection(MetadataRejection::ClusterExists)
     );
     metadata
 }
@@ -40,8 +40,8 @@ fn run(metadata: &mut Metadata, index: u64, command: Command) -> Outcome {
     testing::apply_at(metadata, index, command).outcome.unwrap()
 }
 
-fn refusal(reason: MetadataRefusal) -> Outcome {
-    Outcome::Refusal(reason as i32)
+fn rejection(reason: MetadataRejection) -> Outcome {
+    Outcome::Rejection(reason as i32)
 }
 
 fn create(name: &str) -> Command {
@@ -81,7 +81,7 @@ fn collections(metadata: &Metadata) -> impl Iterator<Item = &Collection> {
 fn uid(outcome: Outcome) -> u64 {
     match outcome {
         Outcome::Done(collection) => collection.uid,
-        Outcome::Refusal(reason) => panic!("rejected: {reason}"),
+        Outcome::Rejection(reason) => panic!("rejected: {reason}"),
     }
 }
 
@@ -93,11 +93,11 @@ fn names_are_unique_and_uids_are_never_reused() {
     assert_eq!(uid(create_with_id(&mut metadata, 4, "b", "r1")), 1, "a retry");
     assert_eq!(
         create_with_id(&mut metadata, 5, "b", "r2"),
-        refusal(MetadataRefusal::CollectionExists)
+        rejection(MetadataRejection::CollectionExists)
     );
     assert_eq!(
         run(&mut metadata, 5, create("a")),
-        refusal(MetadataRefusal::CollectionExists)
+        rejection(MetadataRejection::CollectionExists)
     );
     let names: Vec<&str> = collections(&metadata)
         .map(|collection| collection.name.as_str())
@@ -108,7 +108,7 @@ fn names_are_unique_and_uids_are_never_reused() {
     assert_eq!(uid(run(&mut metadata, 7, mark_deleting("b"))), 1);
     assert_eq!(
         create_with_id(&mut metadata, 8, "b", "r2"),
-        refusal(MetadataRefusal::CollectionDeleting)
+        rejection(MetadataRejection::CollectionDeleting)
     );
 
     let remove = |collection_uid| RemoveCollection {
@@ -138,7 +138,10 @@ fn a_deletion_ends_once_every_group_has_dropped_the_collection() {
             last_group_id,
         })
     };
-    assert_eq!(run(&mut metadata, 5, remove(1)), refusal(MetadataRefusal::StaleEpoch));
+    assert_eq!(
+        run(&mut metadata, 5, remove(1)),
+        rejection(MetadataRejection::StaleEpoch)
+    );
     assert_eq!(metadata.collections.len(), 1);
 
     assert_eq!(uid(run(&mut metadata, 7, remove(2))), 1);
@@ -173,7 +176,7 @@ fn an_update_is_idempotent_and_affects_only_its_collection() {
             tenant: None,
             name: "a".into(),
             expiry_attribute: Some("end".into()),
-            picture_url: None,
+            image_url: None,
             text_attributes: None,
             target_recall: None,
             keep_gps: false,
@@ -208,7 +211,10 @@ fn the_version_increases_only_when_the_metadata_change() {
 #[test]
 fn commands_are_rejected_until_the_cluster_is_formed() {
     let mut metadata = Metadata::default();
-    assert_eq!(run(&mut metadata, 1, create("a")), refusal(MetadataRefusal::NoCluster));
+    assert_eq!(
+        run(&mut metadata, 1, create("a")),
+        rejection(MetadataRejection::NoCluster)
+    );
     assert_eq!(metadata, Metadata::default());
 }
 
@@ -217,7 +223,7 @@ fn invalid_commands_are_rejected() {
     let mut metadata = formed_cluster();
     assert_eq!(
         run(&mut metadata, 2, create("Not Valid")),
-        refusal(MetadataRefusal::Invalid)
+        rejection(MetadataRejection::Invalid)
     );
 
     let no_field = Collection {
@@ -226,7 +232,7 @@ fn invalid_commands_are_rejected() {
     };
     assert_eq!(
         run(&mut metadata, 3, testing::create(no_field)),
-        refusal(MetadataRefusal::Invalid)
+        rejection(MetadataRejection::Invalid)
     );
 
     let no_space = testing::collection_of(
@@ -238,10 +244,10 @@ fn invalid_commands_are_rejected() {
     );
     assert_eq!(
         run(&mut metadata, 3, testing::create(no_space)),
-        refusal(MetadataRefusal::Invalid)
+        rejection(MetadataRejection::Invalid)
     );
     assert_eq!(
         run(&mut metadata, 4, Command::PutNode(PutNode { node: None })),
-        refusal(MetadataRefusal::Invalid)
+        rejection(MetadataRejection::Invalid)
     );
 }

@@ -28,12 +28,12 @@ fn one(text: &str, id: &str) -> (Attributes, String) {
 
 #[test]
 fn columns_have_the_types_of_their_cells() {
-    let text = "file,colour,price,stock,sold,taken,tags:strings,code:string\n\
+    let text = "file,color,price,stock,sold,taken,tags:strings,code:string\n\
                 a.jpg,red,1.5,3,true,2024-05-01,\"cat; dog\",007\n\
                 \"b,1.jpg\",,2,,FALSE,2024-05-01T00:00:01Z,,8\n";
     let time = |text| timestamp(parse_timestamp(text).unwrap());
     let a = [
-        ("colour", string("red")),
+        ("color", string("red")),
         ("price", float(1.5)),
         ("stock", integer(3)),
         ("sold", boolean(true)),
@@ -55,12 +55,9 @@ fn columns_have_the_types_of_their_cells() {
 
 #[test]
 fn tables_of_spreadsheets_and_programs() {
-    let (house, understood) = one(
-        "id;colour;price\nhouse.png;red;1,5\nboat.png;white;2\n;;\n",
-        "house.png",
-    );
-    assert_eq!(house, of(&[("colour", string("red")), ("price", float(1.5))]));
-    let expected = "columns separated by semicolons; colour is string; price is float (with a decimal comma)";
+    let (house, understood) = one("id;color;price\nhouse.png;red;1,5\nboat.png;white;2\n;;\n", "house.png");
+    assert_eq!(house, of(&[("color", string("red")), ("price", float(1.5))]));
+    let expected = "columns separated by semicolons; color is string; price is float (with a decimal comma)";
     assert_eq!(understood, expected);
 
     let (house, understood) = one(",id,price\n0,house.png,5\n1,boat.png,n/a\n", "house.png");
@@ -93,8 +90,8 @@ fn tables_of_spreadsheets_and_programs() {
 
 #[test]
 fn rows_may_end_early() {
-    let (boat, _) = one("id,colour,note\nhouse.png,red,x\nboat.png,blue\n", "boat.png");
-    assert_eq!(boat, of(&[("colour", string("blue"))]));
+    let (boat, _) = one("id,color,note\nhouse.png,red,x\nboat.png,blue\n", "boat.png");
+    assert_eq!(boat, of(&[("color", string("blue"))]));
 }
 
 #[test]

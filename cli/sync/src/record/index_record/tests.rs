@@ -103,15 +103,15 @@ fn runs_that_overlap_keep_the_changes_of_both() {
 }
 
 #[test]
-fn a_film_is_known_with_all_its_frames() {
-    let film = picture_file("a.mp4", 5, 7);
-    let films = |frames| {
+fn a_video_is_known_with_all_its_frames() {
+    let video = picture_file("a.mp4", 5, 7);
+    let videos = |frames| {
         [(
             "a.mp4".to_owned(),
             ContainerOutcome {
-                kind: crate::ContainerKind::Film,
+                kind: crate::ContainerKind::Video,
                 parts: frames,
-                decoded: Some(film.stamp),
+                decoded: Some(video.stamp),
             },
         )]
         .into()
@@ -120,17 +120,17 @@ fn a_film_is_known_with_all_its_frames() {
     let frames = vec![indexed("a.mp4#t=0.0", 7), indexed("a.mp4#t=2.0", 7)];
     record.take(&mut Tally {
         indexed: frames,
-        containers: films(2),
+        containers: videos(2),
         ..Tally::default()
     });
     let mut record = parse(&record.print()).unwrap();
-    assert!(record.has_container(&film) && record.parts()["a.mp4"].len() == 2);
+    assert!(record.has_container(&video) && record.parts()["a.mp4"].len() == 2);
     assert!(!record.has_container(&picture_file("a.mp4", 6, 7)));
     record.take(&mut Tally {
-        containers: films(3),
+        containers: videos(3),
         ..Tally::default()
     });
     assert!(record.parts().is_empty(), "one was not sent any more");
     record.forget(["a.mp4#t=2.0".to_owned()].iter());
-    assert!(!record.has_container(&film));
+    assert!(!record.has_container(&video));
 }

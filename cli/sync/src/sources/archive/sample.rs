@@ -1,4 +1,4 @@
-//! Collects the neighbours in an archive that belong together, and hands on their pictures with what the others say.
+//! Collects the neighbors in an archive that belong together, and hands on their pictures with what the others say.
 
 use std::collections::HashMap;
 use std::io::{self, Read};
@@ -18,8 +18,8 @@ use crate::sources::left_out::LeftOutReason;
 use crate::sources::sidecars;
 
 /// Most bytes of a picture. A sample with more is handed on in parts.
-const MAX_PICTURE_BYTES: u64 = 256 << 20;
-const MAX_PICTURES: usize = 64;
+const MAX_IMAGE_BYTES: u64 = 256 << 20;
+const MAX_IMAGES: usize = 64;
 /// With these, a sample leaves room for the user's attributes, within what an image may have.
 const MAX_ATTRIBUTES: usize = 32;
 const MAX_TEXT_BYTES: usize = 1024;
@@ -59,10 +59,7 @@ impl<'a> Sample<'a> {
             .iter()
             .map(|(_, picture)| picture.bytes.len() as u64)
             .sum();
-        if key != self.key
-            || held > MAX_PICTURE_BYTES
-            || self.pictures.len().max(self.descriptions.len()) >= MAX_PICTURES
-        {
+        if key != self.key || held > MAX_IMAGE_BYTES || self.pictures.len().max(self.descriptions.len()) >= MAX_IMAGES {
             self.finish()?;
             key.clone_into(&mut self.key);
         }
@@ -96,13 +93,13 @@ impl<'a> Sample<'a> {
         match kind::of_content(path, || Ok(&mut content), &mut bytes)? {
             Kind::Picture => {}
             Kind::Unreadable(format) => return Err(io::Error::other(format!("Omma does not decode {format}"))),
-            Kind::Film | Kind::Archive => return Ok(Some(LeftOutReason::InArchive)),
+            Kind::Video | Kind::Archive => return Ok(Some(LeftOutReason::InArchive)),
             Kind::Other => return Ok(Some(LeftOutReason::NoPicture)),
         }
-        if content.take(MAX_PICTURE_BYTES).read_to_end(&mut bytes)? as u64 == MAX_PICTURE_BYTES {
+        if content.take(MAX_IMAGE_BYTES).read_to_end(&mut bytes)? as u64 == MAX_IMAGE_BYTES {
             return Err(io::Error::other(format!(
                 "it has more than {} MiB",
-                MAX_PICTURE_BYTES >> 20
+                MAX_IMAGE_BYTES >> 20
             )));
         }
         self.pictures.push((

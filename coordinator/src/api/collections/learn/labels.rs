@@ -1,4 +1,4 @@
-//! Collects the embeddings of labelled images, by class.
+//! Collects the embeddings of labeled images, by class.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_is_named_by_what_sets_it_apart_and_shares_that_only_with_its_neighbours() {
+    fn a_cluster_is_named_by_what_sets_it_apart_and_shares_that_only_with_its_neighbors() {
         let words = [
             ("cat", [1.0, 0.0, 0.0]),
             ("dog", [0.0, 1.0, 0.0]),

@@ -2,19 +2,19 @@
 
 use omma_common::duplicates::{File, description_count, extras};
 use omma_common::file_attributes::{BOXES, FILE_DIGEST, LINK, MISSING};
-use omma_proto::v1::{Decision, Doubt, DuplicateImage, KeepReason, Verdict};
+use omma_proto::v1::{Decision, DuplicateImage, KeepReason, ReviewReason, Verdict};
 
 use super::Candidate;
 
 /// The attributes that only locate a frame in its video, or a file in its archive.
-const LOCATOR_ATTRIBUTES: [&str; 3] = ["film", "second", "archive"];
+const LOCATOR_ATTRIBUTES: [&str; 3] = ["video", "second", "archive"];
 
 /// Returns the verdict that a copy of `kept` needs a review.
-pub(super) fn review(kept: &Candidate<'_>, reason: Doubt) -> DuplicateImage {
+pub(super) fn review(kept: &Candidate<'_>, reason: ReviewReason) -> DuplicateImage {
     DuplicateImage {
-        verdict: Verdict::Look.into(),
-        doubt: reason.into(),
-        kept_id: kept.member.id.clone(),
+        verdict: Verdict::Review.into(),
+        review_reason: reason.into(),
+        preferred_id: kept.member.id.clone(),
         ..DuplicateImage::default()
     }
 }
@@ -27,24 +27,24 @@ pub(super) fn compare(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateIm
 
     let is_link = copy.shares_file || copy.file().flag(LINK);
     let mut image = if is_link && !copy.file().flag(MISSING) {
-        review(kept, Doubt::SameFile)
+        review(kept, ReviewReason::SameFile)
     } else if !has_same_pixels && may_be_edited(copy, kept) {
-        review(kept, Doubt::Edited)
+        review(kept, ReviewReason::Edited)
     } else if !losses.is_empty() {
         DuplicateImage {
             extras: losses,
-            ..review(kept, Doubt::HasMore)
+            ..review(kept, ReviewReason::ExtraData)
         }
     } else if !has_same_pixels && (has_fine_detail(copy.file()) || has_fine_detail(kept.file())) {
-        review(kept, Doubt::FineDetail)
+        review(kept, ReviewReason::FineDetail)
     } else if !is_identical && !kept.quality.is_intact {
-        review(kept, Doubt::OnlyOneLeft)
+        review(kept, ReviewReason::LastCopy)
     } else if !is_identical && !kept.quality.replaces(&copy.quality) {
-        review(kept, Doubt::Even)
+        review(kept, ReviewReason::Ambiguous)
     } else {
         DuplicateImage {
-            verdict: Verdict::Spare.into(),
-            kept_id: kept.member.id.clone(),
+            verdict: Verdict::Redundant.into(),
+            preferred_id: kept.member.id.clone(),
             ..DuplicateImage::default()
         }
     };
@@ -93,7 +93,7 @@ fn preference_among_equals(copy: &Candidate<'_>, kept: &Candidate<'_>) -> KeepRe
     } else if kept.decision == Decision::Kept {
         KeepReason::Decided
     } else if description_count(kept.file()) > description_count(copy.file()) || kept.name.says_more_than(&copy.name) {
-        KeepReason::MoreDescribed
+        KeepReason::MoreMetadata
     } else {
         KeepReason::FirstId
     }

@@ -27,7 +27,7 @@ fn member(id: &str, content_id: i64, changes: Value) -> Member {
     let kind = if content_id == 1 {
         DuplicateKind::Identical
     } else {
-        DuplicateKind::SamePicture
+        DuplicateKind::SameImage
     };
     let relation = (id != "a").then(|| Relation {
         kind: kind.into(),
@@ -68,8 +68,8 @@ fn group(members: &[Member]) -> DuplicateGroup {
 /// Returns the verdicts as sorted strings such as "b: Spare for a".
 fn summary(members: &[Member]) -> Vec<String> {
     let describe = |image: &DuplicateImage| match image.verdict() {
-        Verdict::Spare => format!("{}: Spare for {}", image.id, image.kept_id),
-        Verdict::Look => format!("{}: {:?} {}", image.id, image.doubt(), image.extras.join(" "))
+        Verdict::Redundant => format!("{}: Spare for {}", image.id, image.preferred_id),
+        Verdict::Review => format!("{}: {:?} {}", image.id, image.doubt(), image.extras.join(" "))
             .trim()
             .to_owned(),
         other => format!("{}: {other:?}", image.id),
@@ -244,9 +244,9 @@ fn choosing_a_copy_does_not_make_the_original_redundant() {
 
     members[0].state.set_decision(Decision::Hidden);
     for (kept_content_id, expected) in [(2, (false, "b")), (9, (true, ""))] {
-        members[0].state.stand_in = kept_content_id;
+        members[0].state.kept_copy = kept_content_id;
         let original = group(&members).images.remove(0);
-        assert_eq!((original.keep, original.stand_in_id.as_str()), expected);
+        assert_eq!((original.keep, original.kept_copy_id.as_str()), expected);
     }
 }
 
@@ -271,16 +271,16 @@ proptest! {
             let changes = json!({ "missing": is_missing, "keywords": has_keyword.then_some(["x"]) });
             let mut copy = member(&index.to_string(), content_id, changes);
             copy.state.decision = decision;
-            copy.state.stand_in = 1;
+            copy.state.kept_copy = 1;
             members.push(copy);
         }
 
         let images = group(&members).images;
         let file = |id: &str| File(&members.iter().find(|member| member.id == id).unwrap().file_attributes);
-        for redundant in images.iter().filter(|image| image.verdict() == Verdict::Spare) {
+        for redundant in images.iter().filter(|image| image.verdict() == Verdict::Redundant) {
             let copy = file(&redundant.id);
-            let kept = file(&redundant.kept_id);
-            prop_assert!(images.iter().any(|image| image.id == redundant.kept_id && image.keep));
+            let kept = file(&redundant.preferred_id);
+            prop_assert!(images.iter().any(|image| image.id == redundant.preferred_id && image.keep));
             prop_assert!(!kept.flag(MISSING));
             prop_assert!(kept.integer("width") >= copy.integer("width"));
             prop_assert!(kept.texts("keywords").len() >= copy.texts("keywords").len());

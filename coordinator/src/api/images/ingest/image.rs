@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use omma_common::error::{ApiError, Reason, reason_of};
-use omma_proto::v1::new_image::Content;
+use omma_proto::v1::new_image::Data;
 use omma_proto::{RpcStatus, v1 as pb};
 use prost::Message;
 use tokio::sync::oneshot;
@@ -42,13 +42,13 @@ fn reason(error: &RpcStatus) -> Option<Reason> {
 /// Copies the picture out of the stream's read buffer. That may be as large as the largest message, and even a small
 /// picture would keep it in memory.
 pub(super) fn copy_picture(message: &mut pb::IngestImagesRequest) {
-    if let Some(Content::Picture(picture)) = message.image.as_mut().and_then(|image| image.content.as_mut()) {
+    if let Some(Data::Content(picture)) = message.image.as_mut().and_then(|image| image.data.as_mut()) {
         *picture = Bytes::copy_from_slice(picture);
     }
 }
 
 /// The answer to the write of one image, and the uid of its collection.
-pub(super) type Written = (pb::PutImagesResponse, u64);
+pub(super) type Written = (pb::UpsertImagesResponse, u64);
 
 /// Writes an image into its collection, after the previous write of the same id. The next one waits until
 /// `_ended` is dropped.
@@ -130,7 +130,7 @@ pub(super) fn answered(sequence: u64, id: String, put: Result<Written, ApiError>
     let (result, session_token, collection_uid) = match put {
         Ok((mut put, uid)) => (put.results.pop().unwrap_or_default(), put.session_token, uid),
         Err(error) => (
-            pb::PutResult {
+            pb::WriteResult {
                 error: Some(error.to_rpc_status()),
                 ..Default::default()
             },
@@ -140,7 +140,7 @@ pub(super) fn answered(sequence: u64, id: String, put: Result<Written, ApiError>
     };
     pb::IngestImagesResponse {
         sequence,
-        result: Some(pb::PutResult { id, ..result }),
+        result: Some(pb::WriteResult { id, ..result }),
         session_token,
         collection_uid,
     }
@@ -151,10 +151,10 @@ async fn put_into(
     collection: &Collection,
     mut image: pb::NewImage,
     write: &WriteId,
-) -> Result<pb::PutImagesResponse, ApiError> {
+) -> Result<pb::UpsertImagesResponse, ApiError> {
     match validate::image("image", &mut image, collection, &context.coordinator.limits) {
         Ok(()) => put::put(context, collection, &[image], write).await,
-        Err(refusal) => put::refused::unless_repeated(context, collection, &[image], write, refusal).await,
+        Err(rejection) => put::refused::unless_repeated(context, collection, &[image], write, rejection).await,
     }
 }
 
@@ -179,7 +179,7 @@ mod tests {
     fn a_picture_does_not_keep_the_read_buffer_alive() {
         let read = Bytes::from(vec![7; 1 << 20]);
         let image = pb::NewImage {
-            content: Some(Content::Picture(read.slice(..9))),
+            data: Some(Data::Content(read.slice(..9))),
             ..Default::default()
         };
         let mut message = pb::IngestImagesRequest {
@@ -190,8 +190,8 @@ mod tests {
         copy_picture(&mut message);
         assert!(read.is_unique());
         assert_eq!(
-            message.image.unwrap().content,
-            Some(Content::Picture(Bytes::from_static(&[7; 9])))
+            message.image.unwrap().data,
+            Some(Data::Content(Bytes::from_static(&[7; 9])))
         );
     }
 

@@ -7,9 +7,9 @@ use futures::future::try_join_all;
 use omma_common::error::ApiError;
 use omma_common::schema::image::outline;
 use omma_proto::internal::v1 as node;
-use omma_proto::v1::{self as pb, NewImage, PutResult};
+use omma_proto::v1::{self as pb, NewImage, WriteResult};
 
-use super::{GroupBatch, chunks, merge_put, part_id};
+use super::{GroupBatch, chunks, merge_upsert, part_id};
 use crate::api::call::request_id::WriteId;
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
@@ -20,20 +20,20 @@ use crate::validate;
 /// Longest wait for the shard groups. It covers an election; most such requests are simply wrong.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Fails with the `refusal`, unless an earlier try has written some of the `images`. Then only the others get it.
+/// Fails with the `rejection`, unless an earlier try has written some of the `images`. Then only the others get it.
 pub(crate) async fn unless_repeated(
     context: &Context,
     collection: &Collection,
     images: &[NewImage],
     write: &WriteId,
-    refusal: ApiError,
-) -> Result<pb::PutImagesResponse, ApiError> {
+    rejection: ApiError,
+) -> Result<pb::UpsertImagesResponse, ApiError> {
     if write.intents.len() != images.len() || images.iter().any(|image| validate::image_id("id", &image.id).is_err()) {
-        return Err(refusal);
+        return Err(rejection);
     }
     let context = &context.with_deadline(context.deadline.within(TIMEOUT.min(context.deadline.left() / 2)));
     let ask = |chunk: GroupBatch| async move {
-        let request = node::RecallPutRequest {
+        let request = node::ReplayUpsertRequest {
             header: Some(write.header(collection, chunk.group)),
             records: chunk
                 .positions
@@ -57,29 +57,29 @@ pub(crate) async fn unless_repeated(
     };
     let (epoch, answers) = Box::pin(repeat_if_moved(context, 0, ask_all)).await.unwrap_or_default();
     if answers.iter().all(|(_, answer)| answer.results.is_empty()) {
-        return Err(refusal);
+        return Err(rejection);
     }
     // Its fields have paths in the whole request, and not in one image.
-    let refused = PutResult {
+    let refused = WriteResult {
         error: Some(
             ApiError {
                 fields: Vec::new(),
-                ..refusal
+                ..rejection
             }
             .to_rpc_status(),
         ),
         ..Default::default()
     };
-    let complete = |(chunk, mut known): (GroupBatch, node::RecallPutResponse)| {
+    let complete = |(chunk, mut known): (GroupBatch, node::ReplayUpsertResponse)| {
         let results =
             (0..chunk.positions.len() as u32).map(|at| known.results.remove(&at).unwrap_or_else(|| refused.clone()));
         (
             chunk,
-            Ok(node::PutImagesResponse {
+            Ok(node::UpsertImagesResponse {
                 results: results.collect(),
                 applied_index: known.applied_index,
             }),
         )
     };
-    merge_put(images, answers.into_iter().map(complete).collect(), epoch)
+    merge_upsert(images, answers.into_iter().map(complete).collect(), epoch)
 }

@@ -1,6 +1,6 @@
 use bytes::Bytes;
-use omma_proto::v1::PutEffect;
-use omma_proto::v1::new_image::Content;
+use omma_proto::v1::WriteEffect;
+use omma_proto::v1::new_image::Data;
 use proptest::prelude::*;
 
 use super::*;
@@ -33,10 +33,10 @@ fn map(groups: u32) -> ClusterMap {
 }
 
 fn image(id: usize, bytes: usize) -> NewImage {
-    let content = Some(Content::Picture(Bytes::from(vec![0; bytes])));
+    let content = Some(Data::Content(Bytes::from(vec![0; bytes])));
     NewImage {
         id: format!("i{id}"),
-        content,
+        data: content,
         ..Default::default()
     }
 }
@@ -89,23 +89,23 @@ fn part_ids_differ_and_repeat() {
 #[test]
 fn answers_of_groups_are_merged_in_the_order_of_the_request() {
     let images: Vec<_> = (0..3).map(|i| image(i, 1)).collect();
-    let merged = |answers: [Result<node::PutImagesResponse, ApiError>; 2]| {
+    let merged = |answers: [Result<node::UpsertImagesResponse, ApiError>; 2]| {
         let chunks = [(1, vec![0, 2]), (2, vec![1])].map(|(group, positions)| GroupBatch {
             group,
             part: 0,
             positions,
         });
-        merge_put(&images, chunks.into_iter().zip(answers).collect(), 4)
+        merge_upsert(&images, chunks.into_iter().zip(answers).collect(), 4)
     };
-    let done = |effects: &[PutEffect], index| {
+    let done = |effects: &[WriteEffect], index| {
         let results = effects
             .iter()
-            .map(|e| PutResult {
+            .map(|e| WriteResult {
                 effect: *e as i32,
                 ..Default::default()
             })
             .collect();
-        Ok(node::PutImagesResponse {
+        Ok(node::UpsertImagesResponse {
             results,
             applied_index: index,
         })
@@ -113,7 +113,7 @@ fn answers_of_groups_are_merged_in_the_order_of_the_request() {
     let failed = |reason| Err(ApiError::new(reason, "down"));
     let down = || failed(Reason::GroupUnavailable);
 
-    let put = merged([done(&[PutEffect::Created, PutEffect::Replaced], 8), down()]).unwrap();
+    let put = merged([done(&[WriteEffect::Created, WriteEffect::Updated], 8), down()]).unwrap();
     assert_eq!(put.results.iter().map(|r| r.effect).collect::<Vec<_>>(), [1, 0, 2]);
     assert_eq!(
         put.results[1].error.as_ref().unwrap().code,
@@ -128,10 +128,10 @@ fn answers_of_groups_are_merged_in_the_order_of_the_request() {
         ([down(), failed(Reason::OutcomeUnknown)], Reason::OutcomeUnknown),
         ([failed(Reason::OutcomeUnknown), down()], Reason::OutcomeUnknown),
         (
-            [done(&[PutEffect::Created; 2], 8), failed(Reason::CollectionNotFound)],
+            [done(&[WriteEffect::Created; 2], 8), failed(Reason::CollectionNotFound)],
             Reason::CollectionNotFound,
         ),
-        ([done(&[PutEffect::Created], 8), down()], Reason::Internal),
+        ([done(&[WriteEffect::Created], 8), down()], Reason::Internal),
     ] {
         assert_eq!(merged(answers).unwrap_err().reason, reason);
     }

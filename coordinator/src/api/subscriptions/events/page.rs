@@ -85,7 +85,7 @@ pub(super) fn merge(
     let oldest = |logs: &mut Vec<VecDeque<StoredEvent>>| {
         logs.iter_mut()
             .filter(|log| !log.is_empty())
-            .min_by_key(|log| log[0].put_micros)?
+            .min_by_key(|log| log[0].write_micros)?
             .pop_front()
     };
     // Each event has a cursor, which is long in a cluster of hundreds of groups.
@@ -95,12 +95,12 @@ pub(super) fn merge(
         image_id,
         score,
         r#box,
-        put_micros,
+        write_micros,
         ..
     } in std::iter::from_fn(|| oldest(&mut logs)).take(count)
     {
         cursor.keys.extend(place.map(|place| (place.origin, place.key)));
-        let time = Some(timestamp(put_micros));
+        let time = Some(timestamp(write_micros));
         events.push(pb::Event {
             image_id,
             score,
@@ -135,7 +135,7 @@ mod tests {
                 key,
             }),
             image_id: format!("{origin}.{key}"),
-            put_micros: key as i64,
+            write_micros: key as i64,
             forgotten_key,
             ..Default::default()
         };

@@ -141,15 +141,15 @@ def paintings(files):
 
 def planet(texture, light, radius, turn):
     """A sphere on black, lit from one side."""
-    colours, size = np.asarray(texture, np.float32), 256
+    colors, size = np.asarray(texture, np.float32), 256
     y, x = (np.mgrid[:size, :size] - size / 2 + 0.5) / (size * radius)
     beyond = 1 - x * x - y * y
     z = np.sqrt(np.clip(beyond, 0, 1))
-    rows = np.clip((np.arcsin(np.clip(y, -1, 1)) / np.pi + 0.5) * len(colours), 0, len(colours) - 1).astype(int)
-    columns = ((np.arctan2(x, z) / (2 * np.pi) + turn) * colours.shape[1]).astype(int) % colours.shape[1]
+    rows = np.clip((np.arcsin(np.clip(y, -1, 1)) / np.pi + 0.5) * len(colors), 0, len(colors) - 1).astype(int)
+    columns = ((np.arctan2(x, z) / (2 * np.pi) + turn) * colors.shape[1]).astype(int) % colors.shape[1]
     shade = np.clip((x * light[0] + y * light[1] + z * light[2]) / np.linalg.norm(light), 0, 1) ** 0.7
     shade *= np.clip(beyond * 40, 0, 1)
-    return Image.fromarray((colours[rows, columns] * shade[..., None]).astype(np.uint8))
+    return Image.fromarray((colors[rows, columns] * shade[..., None]).astype(np.uint8))
 
 
 def page(chance):

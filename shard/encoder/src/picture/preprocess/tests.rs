@@ -137,7 +137,7 @@ proptest! {
         p.filter = Filter::from_pillow(filter).unwrap();
         let numbers = p.apply(&whole(RgbImage::from_pixel(width, height, Rgb([77; 3]))), &mut Resizer::new()).unwrap();
         prop_assert_eq!(numbers.len(), (3 * w * h) as usize);
-        // A single colour remains one with every filter, and is darkened.
+        // A single color remains one with every filter, and is darkened.
         prop_assert!(numbers.iter().all(|&x| x == 30.0 || x == 0.0));
         prop_assert!(numbers.contains(&30.0));
     }

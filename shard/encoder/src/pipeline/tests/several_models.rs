@@ -26,7 +26,7 @@ async fn each_model_gets_its_own_input_and_answers_in_its_place() {
                 .collect::<Vec<f32>>(),
             means
         );
-        assert!(!encoded.thumbnail.is_empty() && !encoded.colours.is_empty());
+        assert!(!encoded.thumbnail.is_empty() && !encoded.colors.is_empty());
     }
     assert_eq!(
         (

@@ -118,17 +118,17 @@ fn unknown_words_are_returned() {
 }
 
 #[test]
-fn colours_are_not_part_of_the_embedding() {
-    let colours = |text: &str| {
+fn colors_are_not_part_of_the_embedding() {
+    let colors = |text: &str| {
         let found = WORDS.embed(text).unwrap();
         assert_eq!(found.unknown, Vec::<String>::new(), "{text}");
-        found.colours.concat()
+        found.colors.concat()
     };
-    assert_eq!(colours("a red dress"), ["red"]);
+    assert_eq!(colors("a red dress"), ["red"]);
     assert_eq!(embed("a red dress"), embed("dress"));
-    assert_eq!(colours("a black and white shirt"), ["black", "white"]);
-    assert_eq!(colours("an orange bag"), ["orange"]);
-    assert_eq!(colours("dark-blue trousers"), ["blue"]);
+    assert_eq!(colors("a black and white shirt"), ["black", "white"]);
+    assert_eq!(colors("an orange bag"), ["orange"]);
+    assert_eq!(colors("dark-blue trousers"), ["blue"]);
     for thing in [
         "a red panda",
         "an orange",
@@ -136,10 +136,10 @@ fn colours_are_not_part_of_the_embedding() {
         "a gold",
         "a black widow",
     ] {
-        assert_eq!(colours(thing), Vec::<&str>::new(), "{thing}");
+        assert_eq!(colors(thing), Vec::<&str>::new(), "{thing}");
     }
     let green = WORDS.embed("green").unwrap();
-    assert!(green.embedding.is_none() && green.colours == [["green"]]);
+    assert!(green.embedding.is_none() && green.colors == [["green"]]);
 }
 
 #[test]
@@ -159,7 +159,7 @@ proptest! {
         if let Ok(found) = WORDS.embed(&text) {
             match found.embedding {
                 Some(embedding) => prop_assert!((embedding.iter().map(|x| x * x).sum::<f32>() - 1.0).abs() < 1e-4),
-                None => prop_assert!(!(found.colours.is_empty() && found.unknown.is_empty())),
+                None => prop_assert!(!(found.colors.is_empty() && found.unknown.is_empty())),
             }
         }
     }

@@ -81,7 +81,7 @@ fn traits(file: &[u8], format: Format, decoded: &DecoderOutput) -> Vec<&'static 
         traits.push("animation");
     }
     if (is_heif || format == Format::Jpeg) && contains_video(body) {
-        traits.push("film");
+        traits.push("video");
     }
     // The Multi-Picture Format (CIPA DC-007) holds a second view, a depth map or a gain map.
     if format == Format::Jpeg && header_contains(b"MPF\0") {

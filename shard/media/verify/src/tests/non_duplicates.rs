@@ -6,9 +6,9 @@ use crate::affine::distance;
 use crate::{Difference, Kind};
 
 #[track_caller]
-fn assert_another_shot(first: &Canvas, second: &Canvas, difference: Difference) {
+fn assert_similar_shot(first: &Canvas, second: &Canvas, difference: Difference) {
     let result = verify(first, second).unwrap();
-    assert_eq!(result.kind, Kind::AnotherShot, "{result:?}");
+    assert_eq!(result.kind, Kind::SimilarShot, "{result:?}");
     assert!(result.differences.contains(&difference), "{result:?}");
 }
 
@@ -28,20 +28,20 @@ fn subpixel_parallax_is_different_content() {
         let shift = if (70.0..110.0).contains(&y) { 0.7 } else { 0.0 };
         scene.sample([x + shift, y])
     });
-    assert_another_shot(&scene, &with_parallax, Difference::Content);
+    assert_similar_shot(&scene, &with_parallax, Difference::Content);
 }
 
 #[test]
 fn video_frames_with_a_moving_object_or_camera_are_different_content() {
     let scene = Canvas::scene(2);
     let frame = |ball_x| scene.clone().with_disk([ball_x, 90.0], 4.0, [230.0; 3]);
-    assert_another_shot(&frame(100.0), &frame(103.0), Difference::Content);
-    assert_another_shot(&frame(100.0), &frame(150.0), Difference::Content);
-    assert_another_shot(&scene, &frame(100.0), Difference::Content);
+    assert_similar_shot(&frame(100.0), &frame(103.0), Difference::Content);
+    assert_similar_shot(&frame(100.0), &frame(150.0), Difference::Content);
+    assert_similar_shot(&scene, &frame(100.0), Difference::Content);
 
     let panned = |offset| scene.cropped([offset, 0.0], 220, 180);
     for offset in [0.8, 10.0] {
-        assert_another_shot(&panned(0.0), &panned(offset), Difference::Content);
+        assert_similar_shot(&panned(0.0), &panned(offset), Difference::Content);
     }
 }
 
@@ -53,20 +53,20 @@ fn pages_with_different_text_are_not_copies() {
     let all_lines_changed = text_page(|line| line + 50, 16);
     assert!(matches!(
         verified_kind(&page, &all_lines_changed),
-        None | Some(Kind::AnotherShot)
+        None | Some(Kind::SimilarShot)
     ));
 
     let one_line_changed = text_page(|line| if line == 9 { 99 } else { line }, 16);
-    assert_another_shot(&page, &one_line_changed, Difference::Content);
+    assert_similar_shot(&page, &one_line_changed, Difference::Content);
 }
 
 #[test]
 fn screenshots_that_differ_by_one_message_or_word_are_different_content() {
     let chat = |messages| text_page(|line| line, messages).with_rectangle([0, 0, 180, 14], [30.0, 90.0, 200.0]);
-    assert_another_shot(&chat(8), &chat(9), Difference::Content);
+    assert_similar_shot(&chat(8), &chat(9), Difference::Content);
 
     let with_word = |seed| chat(8).with_text(seed, [60, 200], 4, 1, BLACK);
-    assert_another_shot(&with_word(1), &with_word(2), Difference::Content);
+    assert_similar_shot(&with_word(1), &with_word(2), Difference::Content);
 }
 
 #[test]
@@ -86,23 +86,23 @@ fn color_variants_of_a_product_are_not_copies() {
     // These two colors have the same luma.
     let red = [190.0, 60.0, 60.0];
     let green = [40.0, 130.0, 95.0];
-    assert_another_shot(&on_white(red), &on_white(green), Difference::Color);
+    assert_similar_shot(&on_white(red), &on_white(green), Difference::Color);
 
     // These two colors have the same hue.
     let blue = [60.0, 80.0, 160.0];
     let dark_blue = [42.0, 56.0, 112.0];
-    assert_another_shot(&on_white(blue), &on_white(dark_blue), Difference::Color);
+    assert_similar_shot(&on_white(blue), &on_white(dark_blue), Difference::Color);
 
     let in_scene = |color| texture.clone().with_disk([120.0, 90.0], 20.0, color);
-    assert_another_shot(&in_scene(red), &in_scene(green), Difference::Color);
+    assert_similar_shot(&in_scene(red), &in_scene(green), Difference::Color);
 }
 
 #[test]
 fn memes_with_different_captions_are_different_content() {
     let scene = Canvas::scene(4);
     let meme = |seed, glyph_count| scene.clone().with_text(seed, [30, 150], glyph_count, 3, WHITE);
-    assert_another_shot(&meme(1, 12), &meme(2, 12), Difference::Content);
-    assert_another_shot(&meme(1, 12), &meme(2, 4), Difference::Content);
+    assert_similar_shot(&meme(1, 12), &meme(2, 12), Difference::Content);
+    assert_similar_shot(&meme(1, 12), &meme(2, 4), Difference::Content);
 
     let with_banner = |seed| {
         scene
@@ -110,5 +110,5 @@ fn memes_with_different_captions_are_different_content() {
             .with_rectangle([0, 0, 240, 36], WHITE)
             .with_text(seed, [20, 12], 16, 2, BLACK)
     };
-    assert_another_shot(&with_banner(1), &with_banner(2), Difference::Content);
+    assert_similar_shot(&with_banner(1), &with_banner(2), Difference::Content);
 }

@@ -6,11 +6,11 @@ use proptest::prelude::*;
 use super::*;
 use crate::features::duplicates::components::Components;
 
-/// Pictures lie on a line: neighbours are copies, and those a little further apart are other shots.
+/// Pictures lie on a line: neighbors are copies, and those a little further apart are other shots.
 fn truth(a: Identity, b: Identity) -> Option<Relation> {
     let kind = match a[0].abs_diff(b[0]) {
-        0..=2 => DuplicateKind::SamePicture,
-        3..=4 => DuplicateKind::AnotherShot,
+        0..=2 => DuplicateKind::SameImage,
+        3..=4 => DuplicateKind::SimilarShot,
         _ => return None,
     };
     Some(Relation {
@@ -68,10 +68,10 @@ fn grouped(images: Vec<Entry>) -> BTreeMap<usize, usize> {
 }
 
 #[test]
-fn a_film_is_no_chain_and_a_representative_gets_copies_that_no_match_names() {
-    let film = (0..9).map(|at| image(at, at as u8, if at == 4 { 2 } else { 1 }, [at as u8 + 1].into_iter()));
+fn a_video_is_no_chain_and_a_representative_gets_copies_that_no_match_names() {
+    let video = (0..9).map(|at| image(at, at as u8, if at == 4 { 2 } else { 1 }, [at as u8 + 1].into_iter()));
     let expected = [0, 0, 4, 4, 4, 4, 4, 7, 7];
-    assert_eq!(grouped(film.collect()), expected.into_iter().enumerate().collect());
+    assert_eq!(grouped(video.collect()), expected.into_iter().enumerate().collect());
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn a_crowd_is_split_and_nobody_is_left_over() {
 }
 
 #[test]
-fn a_part_is_the_centre_only_if_it_has_more_pixels_than_the_whole() {
+fn a_part_is_the_center_only_if_it_has_more_pixels_than_the_whole() {
     for (pixels, representative) in [(100, 1), (101, 0)] {
         let mut part = image(0, 1, pixels, [2].into_iter());
         part.matches.matches[0]

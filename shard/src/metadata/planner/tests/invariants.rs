@@ -118,7 +118,7 @@ impl World {
         }
 
         let needs_new_groups = self.metadata.groups.len() < target_group_count(&self.metadata);
-        if self.metadata.wanted_groups != 0 && (has_enough_nodes || !needs_new_groups) {
+        if self.metadata.target_groups != 0 && (has_enough_nodes || !needs_new_groups) {
             self.check_resharded();
         }
 

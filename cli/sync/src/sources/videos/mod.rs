@@ -1,7 +1,7 @@
-//! Reads frames of films with `ffmpeg`: one every two seconds and one at each cut. Frames that look like the one before
+//! Reads frames of videos with `ffmpeg`: one every two seconds and one at each cut. Frames that look like the one before
 //! them are left out.
 //!
-//! A process decodes one film at a time and waits until its frames are taken, so that memory stays bounded. It reads
+//! A process decodes one video at a time and waits until its frames are taken, so that memory stays bounded. It reads
 //! one file, of a listed format, within a time limit.
 
 mod frame;
@@ -22,11 +22,11 @@ use frame::{FrameSignature, RawFrame};
 use messages::Messages;
 
 /// The formats that ffmpeg may read, by its names. It recognises a format by the content, so a playlist with the name of
-/// a film could make it read other files, or wait for ever. None of these formats opens a second file.
+/// a video could make it read other files, or wait for ever. None of these formats opens a second file.
 const FORMATS: &str = "mov,matroska,avi,asf,flv,mpeg,mpegts,mpegvideo,m4v,h264,hevc,ogg,mxf";
 /// What ffmpeg says of other formats.
 const OTHER_FORMAT: &str = "not on whitelist";
-/// Longest time that ffmpeg may take for one frame, which stands for two seconds of a film.
+/// Longest time that ffmpeg may take for one frame, which stands for two seconds of a video.
 const STALL: Duration = Duration::from_secs(60);
 
 /// Chooses frames and logs their times. A cut changes 30 % of the picture. Cuts are looked for in 8 frames a second, of
@@ -39,19 +39,19 @@ const FILTER: &str = "select='isnan(prev_selected_t)+gt(floor(t*8),floor(prev_se
 pub(crate) struct Ffmpeg {
     /// Older than 5.1: an option has another name.
     is_old: bool,
-    /// Longest time that it may take for one film. The time in which it waits for the server does not count.
+    /// Longest time that it may take for one video. The time in which it waits for the server does not count.
     limit: Duration,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Frame {
-    /// Seconds since the film's beginning, in tenths.
+    /// Seconds since the video's beginning, in tenths.
     pub(crate) second: f64,
     pub(crate) jpeg: Bytes,
 }
 
 impl Ffmpeg {
-    /// `None` if ffmpeg is not installed. `limit`: the longest time that it may take for one film.
+    /// `None` if ffmpeg is not installed. `limit`: the longest time that it may take for one video.
     pub(crate) async fn find(limit: Duration) -> Option<Self> {
         let asking = Command::new("ffmpeg")
             .arg("-version")
@@ -66,7 +66,7 @@ impl Ffmpeg {
         })
     }
 
-    pub(crate) fn open(self, path: &Path) -> Result<Film, String> {
+    pub(crate) fn open(self, path: &Path) -> Result<Video, String> {
         let mut url = OsString::from("file:");
         url.push(path);
         let mut command = Command::new("ffmpeg");
@@ -91,7 +91,7 @@ impl Ffmpeg {
         let (Some(frames), Some(log)) = (process.stdout.take(), process.stderr.take()) else {
             return Err("ffmpeg has no output".into());
         };
-        Ok(Film {
+        Ok(Video {
             process,
             frames: BufReader::with_capacity(64 << 10, frames),
             messages: Messages::of(log),
@@ -116,9 +116,9 @@ fn is_old(text: &str) -> bool {
     }
 }
 
-/// A film that is being decoded. The process ends when this is dropped.
+/// A video that is being decoded. The process ends when this is dropped.
 #[derive(Debug)]
-pub(crate) struct Film {
+pub(crate) struct Video {
     process: Child,
     frames: BufReader<ChildStdout>,
     messages: Messages,
@@ -127,7 +127,7 @@ pub(crate) struct Film {
     time_left: Duration,
 }
 
-impl Film {
+impl Video {
     /// The next frame that differs from the one before; `None` at the end. An error says why the rest cannot be read.
     pub(crate) async fn next(&mut self) -> Result<Option<Frame>, String> {
         while let Some((raw, second)) = self.read_in_time().await? {
@@ -163,7 +163,7 @@ impl Film {
         self.time_left = self.time_left.saturating_sub(begun.elapsed());
         match read {
             Ok(read) if !self.time_left.is_zero() => read,
-            _ if limit < STALL => Err("takes ffmpeg too long (--film-timeout allows more time)".into()),
+            _ if limit < STALL => Err("takes ffmpeg too long (--video-timeout allows more time)".into()),
             _ => Err(format!("makes ffmpeg hang: there was no frame for {}", duration(STALL))),
         }
     }
@@ -185,13 +185,13 @@ impl Film {
         match self.last {
             Some(_) if ended.success() => Ok(None),
             Some(_) => Err(format!("can only be read in part: {error}")),
-            None if error.contains(OTHER_FORMAT) => Err("is not a film of a known format".into()),
+            None if error.contains(OTHER_FORMAT) => Err("is not a video of a known format".into()),
             None => Err(format!("has no frames that ffmpeg can read: {error}")),
         }
     }
 }
 
-/// Rounds up to tenths, so that a player that jumps there shows the frame and not the one before a cut. Film clocks are
+/// Rounds up to tenths, so that a player that jumps there shows the frame and not the one before a cut. Video clocks are
 /// a few hundredths off full seconds.
 fn tenths(second: f64) -> f64 {
     // The sum makes zero of minus zero.

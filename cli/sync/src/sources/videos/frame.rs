@@ -22,7 +22,7 @@ pub(super) struct RawFrame {
     pub(super) transfer: Option<Transfer>,
 }
 
-/// Mean colours of 16 x 16 parts of a frame.
+/// Mean colors of 16 x 16 parts of a frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct FrameSignature([[u8; 3]; CELLS * CELLS]);
 

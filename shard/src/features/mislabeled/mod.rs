@@ -1,4 +1,4 @@
-//! Labels that the neighbours contradict. The nearest labelled images vote, the nearer ones with more weight (Dudani, 1976).
+//! Labels that the neighbors contradict. The nearest labeled images vote, the nearer ones with more weight (Dudani, 1976).
 
 use std::collections::HashMap;
 
@@ -14,24 +14,24 @@ use super::deriver::{Deriver, Draft, Input, Source, ValueFuture, attributes_of};
 pub(super) const SOURCE: Source = Source {
     attributes: &["score", "label"],
     has_labels: true,
-    ..Source::new("mislabelled", &Vote).addable(FieldKind::Attributes, "how much the nearest images contradict a label")
+    ..Source::new("mislabeled", &Vote).addable(FieldKind::Attributes, "how much the nearest images contradict a label")
 };
 
-const NEIGHBOURS: usize = 20;
-/// The share of the votes that each label has in advance. Where the neighbours agree on nothing, the score stays near a half.
+const NEIGHBORS: usize = 20;
+/// The share of the votes that each label has in advance. Where the neighbors agree on nothing, the score stays near a half.
 const PRIOR: f32 = 0.02;
 
 struct Vote;
 
 impl Deriver for Vote {
     fn input(&self) -> Input {
-        Input::Neighbours
+        Input::Neighbors
     }
 
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
         Box::pin(async move {
             let near = image
-                .neighbours(field, NEIGHBOURS, Some(&exists(&field.label_attribute)))
+                .neighbors(field, NEIGHBORS, Some(&exists(&field.label_attribute)))
                 .await?;
             let (collection, id) = image.stored()?;
             let ids = near.iter().map(|hit| hit.id.clone()).chain([id.to_owned()]);
@@ -65,7 +65,7 @@ fn label(value: AttributeValue) -> Option<AttributeValue> {
 }
 
 /// How much the best other label outweighs the `own` one, from 0 to 1, and the label with the most weight. Each vote has the score of
-/// its neighbour. Without a label or without votes, nothing is contradicted.
+/// its neighbor. Without a label or without votes, nothing is contradicted.
 fn judge<L: PartialEq + Copy>(own: Option<L>, votes: &[(L, f32)]) -> (f32, Option<L>) {
     let weight = |(_, score): &(L, f32)| (1.01 - score.min(1.0)).powi(-3);
     let all: f32 = votes.iter().map(weight).sum();
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn near_neighbours_outvote_far_ones() {
+    fn near_neighbors_outvote_far_ones() {
         let votes = [
             ("shirt", 0.95),
             ("shirt", 0.9),

@@ -14,15 +14,15 @@ use tonic_types::RpcStatusExt;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The effect of a put, which is repeated until it has an outcome; `None` if its condition does not hold.
-async fn put(client: &Client, collection: &str, image: NewImage) -> Result<Option<PutEffect>> {
-    let request = PutImagesRequest {
+async fn put(client: &Client, collection: &str, image: NewImage) -> Result<Option<WriteEffect>> {
+    let request = UpsertImagesRequest {
         collection: collection.into(),
         images: vec![image],
         request_id: request_id(),
     };
     let send = || {
-        retrying("PutImages", PATIENCE, || async {
-            client.images().put_images(request.clone()).await
+        retrying("UpsertImages", PATIENCE, || async {
+            client.images().upsert_images(request.clone()).await
         })
     };
     let result = send().await?.into_inner().results.remove(0);
@@ -73,7 +73,7 @@ async fn increment(client: &Client) -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_update_is_lost_while_slots_move_and_a_node_dies() -> Result<()> {
     const ROUNDS: i64 = 8;
-    let cluster = Cluster::start(ClusterOptions::named("conditional_puts")).await?;
+    let cluster = Cluster::start(ClusterOptions::named("conditional_upserts")).await?;
     let client = &cluster.client()?;
     client.create("counted", Some(2)).await?;
     let names = ["w", "x", "y", "z"];
@@ -106,7 +106,7 @@ async fn no_update_is_lost_while_slots_move_and_a_node_dies() -> Result<()> {
     cluster.restart(0)?;
     let are_equal = async |_: &Cluster, status: GetClusterStatusResponse| {
         let is_equal =
-            |group: &GroupStatus| group.agreement() == Agreement::Equal && group.replicas.iter().all(|r| r.reachable);
+            |group: &GroupStatus| group.agreement() == SyncState::InSync && group.replicas.iter().all(|r| r.reachable);
         ensure!(status.groups.iter().all(is_equal), "{:?}", status.groups);
         Ok(())
     };
@@ -131,10 +131,10 @@ async fn a_condition_is_about_what_a_read_returns() -> Result<()> {
     };
     let etag = async || anyhow::Ok(client.get("conditions", "a").await?.context("it is gone")?.etag);
 
-    ensure!(put(image(1.0, "0")).await?.is_none() && put(image(1.0, "")).await? == Some(PutEffect::Created));
+    ensure!(put(image(1.0, "0")).await?.is_none() && put(image(1.0, "")).await? == Some(WriteEffect::Created));
     ensure!(put(image(1.0, "")).await?.is_none() && put(image(2.0, "")).await?.is_none());
     let first = etag().await?;
-    ensure!(put(image(2.0, &first)).await? == Some(PutEffect::Replaced));
+    ensure!(put(image(2.0, &first)).await? == Some(WriteEffect::Updated));
     ensure!(
         put(image(3.0, &first)).await?.is_none(),
         "the etag covers an embedding that was put"

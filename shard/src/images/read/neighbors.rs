@@ -48,13 +48,13 @@ pub(crate) struct Scope {
 }
 
 /// An image with its exact score.
-pub(crate) struct Neighbour {
+pub(crate) struct Neighbor {
     pub(crate) doc: DocId,
     pub(crate) score: Score,
     pub(crate) record: Arc<CachedRecord>,
 }
 
-impl Ranked for Neighbour {
+impl Ranked for Neighbor {
     type Id = str;
 
     fn score(&self) -> f32 {

@@ -55,7 +55,7 @@ async fn unusable_and_hostile_models_are_refused() -> Result<()> {
         offset: 0,
         data: "abc".into(),
     };
-    Refusal::of_call(client.models().upload_model_file(lie).await)?.is(Reason::InvalidArgument, "digest")?;
+    Rejection::of_call(client.models().upload_model_file(lie).await)?.is(Reason::InvalidArgument, "digest")?;
     let named = |path: &str| {
         [ModelFile {
             path: path.to_owned(),
@@ -188,10 +188,10 @@ async fn only_admins_of_the_cluster_change_its_models() -> Result<()> {
             model: "m".to_owned(),
             ..Default::default()
         };
-        Refusal::of_call(client.models().upload_model_file(part(&load.files[0])?).await)?
+        Rejection::of_call(client.models().upload_model_file(part(&load.files[0])?).await)?
             .is(Reason::PermissionDenied, "")?;
-        Refusal::of_call(client.models().load_model(load.clone()).await)?.is(Reason::PermissionDenied, "")?;
-        Refusal::of_call(client.models().delete_model(delete).await)?.is(Reason::PermissionDenied, "")?;
+        Rejection::of_call(client.models().load_model(load.clone()).await)?.is(Reason::PermissionDenied, "")?;
+        Rejection::of_call(client.models().delete_model(delete).await)?.is(Reason::PermissionDenied, "")?;
     }
     for file in &load.files {
         admin.upload_model_file(part(file)?).await?;

@@ -4,8 +4,8 @@ use super::*;
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// Makes a film with three scenes: five seconds of one colour, three of a moving pattern, two of another colour.
-fn film(path: &Path) {
+/// Makes a video with three scenes: five seconds of one color, three of a moving pattern, two of another color.
+fn video(path: &Path) {
     let source = "color=red:s=320x180:r=25:d=5[a];testsrc=s=320x180:r=25:d=3[b];color=blue:s=320x180:r=25:d=2[c];\
                   [a][b][c]concat=n=3";
     let args = ["-v", "error", "-f", "lavfi", "-i", source, "-c:v", "mpeg4", "-q:v", "3"];
@@ -13,10 +13,10 @@ fn film(path: &Path) {
 }
 
 async fn read(ffmpeg: Ffmpeg, path: &Path) -> (Vec<f64>, Result<(), String>) {
-    let mut film = ffmpeg.open(path).unwrap();
+    let mut video = ffmpeg.open(path).unwrap();
     let mut seconds = Vec::new();
     loop {
-        match film.next().await {
+        match video.next().await {
             Ok(Some(frame)) => seconds.push(frame.second),
             Ok(None) => return (seconds, Ok(())),
             Err(why) => return (seconds, Err(why)),
@@ -30,8 +30,8 @@ async fn a_frame_every_two_seconds_and_at_each_cut() {
         return omma_test_support::skip("ffmpeg");
     };
     let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("a film: 100%.mp4");
-    film(&path);
+    let path = folder.path().join("a video: 100%.mp4");
+    video(&path);
     let (seconds, ended) = read(ffmpeg, &path).await;
     // The red ones at 2 and 4 are like the first; the pattern changes each second.
     assert_eq!((seconds, ended), (vec![0.0, 5.0, 6.0, 8.0], Ok(())));
@@ -84,7 +84,7 @@ async fn only_one_file_of_a_listed_format_is_read() {
 }
 
 #[tokio::test]
-async fn a_film_that_never_ends_fails() {
+async fn a_video_that_never_ends_fails() {
     let limit = Duration::from_millis(200);
     let Some(ffmpeg) = Ffmpeg::find(limit).await else {
         return omma_test_support::skip("ffmpeg");
@@ -94,7 +94,7 @@ async fn a_film_that_never_ends_fails() {
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
     let (_, ended) = read(ffmpeg, &pipe).await;
     assert!(
-        ended.as_ref().is_err_and(|why| why.contains("--film-timeout")),
+        ended.as_ref().is_err_and(|why| why.contains("--video-timeout")),
         "{ended:?}"
     );
 }

@@ -1,6 +1,6 @@
-"""Finds mislabelled pictures in a Hugging Face dataset: pictures whose neighbours have another label.
+"""Finds mislabeled pictures in a Hugging Face dataset: pictures whose neighbors have another label.
 
-Usage: python mislabelled.py DATASET [SPLIT]. Requires the package `datasets`. DATASET is the name of a dataset with pictures
+Usage: python mislabeled.py DATASET [SPLIT]. Requires the package `datasets`. DATASET is the name of a dataset with pictures
 and labels, or a folder with a subfolder for each label.
 """
 
@@ -12,13 +12,13 @@ from typing import Any
 import omma
 
 
-def mislabelled(images: omma.Collection, label: str = "label", neighbours: int = 5) -> list[tuple[str, str, str]]:
-    """Returns the id, the label, and the most frequent label of the neighbours of each suspicious image."""
+def mislabeled(images: omma.Collection, label: str = "label", neighbors: int = 5) -> list[tuple[str, str, str]]:
+    """Returns the id, the label, and the most frequent label of the neighbors of each suspicious image."""
     found = []
     stored = list(images.list())
-    for image, hits in zip(stored, images.search_many(({"image_id": i.id} for i in stored), k=neighbours), strict=True):
+    for image, hits in zip(stored, images.search_many(({"image_id": i.id} for i in stored), k=neighbors), strict=True):
         [(usual, count)] = Counter(str(hit[label]) for hit in hits).most_common(1)
-        if usual != image[label] and count > neighbours / 2:
+        if usual != image[label] and count > neighbors / 2:
             found.append((image.id, str(image[label]), usual))
     return found
 
@@ -32,7 +32,7 @@ def main(name: str, split: str = "train") -> None:
         # Each dataset has a collection of its own, so that their pictures do not mix.
         images = db.collection(re.sub("[^a-z0-9]+", "-", name.lower()).strip("-")[-64:].strip("-"), create=True)
         print(images.ingest(data))
-        for image_id, label, usual in mislabelled(images):
+        for image_id, label, usual in mislabeled(images):
             print(f"{image_id} has the label {label}, but looks like {usual}")
 
 

@@ -41,7 +41,7 @@ impl Messages {
             {
                 let text = String::from_utf8_lossy(&line);
                 if let Some(time) = time(&text) {
-                    // The receiver is gone if the film is no longer wanted.
+                    // The receiver is gone if the video is no longer wanted.
                     let _ = sender.send((time, range.flatten()));
                 }
                 note(&mut known.lock(), &text);
@@ -64,7 +64,7 @@ impl Messages {
     }
 }
 
-/// Adds what a line of the film's metadata says, such as `[info]     creation_time   : 2019-07-14T12:00:00.000000Z`.
+/// Adds what a line of the video's metadata says, such as `[info]     creation_time   : 2019-07-14T12:00:00.000000Z`.
 fn note(facts: &mut FileMetadata, line: &str) {
     let Some((name, value)) = line.strip_prefix("[info]").and_then(|line| line.split_once(": ")) else {
         return;

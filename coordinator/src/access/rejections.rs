@@ -1,4 +1,4 @@
-//! Delays refusals. Clients that ignore the retry delay, or send much that is refused, would otherwise cost as much as
+//! Delays rejections. Clients that ignore the retry delay, or send much that is refused, would otherwise cost as much as
 //! served ones.
 
 use std::collections::HashMap;
@@ -13,24 +13,24 @@ use super::caller::ClientId;
 
 /// Clients that are remembered. Beyond this number, those without a delay are forgotten.
 const MAX_CLIENTS: usize = 4096;
-/// Refused bytes per second that one client may send without a delay. Only refusals of at least [`MIN_COUNTED_BYTES`]
+/// Refused bytes per second that one client may send without a delay. Only rejections of at least [`MIN_COUNTED_BYTES`]
 /// bytes count.
 const REFUSED_PER_SECOND: f64 = 16_777_216.0;
 const MIN_COUNTED_BYTES: usize = 256 << 10;
-/// Longest delay of a refusal. With a shorter one, the refused calls of a flood come back together.
+/// Longest delay of a rejection. With a shorter one, the refused calls of a flood come back together.
 const MAX_DELAY: Duration = Duration::from_secs(10);
 
-/// What a refusal costs the client.
+/// What a rejection costs the client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RefusalCost {
-    /// The next refusal is delayed until this time has passed, which the client was asked to wait.
+pub(crate) enum RejectionCost {
+    /// The next rejection is delayed until this time has passed, which the client was asked to wait.
     Retry(Duration),
     /// This many bytes were read in vain.
     Bytes(usize),
 }
 
-impl RefusalCost {
-    /// The cost of refusing a call before it was read. Charged as 16 KiB, so 1,024 such refusals a second are not
+impl RejectionCost {
+    /// The cost of refusing a call before it was read. Charged as 16 KiB, so 1,024 such rejections a second are not
     /// delayed.
     pub(super) const UNREAD: Self = Self::Bytes(16 << 10);
 
@@ -52,13 +52,13 @@ impl RefusalCost {
     }
 }
 
-/// The time until which each client's refusals are delayed.
+/// The time until which each client's rejections are delayed.
 #[derive(Debug, Default)]
-pub(crate) struct RefusalThrottle(Mutex<HashMap<ClientId, Instant>>);
+pub(crate) struct RejectionThrottle(Mutex<HashMap<ClientId, Instant>>);
 
-impl RefusalThrottle {
-    /// Records a refusal. Returns its delay, which depends on the refusals before it.
-    pub(crate) fn delay(&self, client: ClientId, cost: RefusalCost, now: Instant) -> Duration {
+impl RejectionThrottle {
+    /// Records a rejection. Returns its delay, which depends on the rejections before it.
+    pub(crate) fn delay(&self, client: ClientId, cost: RejectionCost, now: Instant) -> Duration {
         let mut clients = self.0.lock();
         if clients.len() >= MAX_CLIENTS {
             clients.retain(|_, until| *until > now);
@@ -66,8 +66,8 @@ impl RefusalThrottle {
         let until = clients.entry(client).or_insert(now);
         let wait = until.saturating_duration_since(now);
         *until = match cost {
-            RefusalCost::Retry(time) => now + wait.max(time),
-            RefusalCost::Bytes(bytes) => {
+            RejectionCost::Retry(time) => now + wait.max(time),
+            RejectionCost::Bytes(bytes) => {
                 now + (wait + Duration::from_secs_f64(bytes as f64 / REFUSED_PER_SECOND)).min(MAX_DELAY)
             }
         };
@@ -83,9 +83,9 @@ mod tests {
 
     #[test]
     fn only_clients_that_retry_too_early_are_delayed() {
-        let throttle = RefusalThrottle::default();
+        let throttle = RejectionThrottle::default();
         let now = Instant::now();
-        let refused = |client, after| throttle.delay(ClientId(client), RefusalCost::Retry(RETRY), now + after);
+        let refused = |client, after| throttle.delay(ClientId(client), RejectionCost::Retry(RETRY), now + after);
         assert_eq!(refused(1, Duration::ZERO), Duration::ZERO);
         assert_eq!(refused(1, RETRY / 4), RETRY * 3 / 4);
         assert_eq!(refused(2, RETRY / 4), Duration::ZERO);
@@ -98,10 +98,10 @@ mod tests {
 
     #[test]
     fn refused_bytes_delay_the_client() {
-        let throttle = RefusalThrottle::default();
+        let throttle = RejectionThrottle::default();
         let now = Instant::now();
         let second = REFUSED_PER_SECOND as usize;
-        let refused = |client, bytes, after| throttle.delay(ClientId(client), RefusalCost::Bytes(bytes), now + after);
+        let refused = |client, bytes, after| throttle.delay(ClientId(client), RejectionCost::Bytes(bytes), now + after);
         assert_eq!(refused(1, second, Duration::ZERO), Duration::ZERO, "once is free");
         assert_eq!(refused(1, second / 2, Duration::ZERO), Duration::from_secs(1));
         assert_eq!(refused(1, second, Duration::from_secs(1)), Duration::from_millis(500));
@@ -112,19 +112,19 @@ mod tests {
     #[test]
     fn small_messages_and_server_errors_cause_no_delay() {
         assert_eq!(
-            RefusalCost::of_code(Code::InvalidArgument, MIN_COUNTED_BYTES),
-            Some(RefusalCost::Bytes(MIN_COUNTED_BYTES))
+            RejectionCost::of_code(Code::InvalidArgument, MIN_COUNTED_BYTES),
+            Some(RejectionCost::Bytes(MIN_COUNTED_BYTES))
         );
         for free in [
             (Code::InvalidArgument, MIN_COUNTED_BYTES - 1),
             (Code::Unavailable, MIN_COUNTED_BYTES),
             (Code::Ok, MIN_COUNTED_BYTES),
         ] {
-            assert_eq!(RefusalCost::of_code(free.0, free.1), None, "{free:?}");
+            assert_eq!(RejectionCost::of_code(free.0, free.1), None, "{free:?}");
         }
         assert_eq!(
-            RefusalCost::of(&ApiError::new(Reason::Overloaded, "busy"), 0),
-            Some(RefusalCost::Retry(RETRY))
+            RejectionCost::of(&ApiError::new(Reason::Overloaded, "busy"), 0),
+            Some(RejectionCost::Retry(RETRY))
         );
     }
 }

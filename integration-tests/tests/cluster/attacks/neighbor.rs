@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use omma_integration_tests::client::{Client, picture_image};
+use omma_integration_tests::client::{Client, image_with_content};
 use omma_integration_tests::cluster::Cluster;
 use omma_integration_tests::note;
 use omma_integration_tests::pictures::{draw, jpeg};
@@ -13,7 +13,7 @@ use omma_proto::v1::query::Target;
 
 use super::{COLLECTION, NODE_MEMORY};
 
-/// Address of the neighbour. Without API keys, the coordinator identifies clients by their addresses.
+/// Address of the neighbor. Without API keys, the coordinator identifies clients by their addresses.
 const ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Most memory of the coordinator, in MiB.
@@ -27,16 +27,16 @@ pub(crate) async fn prepared(cluster: &Cluster) -> Result<Client> {
     client.create(COLLECTION, None).await?;
     let known = jpeg(&draw(1, 200, 200), 90)?;
     client
-        .store(COLLECTION, vec![picture_image("known", known)], PATIENCE)
+        .store(COLLECTION, vec![image_with_content("known", known)], PATIENCE)
         .await?;
     note!(
-        "| attack | what was sent | what came back | time | memory at peak, coordinator and node | neighbour's slowest search |"
+        "| attack | what was sent | what came back | time | memory at peak, coordinator and node | neighbor's slowest search |"
     );
     note!("|---|---|---|---|---|---|");
     Ok(client)
 }
 
-/// Runs the attack `work` while the neighbour searches, and prints its row. The searches are not retried, and each must succeed.
+/// Runs the attack `work` while the neighbor searches, and prints its row. The searches are not retried, and each must succeed.
 /// Their latency is only reported: the benchmark `overload` sets limits on it.
 pub(crate) async fn attack(
     cluster: &Cluster,
@@ -57,20 +57,20 @@ pub(crate) async fn attack(
             .with_context(|| format!("{name}: the attack hung"))?
             .with_context(|| name.to_owned())
     };
-    let neighbour = async {
+    let neighbor = async {
         let mut slowest = Duration::ZERO;
         let picture = jpeg(&draw(1, 200, 200), 90)?;
         while !stop.load(Ordering::Relaxed) {
             let begin = Instant::now();
-            let found = polite.search(COLLECTION, Target::Picture(picture.clone()), 1).await;
-            let found = found.with_context(|| format!("{name}: the neighbour was refused"))?;
+            let found = polite.search(COLLECTION, Target::Image(picture.clone()), 1).await;
+            let found = found.with_context(|| format!("{name}: the neighbor was refused"))?;
             ensure!(found.hits.first().is_some_and(|h| h.id == "known"), "{name}: {found:?}");
             slowest = slowest.max(begin.elapsed());
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         Ok(slowest)
     };
-    let (outcome, slowest) = tokio::join!(attacking, neighbour);
+    let (outcome, slowest) = tokio::join!(attacking, neighbor);
     let outcome = outcome?;
     let slowest = slowest?;
     let took = begin.elapsed();

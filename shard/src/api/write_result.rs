@@ -2,16 +2,16 @@
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::schema::Schema;
-use omma_proto::internal::v1::{GroupRequestHeader, ImageOutcome, PutRecord, RecordProblem};
-use omma_proto::v1::PutResult;
+use omma_proto::internal::v1::{GroupRequestHeader, ImageOutcome, RecordProblem, UpsertRecord};
+use omma_proto::v1::WriteResult;
 
 /// The result of a record with this `effect`, which is part of `outcome`.
 pub(super) fn result(
     header: &GroupRequestHeader,
-    record: &PutRecord,
+    record: &UpsertRecord,
     effect: i32,
     outcome: &ImageOutcome,
-) -> PutResult {
+) -> WriteResult {
     let id = record.id.clone();
     let remark = outcome.remarks.get(&record.id).cloned().unwrap_or_default();
     if effect == 0 {
@@ -27,7 +27,7 @@ pub(super) fn result(
         .dropped_field_ids
         .iter()
         .filter_map(|id| Schema::from(header).get(*id));
-    PutResult {
+    WriteResult {
         id,
         effect,
         error: None,
@@ -37,15 +37,15 @@ pub(super) fn result(
     }
 }
 
-pub(super) fn failure(id: String, error: &ApiError) -> PutResult {
-    PutResult {
+pub(super) fn failure(id: String, error: &ApiError) -> WriteResult {
+    WriteResult {
         id,
         error: Some(error.to_rpc_status()),
-        ..PutResult::default()
+        ..WriteResult::default()
     }
 }
 
-fn error(record: &PutRecord, problem: RecordProblem) -> ApiError {
+fn error(record: &UpsertRecord, problem: RecordProblem) -> ApiError {
     let too_many = |things: &str, flag: &str| {
         let problem = format!("would give the image more {things} than --{flag} allows: remove some");
         ApiError::field("set", problem).with("limit_name", flag)
@@ -62,12 +62,12 @@ fn error(record: &PutRecord, problem: RecordProblem) -> ApiError {
         RecordProblem::ConditionNotMet => {
             ApiError::new(Reason::ConditionNotMet, "the image does not satisfy the condition")
         }
-        RecordProblem::HasPicture => ApiError::new(
-            Reason::ImageHasPicture,
+        RecordProblem::HasContent => ApiError::new(
+            Reason::ImageHasContent,
             "the image was stored as a picture, and would lose its thumbnail and all else that came from that: change \
-             attributes with UpdateAttributes, and supplied embeddings with update_mask, or else set drop_picture",
+             attributes with UpdateAttributes, and supplied embeddings with update_mask, or else set drop_content",
         ),
-        RecordProblem::NoPicture => ApiError::field("file_attributes", "need an image that was stored as a picture"),
+        RecordProblem::NoContent => ApiError::field("file_attributes", "need an image that was stored as a picture"),
         RecordProblem::TooManyAttributes => too_many("attributes", "max-attributes"),
         RecordProblem::TooManyBytes => too_many("bytes of attributes", "max-attribute-bytes"),
         RecordProblem::TooManyStrings => too_many("strings in its lists", "max-list-strings"),

@@ -8,7 +8,7 @@ use tonic_types::{RpcStatusExt, StatusExt};
 
 /// An error from the status of a call, or from the outcome of one image or query.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal {
+pub struct Rejection {
     /// The gRPC code.
     pub code: Code,
     /// `ErrorInfo.reason`.
@@ -21,7 +21,7 @@ pub struct Refusal {
     pub retry: bool,
 }
 
-impl Refusal {
+impl Rejection {
     /// Reads the error of a whole call.
     ///
     /// # Errors
@@ -113,14 +113,14 @@ mod tests {
     #[test]
     fn reads_both_kinds_and_tells_them_from_foreign_errors() {
         let error = ApiError::field("query.k", "must be at most 1000");
-        let of_call = Refusal::of(&error.to_status()).unwrap();
-        let of_part = Refusal::of_part(Some(&error.to_rpc_status())).unwrap();
+        let of_call = Rejection::of(&error.to_status()).unwrap();
+        let of_part = Rejection::of_part(Some(&error.to_rpc_status())).unwrap();
         assert_eq!(of_call, of_part);
         of_call.is(Reason::InvalidArgument, "k").unwrap();
         assert!(of_call.is(Reason::InvalidArgument, "id").is_err());
-        assert!(of_call.is(Reason::InvalidPicture, "k").is_err());
-        assert!(Refusal::of(&Status::unavailable("tcp")).is_err());
-        assert!(Refusal::of_part(None).is_err());
-        assert!(Refusal::of_part(Some(&RpcStatus::default())).is_err());
+        assert!(of_call.is(Reason::InvalidImage, "k").is_err());
+        assert!(Rejection::of(&Status::unavailable("tcp")).is_err());
+        assert!(Rejection::of_part(None).is_err());
+        assert!(Rejection::of_part(Some(&RpcStatus::default())).is_err());
     }
 }

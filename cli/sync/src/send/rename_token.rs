@@ -8,10 +8,10 @@ use crate::lookup::by_id;
 /// Most images per lookup. Each may have some hundred KiB, and all must fit into one message.
 const LOOKUP_IMAGES: usize = 32;
 
-/// Gives `images` their `carry_over`.
+/// Gives `images` their `rename_token`.
 pub(crate) async fn fetch(omma: &Omma, collection: &str, mut images: Vec<&mut Image>) -> Result<(), ClientError> {
     let options = ReadOptions {
-        include_carry_over: true,
+        include_rename_token: true,
         ..ReadOptions::default()
     };
     for some in images.chunks_mut(LOOKUP_IMAGES) {
@@ -21,7 +21,7 @@ pub(crate) async fn fetch(omma: &Omma, collection: &str, mut images: Vec<&mut Im
             let same = whole
                 .get(&image.id)
                 .filter(|whole| whole.content_digest == image.content_digest);
-            image.carry_over = same.map(|whole| whole.carry_over.clone()).unwrap_or_default();
+            image.rename_token = same.map(|whole| whole.rename_token.clone()).unwrap_or_default();
         }
     }
     Ok(())

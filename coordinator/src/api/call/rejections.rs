@@ -1,25 +1,25 @@
-//! Turns refusals of the metadata group into errors.
+//! Turns rejections of the metadata group into errors.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_OF_COLLECTION, MAX_VECTOR_FIELDS};
-use omma_proto::internal::v1::MetadataRefusal;
+use omma_proto::internal::v1::MetadataRejection;
 
 use crate::cluster_map::cache::unknown_collection;
 
 /// The error for a client who named `collection`.
-pub(crate) fn refused(refusal: MetadataRefusal, collection: &str) -> ApiError {
-    let (reason, text) = match refusal {
-        MetadataRefusal::CollectionExists => (Reason::CollectionExists, format!("collection {collection:?} exists")),
-        MetadataRefusal::CollectionNotFound => return unknown_collection(collection),
-        MetadataRefusal::CollectionDeleting => (
+pub(crate) fn refused(rejection: MetadataRejection, collection: &str) -> ApiError {
+    let (reason, text) = match rejection {
+        MetadataRejection::CollectionExists => (Reason::CollectionExists, format!("collection {collection:?} exists")),
+        MetadataRejection::CollectionNotFound => return unknown_collection(collection),
+        MetadataRejection::CollectionDeleting => (
             Reason::CollectionDeleting,
             format!("collection {collection:?} is still being deleted"),
         ),
-        MetadataRefusal::IsAlias => {
+        MetadataRejection::IsAlias => {
             let problem = "is an alias; this call needs the collection's own name";
             return ApiError::field("collection", problem).with("collection", collection);
         }
-        MetadataRefusal::Invalid => (
+        MetadataRejection::Invalid => (
             Reason::InvalidArgument,
             format!("the metadata leader refused collection {collection:?} as invalid"),
         ),
@@ -29,25 +29,25 @@ pub(crate) fn refused(refusal: MetadataRefusal, collection: &str) -> ApiError {
 }
 
 /// The error for a client who wanted to change the fields of `collection`.
-fn of_fields(refusal: MetadataRefusal, collection: &str) -> ApiError {
-    let (reason, problem) = match refusal {
-        MetadataRefusal::FieldNotFound => (
+fn of_fields(rejection: MetadataRejection, collection: &str) -> ApiError {
+    let (reason, problem) = match rejection {
+        MetadataRejection::FieldNotFound => (
             Reason::FieldNotFound,
             "has no field of this name, or none that can be used so",
         ),
-        MetadataRefusal::FieldExists => (
+        MetadataRejection::FieldExists => (
             Reason::FieldExists,
             "has a field of this name or this model already, with other settings: `omma collection get` shows them",
         ),
-        MetadataRefusal::FieldInUse => (
+        MetadataRejection::FieldInUse => (
             Reason::FieldInUse,
             "searches by this field, and no other model is ready to take over: wait for its job, or choose another default",
         ),
-        MetadataRefusal::FieldNeeded => (
+        MetadataRejection::FieldNeeded => (
             Reason::FieldInUse,
             "has another field or a subscription that needs this one: drop that first (`omma collection get` and `omma subscription list` show them)",
         ),
-        MetadataRefusal::TooManyProjections => {
+        MetadataRejection::TooManyProjections => {
             let most = MAX_PROJECTION_BYTES_OF_COLLECTION;
             let text = format!(
                 "the weights of a collection may take at most {} MiB: drop a tags, map or learned field",
@@ -55,31 +55,31 @@ fn of_fields(refusal: MetadataRefusal, collection: &str) -> ApiError {
             );
             return ApiError::new(Reason::QuotaExceeded, text).with_limit("projection bytes", most);
         }
-        MetadataRefusal::ModelNotFound => (Reason::ModelNotFound, "cannot get the model: it was deleted just now"),
-        MetadataRefusal::TooManyFields => {
+        MetadataRejection::ModelNotFound => (Reason::ModelNotFound, "cannot get the model: it was deleted just now"),
+        MetadataRejection::TooManyFields => {
             let problem = format!(
                 "is one too many: a collection has at most {MAX_FIELDS}, and {MAX_VECTOR_FIELDS} with embeddings"
             );
             return ApiError::field("field", problem).with_limit("fields", MAX_FIELDS);
         }
-        other => return other_refusal(other),
+        other => return other_rejection(other),
     };
     ApiError::new(reason, format!("collection {collection:?} {problem}")).with("collection", collection)
 }
 
-/// The error for a refusal that is not about what the client named.
-pub(crate) fn other_refusal(refusal: MetadataRefusal) -> ApiError {
-    if refusal == MetadataRefusal::NoCluster {
+/// The error for a rejection that is not about what the client named.
+pub(crate) fn other_rejection(rejection: MetadataRejection) -> ApiError {
+    if rejection == MetadataRejection::NoCluster {
         return ApiError::new(Reason::ClusterForming, "the cluster is not formed yet");
     }
-    let text = format!("the metadata leader refused the command for an unexpected reason: {refusal:?}");
+    let text = format!("the metadata leader refused the command for an unexpected reason: {rejection:?}");
     ApiError::new(Reason::Internal, text)
 }
 
 /// The error for a client who wanted to create the collection `name`.
-pub(crate) fn not_created(refusal: MetadataRefusal, name: &str) -> ApiError {
-    match refusal {
-        MetadataRefusal::IsAlias => ApiError::new(
+pub(crate) fn not_created(rejection: MetadataRejection, name: &str) -> ApiError {
+    match rejection {
+        MetadataRejection::IsAlias => ApiError::new(
             Reason::CollectionExists,
             format!("{name:?} is an alias of a collection"),
         )

@@ -1,20 +1,20 @@
-//! Darkens pictures of a single colour: placeholders, blank frames, lens caps.
+//! Darkens pictures of a single color: placeholders, blank frames, lens caps.
 //!
 //! Preprocessing turns a middle gray into zeros, from which the model derives arbitrary embeddings: even two
-//! indistinguishable grays get different ones. Among dark colours, embeddings hardly depend on the shade. So the model
-//! gets a dark shade of the picture's colour.
+//! indistinguishable grays get different ones. Among dark colors, embeddings hardly depend on the shade. So the model
+//! gets a dark shade of the picture's color.
 
 use omma_decode::spread;
 
-/// Largest difference within a channel of a picture of a single colour.
+/// Largest difference within a channel of a picture of a single color.
 const MAX_DIFFERENCE: u8 = 10;
 
-/// If `pixels`, three bytes each, have a single colour, replaces it by a dark shade of it.
+/// If `pixels`, three bytes each, have a single color, replaces it by a dark shade of it.
 pub(crate) fn darken(pixels: &mut [u8]) {
-    let (difference, colour) = spread(pixels, MAX_DIFFERENCE + 1);
+    let (difference, color) = spread(pixels, MAX_DIFFERENCE + 1);
     if difference <= MAX_DIFFERENCE {
         // Values from 16 to 63.
-        let dark = colour.map(|value| 16 + (u16::from(value) * 3 / 16) as u8);
+        let dark = color.map(|value| 16 + (u16::from(value) * 3 / 16) as u8);
         pixels.as_chunks_mut().0.fill(dark);
     }
 }
@@ -29,7 +29,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_single_colour_is_darkened() {
+    fn only_a_single_color_is_darkened() {
         assert_eq!(darkened([128; 9].into()), [40; 9]);
         assert_eq!(darkened(vec![0, 255, 128, 10, 245, 128]), [16, 62, 40, 16, 62, 40]);
         let shows = vec![0, 255, 128, 11, 255, 128];

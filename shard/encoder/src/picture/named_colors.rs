@@ -1,9 +1,9 @@
-//! Names the colours that a picture shows, and those that a text asks for: embeddings hardly distinguish colours.
+//! Names the colors that a picture shows, and those that a text asks for: embeddings hardly distinguish colors.
 
 use image::RgbImage;
 use omma_decode::SrgbConversion;
 
-/// The eleven basic colour terms of English (Berlin and Kay, 1969), each with sample colours that people call by this
+/// The eleven basic color terms of English (Berlin and Kay, 1969), each with sample colors that people call by this
 /// name. Each term is in a slice of its own, so that [`names`] can return it.
 const NAMED: [(&[&str], &[u32]); 11] = [
     (&["black"], &[0x000000, 0x1d1d20, 0x2b2b2b]),
@@ -44,7 +44,7 @@ const NAMED: [(&[&str], &[u32]); 11] = [
     ),
 ];
 
-/// Other colour words, and the basic terms that match them.
+/// Other color words, and the basic terms that match them.
 const OTHER_WORDS: [(&str, &[&str]); 20] = [
     ("grey", &["gray"]),
     ("violet", &["purple"]),
@@ -68,7 +68,7 @@ const OTHER_WORDS: [(&str, &[&str]); 20] = [
     ("silver", &["gray", "white"]),
 ];
 
-/// Words that are colours only before a noun: "an orange" is a fruit, "an orange bag" is not.
+/// Words that are colors only before a noun: "an orange" is a fruit, "an orange bag" is not.
 const ALSO_THINGS: [&str; 4] = ["orange", "gold", "golden", "silver"];
 
 /// Sampling points per row and per column.
@@ -77,11 +77,11 @@ const POINTS: u32 = 32;
 const MIDDLE_RADIUS: f32 = 0.5;
 /// Most that a dark photo is brightened, so that white in a dim room does not count as gray.
 const MAX_GAIN: f32 = 1.6;
-/// Weight of lightness in colour distances: shadows change it more than the rest of a colour.
+/// Weight of lightness in color distances: shadows change it more than the rest of a color.
 const LIGHTNESS_WEIGHT: f32 = 0.6;
-/// Distance in Oklab over which a point is shared between two colours.
+/// Distance in Oklab over which a point is shared between two colors.
 const BLUR: f32 = 0.025;
-/// Least share of a colour in the points, and relative to the most common colour.
+/// Least share of a color in the points, and relative to the most common color.
 const MIN_SHARE: (f32, f32) = (0.12, 0.5);
 
 /// Those of `names` that are basic terms, at most as many as there are.
@@ -94,7 +94,7 @@ pub(crate) fn known(names: &[String]) -> Vec<&'static str> {
         .collect()
 }
 
-/// Names the colours in the middle of `picture`, the most common first: usually one, at most four. `profile` converts
+/// Names the colors in the middle of `picture`, the most common first: usually one, at most four. `profile` converts
 /// its pixels to sRGB.
 pub(crate) fn dominant(picture: &RgbImage, profile: Option<&SrgbConversion>) -> Vec<&'static str> {
     let middle = |i: u32, length: u32| ((2 * i + 1) * length / (2 * POINTS)).min(length - 1);
@@ -118,11 +118,11 @@ pub(crate) fn dominant(picture: &RgbImage, profile: Option<&SrgbConversion>) -> 
     let mut shares = [0.0_f32; NAMED.len()];
     let mut count = 0.0;
     for (_, pixel) in points.zip(pixels).filter(|(point, _)| is_middle(*point)) {
-        let colour = oklab(pixel.map(|value| (f32::from(value) * gain).min(255.0)));
+        let color = oklab(pixel.map(|value| (f32::from(value) * gain).min(255.0)));
         let distances = samples.each_ref().map(|samples| {
             samples
                 .iter()
-                .map(|sample| distance_squared(*sample, colour))
+                .map(|sample| distance_squared(*sample, color))
                 .fold(f32::INFINITY, f32::min)
         });
         let nearest = distances.into_iter().fold(f32::INFINITY, f32::min);
@@ -185,8 +185,8 @@ fn oklab(rgb: [f32; 3]) -> [f32; 3] {
     ]
 }
 
-/// Parses a colour at the start of `words`. Returns its names, any of which matches, and the number of words.
-/// `is_thing` tells whether a word names a thing, not a colour.
+/// Parses a color at the start of `words`. Returns its names, any of which matches, and the number of words.
+/// `is_thing` tells whether a word names a thing, not a color.
 pub(crate) fn requested(words: &[String], is_thing: impl Fn(&str) -> bool) -> Option<(&'static [&'static str], usize)> {
     const SHADES: [&str; 5] = ["light", "dark", "bright", "pale", "deep"];
     let (shade, rest) = match words {
@@ -195,9 +195,9 @@ pub(crate) fn requested(words: &[String], is_thing: impl Fn(&str) -> bool) -> Op
     };
     let (word, rest) = rest.split_first()?;
     let names = names(word)?;
-    let coloured = usize::from(rest.first().is_some_and(|next| next == "coloured" || next == "colored"));
-    let before_thing = rest.get(coloured).is_some_and(|next| is_thing(next));
-    (before_thing || !ALSO_THINGS.contains(&word.as_str())).then_some((names, shade + 1 + coloured))
+    let colored = usize::from(rest.first().is_some_and(|next| next == "coloured" || next == "colored"));
+    let before_thing = rest.get(colored).is_some_and(|next| is_thing(next));
+    (before_thing || !ALSO_THINGS.contains(&word.as_str())).then_some((names, shade + 1 + colored))
 }
 
 fn names(word: &str) -> Option<&'static [&'static str]> {
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn colours_are_distinguished_from_things() {
+    fn colors_are_distinguished_from_things() {
         let requested = |text: &str| {
             let words: Vec<String> = text.split(' ').map(str::to_owned).collect();
             requested(&words, |word| ["bag", "orange"].contains(&word))
