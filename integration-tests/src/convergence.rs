@@ -87,7 +87,7 @@ fn group_not_converged(group: &GroupStatus, shape: Shape) -> Option<String> {
             ));
         }
     }
-    (group.agreement() != SyncState::InSync).then(|| format!("group {id}: agreement is {:?}", group.agreement()))
+    (group.sync_state() != SyncState::InSync).then(|| format!("group {id}: agreement is {:?}", group.sync_state()))
 }
 
 /// Number of images in all shard groups, according to each group's first replica.

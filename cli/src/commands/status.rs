@@ -277,7 +277,7 @@ fn groups(status: &GetClusterStatusResponse) -> String {
 }
 
 fn agreement(group: &GroupStatus) -> String {
-    match json::name(group.agreement()).as_str() {
+    match json::name(group.sync_state()).as_str() {
         _ if group.leader_node_id == 0 => "NO LEADER".into(),
         "different" => "DIFFERENT".into(),
         other => other.replace('_', " "),

@@ -135,7 +135,7 @@ pub(super) fn all_equal(status: &GetClusterStatusResponse) -> bool {
         && status.groups.iter().all(|group| {
             group.replicas.len() == NODES
                 && group.replicas.iter().all(|replica| replica.reachable)
-                && group.agreement() == SyncState::InSync
+                && group.sync_state() == SyncState::InSync
         })
 }
 
@@ -145,7 +145,7 @@ fn summary(status: &GetClusterStatusResponse) -> String {
     let equal = status
         .groups
         .iter()
-        .filter(|group| group.agreement() == SyncState::InSync)
+        .filter(|group| group.sync_state() == SyncState::InSync)
         .count();
     let groups = status.groups.len();
     format!("{up} nodes answer; of {groups} groups {led} have a leader and {equal} have equal replicas")

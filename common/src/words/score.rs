@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn a_match_says_what_is_written() {
-        let shown = |one: TextMatch| format!("{} {} {:?}", one.attribute, one.words.join("+"), one.fit());
+        let shown = |one: TextMatch| format!("{} {} {:?}", one.attribute, one.words.join("+"), one.kind());
         let matches = Vec::from_iter(of("oberdorf 0417 felxi").unwrap().1.into_iter().map(shown));
         assert_eq!(matches, ["id Oberdorf+dog_0417.jpg Exact", "keywords Félix Typo"]);
         let words = Vec::from_iter(asked("47.11").into_iter().map(|text| Word {

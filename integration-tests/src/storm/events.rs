@@ -95,7 +95,7 @@ fn has_shrunk(cluster: &Cluster, status: &GetClusterStatusResponse) -> Result<()
 
 fn agree(status: &GetClusterStatusResponse) -> Result<()> {
     ensure!(
-        status.groups.iter().all(|group| group.agreement() == SyncState::InSync),
+        status.groups.iter().all(|group| group.sync_state() == SyncState::InSync),
         "{:?}",
         status.groups
     );

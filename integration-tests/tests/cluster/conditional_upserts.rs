@@ -106,7 +106,7 @@ async fn no_update_is_lost_while_slots_move_and_a_node_dies() -> Result<()> {
     cluster.restart(0)?;
     let are_equal = async |_: &Cluster, status: GetClusterStatusResponse| {
         let is_equal =
-            |group: &GroupStatus| group.agreement() == SyncState::InSync && group.replicas.iter().all(|r| r.reachable);
+            |group: &GroupStatus| group.sync_state() == SyncState::InSync && group.replicas.iter().all(|r| r.reachable);
         ensure!(status.groups.iter().all(is_equal), "{:?}", status.groups);
         Ok(())
     };

@@ -136,7 +136,7 @@ async fn better_matches_come_first_and_say_what_has_matched() -> Result<()> {
     cluster.client()?.store("named", images()?, PATIENCE).await?;
     let found = async |text: &str| hits(&omma, "named", query::text(text, 99)).await;
 
-    let fits = Vec::from_iter(found("zorbix").await?.iter().map(|hit| hit.matches[0].fit()));
+    let fits = Vec::from_iter(found("zorbix").await?.iter().map(|hit| hit.matches[0].kind()));
     assert_eq!(
         fits,
         [

@@ -146,7 +146,7 @@ fn row(group: &DuplicateGroup, image: &DuplicateImage) -> [String; 16] {
         json::name(image.reason()),
         json::name(image.decision()),
         json::name(image.verdict()),
-        json::name(image.doubt()),
+        json::name(image.review_reason()),
     ];
     let [reason, decision, verdict, doubt] = names.map(|name| name.replace("unspecified", ""));
     let group = group.group_id.clone();

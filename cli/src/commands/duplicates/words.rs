@@ -28,7 +28,7 @@ pub(super) fn describe(relation: &Relation) -> String {
 
 /// Why an image is spare, or needs a look.
 pub(super) fn why(image: &DuplicateImage) -> String {
-    let words = match (image.doubt(), image.reason()) {
+    let words = match (image.review_reason(), image.reason()) {
         (ReviewReason::ExtraData, KeepReason::NotUpscaled) => "it has more pixels, but seems to be enlarged",
         (ReviewReason::ExtraData, _) if image.extras == ["pixels"] => "it has more pixels, which may be real",
         (ReviewReason::ExtraData, _) => {

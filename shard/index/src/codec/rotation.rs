@@ -54,7 +54,7 @@ impl Rotation {
                 .zip(&self.signs[round * length..])
                 .for_each(|(number, sign)| *number *= sign),
             // The transform needs a power of two. Of other lengths it takes each end in turn, and the halves are mixed in between.
-            1 => hadamard(&mut numbers[if round % 2 == 0 { 0 } else { length - block }..][..block]),
+            1 => hadamard(&mut numbers[if round.is_multiple_of(2) { 0 } else { length - block }..][..block]),
             _ if block < length => butterflies(numbers, length / 2),
             _ => {}
         }

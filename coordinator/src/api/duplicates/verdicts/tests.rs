@@ -69,7 +69,7 @@ fn group(members: &[Member]) -> DuplicateGroup {
 fn summary(members: &[Member]) -> Vec<String> {
     let describe = |image: &DuplicateImage| match image.verdict() {
         Verdict::Redundant => format!("{}: Spare for {}", image.id, image.preferred_id),
-        Verdict::Review => format!("{}: {:?} {}", image.id, image.doubt(), image.extras.join(" "))
+        Verdict::Review => format!("{}: {:?} {}", image.id, image.review_reason(), image.extras.join(" "))
             .trim()
             .to_owned(),
         other => format!("{}: {other:?}", image.id),
