@@ -1,4 +1,4 @@
-//! Creates values of attributes.
+//! Constructors for attribute values.
 
 use crate::v1::attribute_value::Kind;
 use crate::v1::{AttributeValue, StringList};
@@ -28,9 +28,9 @@ pub fn boolean(b: bool) -> AttributeValue {
     value(Kind::BoolValue(b))
 }
 
-/// A time between the years 1 and 9999. Parse one with `"2024-05-01T12:00:00Z".parse()`.
-pub fn timestamp(moment: Timestamp) -> AttributeValue {
-    value(Kind::TimestampValue(moment))
+/// A timestamp between the years 1 and 9999. Parse one with `"2024-05-01T12:00:00Z".parse()`.
+pub fn timestamp(time: Timestamp) -> AttributeValue {
+    value(Kind::TimestampValue(time))
 }
 
 /// A list of strings.
@@ -40,16 +40,15 @@ pub fn strings<S: Into<String>>(texts: impl IntoIterator<Item = S>) -> Attribute
     }))
 }
 
-/// Parses an RFC 3339 text: a date, which stands for its first moment in UTC, or a date with a time and an offset from
-/// UTC.
+/// Parses an RFC 3339 timestamp with a UTC offset, or a plain date, which means midnight UTC.
 pub fn parse_timestamp(text: &str) -> Option<Timestamp> {
     let complete = if text.len() == 10 {
         format!("{text}T00:00:00Z")
     } else {
         text.to_owned()
     };
-    let zoned = complete.ends_with(['Z', 'z']) || complete.get(19..).is_some_and(|rest| rest.contains(['+', '-']));
-    let dated = matches!(
+    let has_offset = complete.ends_with(['Z', 'z']) || complete.get(19..).is_some_and(|rest| rest.contains(['+', '-']));
+    let has_date = matches!(
         complete.as_bytes(),
         [
             b'0'..=b'9',
@@ -66,7 +65,7 @@ pub fn parse_timestamp(text: &str) -> Option<Timestamp> {
             ..
         ]
     );
-    complete.parse().ok().filter(|_| zoned && dated)
+    complete.parse().ok().filter(|_| has_offset && has_date)
 }
 
 #[cfg(test)]
@@ -74,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timestamps_are_dates_or_moments_with_an_offset() {
+    fn timestamps_are_dates_or_times_with_an_offset() {
         let seconds = |text| parse_timestamp(text).map(|t| (t.seconds, t.nanos));
         assert_eq!(seconds("1970-01-02"), Some((86_400, 0)));
         assert_eq!(seconds("1970-01-01T00:00:01Z"), Some((1, 0)));

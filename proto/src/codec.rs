@@ -1,5 +1,5 @@
-//! The codec of all calls. It decodes like prost, but first refuses public requests with too many fields: an empty
-//! message within another takes two bytes on the wire and hundreds in memory.
+//! The gRPC codec. It decodes like prost, but first rejects public requests with too many fields. That prevents memory
+//! amplification: an empty nested message takes two bytes on the wire, but hundreds in memory.
 
 use std::collections::HashMap;
 use std::marker::PhantomData;
@@ -13,19 +13,19 @@ use tonic::Status;
 use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder};
 use tonic_prost::{ProstDecoder, ProstEncoder};
 
-/// Most fields of one request, including those of nested messages. Requests within the other limits have fewer, except
-/// batches of searches whose filters list very many values.
+/// The maximum number of fields in a request, including nested messages. Among otherwise valid requests, only batch
+/// searches with very long filter lists can reach it.
 pub const MAX_FIELDS: usize = 1 << 18;
 
-/// Where bytes count, so many of them count as a field.
+/// The number of bytes that cost about as much to process as one field.
 const BYTES_PER_FIELD: usize = 64;
-/// The parser of filters makes no more copies of parameters than these.
+/// The filter parser's limit on the total size of substituted parameters.
 const MAX_COPIED_BYTES: usize = 512 << 10;
 
-/// Deepest nesting of messages, the same as in prost's decoder.
-const DEEPEST: usize = 100;
+/// The maximum nesting depth of messages, as in prost's decoder.
+const MAX_DEPTH: usize = 100;
 
-/// A codec for calls that send `T` and receive `U`.
+/// A codec for RPCs that send `T` and receive `U`.
 #[derive(Debug, Clone)]
 pub struct CheckedCodec<T, U>(PhantomData<(T, U)>);
 
@@ -75,27 +75,28 @@ impl<U: Message + Name + Default> Decoder for CheckedDecoder<U> {
     }
 }
 
-/// The fields of an encoded public request whose message has this `name`. The count ends soon above [`MAX_FIELDS`].
+/// Counts the fields of an encoded public request of the message type `name`. Counting stops above [`MAX_FIELDS`].
 ///
 /// # Errors
-/// If it cannot be decoded.
+/// Fails if the request is not valid protobuf.
 pub fn field_count(name: &str, request: &[u8]) -> Result<usize, DecodeError> {
     Ok(measure(name, request)?.fields)
 }
 
-/// The work that a request makes for the async workers, in fields. Its bytes count, too, but for pictures, which they only pass on.
+/// Estimates the cost of processing a request on the async workers, in units of fields. Its size adds to the cost,
+/// except for image files, which are only forwarded.
 ///
 /// # Errors
-/// As [`field_count`].
+/// Fails if the request is not valid protobuf.
 pub fn weight(name: &str, request: &[u8]) -> Result<usize, DecodeError> {
-    let Size { fields, picture_bytes } = measure(name, request)?;
-    Ok(fields + (request.len() - picture_bytes) / BYTES_PER_FIELD)
+    let Size { fields, image_bytes } = measure(name, request)?;
+    Ok(fields + (request.len() - image_bytes) / BYTES_PER_FIELD)
 }
 
 #[derive(Default)]
 struct Size {
     fields: usize,
-    picture_bytes: usize,
+    image_bytes: usize,
 }
 
 fn measure(name: &str, request: &[u8]) -> Result<Size, DecodeError> {
@@ -103,18 +104,18 @@ fn measure(name: &str, request: &[u8]) -> Result<Size, DecodeError> {
     let Some(message) = SCHEMA.by_name.get(&format!(".omma.v1.{name}")) else {
         return Ok(size);
     };
-    SCHEMA.count(*message, request, DEEPEST, &mut size).map(|()| size)
+    SCHEMA.count(*message, request, MAX_DEPTH, &mut size).map(|()| size)
 }
 
-/// Refuses a request with too many fields, or one that cannot be decoded. `name` is the name of its message.
+/// Rejects a request of the message type `name` if it has too many fields, or is not valid protobuf.
 fn check(name: &str, request: &[u8]) -> Result<(), Status> {
     let fields = field_count(name, request).map_err(|error| Status::internal(error.to_string()))?;
-    match fields > MAX_FIELDS {
-        true => Err(Status::resource_exhausted(format!(
+    if fields > MAX_FIELDS {
+        return Err(Status::resource_exhausted(format!(
             "the message has more than {MAX_FIELDS} fields"
-        ))),
-        false => Ok(()),
+        )));
     }
+    Ok(())
 }
 
 /// Kinds of fields that cost more or less than their bytes on the wire suggest.
@@ -122,12 +123,12 @@ fn check(name: &str, request: &[u8]) -> Result<(), Status> {
 enum FieldKind {
     /// A message: its index in [`Schema::messages`].
     Message(usize),
-    /// Numbers, which may take a single byte each.
+    /// Packed integers, which may take a single byte each.
     Varints,
-    /// The text of a filter. It counts like the messages that it is parsed into.
+    /// A filter expression, which counts like the messages that it is parsed into.
     FilterText,
-    /// The file of a picture.
-    Picture,
+    /// The bytes of an image file.
+    ImageFile,
 }
 
 #[derive(Debug, Default)]
@@ -139,37 +140,38 @@ struct Schema {
 
 static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
     let files = FileDescriptorSet::decode(crate::DESCRIPTORS).unwrap_or_default().file;
-    let mut found = Vec::new();
-    files
-        .iter()
-        .for_each(|file| collect(&format!(".{}", file.package()), &file.message_type, &mut found));
-    let by_name: HashMap<String, usize> = found
+    let mut descriptors = Vec::new();
+    for file in &files {
+        collect_messages(&format!(".{}", file.package()), &file.message_type, &mut descriptors);
+    }
+    let by_name: HashMap<String, usize> = descriptors
         .iter()
         .enumerate()
         .map(|(i, (name, _))| (name.clone(), i))
         .collect();
-    let parts = |message: &DescriptorProto| {
-        let part = |field: &prost_types::FieldDescriptorProto| match field.r#type() {
+
+    let field_kinds = |message: &DescriptorProto| {
+        let kind = |field: &prost_types::FieldDescriptorProto| match field.r#type() {
             Type::Message => by_name.get(field.type_name()).copied().map(FieldKind::Message),
             Type::String if (message.name(), field.name()) == ("Filter", "text") => Some(FieldKind::FilterText),
-            Type::Bytes if field.name() == "picture" => Some(FieldKind::Picture),
+            Type::Bytes if matches!(field.name(), "content" | "image") => Some(FieldKind::ImageFile),
             Type::String | Type::Bytes | Type::Float | Type::Double | Type::Fixed32 | Type::Fixed64 => None,
             _ => Some(FieldKind::Varints),
         };
         message
             .field
             .iter()
-            .filter_map(|field| Some((field.number() as u32, part(field)?)))
+            .filter_map(|field| Some((field.number() as u32, kind(field)?)))
             .collect()
     };
-    let messages = found.iter().map(|(_, message)| parts(message)).collect();
+    let messages = descriptors.iter().map(|(_, message)| field_kinds(message)).collect();
     Schema { by_name, messages }
 });
 
-fn collect<'a>(scope: &str, messages: &'a [DescriptorProto], into: &mut Vec<(String, &'a DescriptorProto)>) {
+fn collect_messages<'a>(scope: &str, messages: &'a [DescriptorProto], into: &mut Vec<(String, &'a DescriptorProto)>) {
     for message in messages {
         let name = format!("{scope}.{}", message.name());
-        collect(&name, &message.nested_type, into);
+        collect_messages(&name, &message.nested_type, into);
         into.push((name, message));
     }
 }
@@ -179,15 +181,15 @@ impl Schema {
     fn count(&self, message: usize, mut bytes: &[u8], depth: usize, sum: &mut Size) -> Result<(), DecodeError> {
         let before = sum.fields;
         let size = bytes.len();
-        let mut of_texts = 0;
+        let mut expression_fields = 0;
         let mut copies = 1;
         while !bytes.is_empty() && sum.fields <= MAX_FIELDS {
             sum.fields += 1;
             let (number, wire_type) = decode_key(&mut bytes)?;
-            let part = self.messages[message]
+            let kind = self.messages[message]
                 .get(&number)
                 .filter(|_| wire_type == WireType::LengthDelimited);
-            let Some(part) = part.filter(|_| depth > 0) else {
+            let Some(kind) = kind.filter(|_| depth > 0) else {
                 skip_field(wire_type, number, &mut bytes, DecodeContext::default())?;
                 continue;
             };
@@ -196,36 +198,36 @@ impl Schema {
             let Some((inner, rest)) = bytes.split_at_checked(length) else {
                 return Ok(());
             };
-            match part {
+            match kind {
                 FieldKind::Message(message) => self.count(*message, inner, depth - 1, sum)?,
                 FieldKind::Varints => sum.fields += inner.len(),
-                FieldKind::Picture => sum.picture_bytes += inner.len(),
+                FieldKind::ImageFile => sum.image_bytes += inner.len(),
                 FieldKind::FilterText => {
-                    // Each value and each condition has one of these signs, and is about two fields.
-                    of_texts += 2 * inner.iter().filter(|byte| b",=<>($".contains(byte)).count()
+                    // Each value and each condition contains one of these characters, and becomes about two fields.
+                    expression_fields += 2 * inner.iter().filter(|byte| b",=<>($".contains(byte)).count()
                         + inner.len() / BYTES_PER_FIELD;
-                    copies = if of_texts > MAX_FIELDS {
+                    copies = if expression_fields > MAX_FIELDS {
                         1
                     } else {
-                        most_uses_of_a_parameter(inner)
+                        max_parameter_uses(inner)
                     };
                 }
             }
             bytes = rest;
         }
+
         let copied_bytes = ((copies - 1) * size).min(MAX_COPIED_BYTES);
-        sum.fields = before + (sum.fields - before) * copies + of_texts + copied_bytes / BYTES_PER_FIELD;
+        sum.fields = before + (sum.fields - before) * copies + expression_fields + copied_bytes / BYTES_PER_FIELD;
         Ok(())
     }
 }
 
-/// At least 1. Each use of a `$name` copies its value.
-fn most_uses_of_a_parameter(text: &[u8]) -> usize {
+/// Returns how often the most frequent `$name` occurs in a filter expression, or 1. Each use copies the value.
+fn max_parameter_uses(text: &[u8]) -> usize {
     let mut uses = HashMap::<_, usize>::new();
     for rest in text.split(|byte| *byte == b'$').skip(1) {
-        *uses
-            .entry(rest.split(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_').next())
-            .or_default() += 1;
+        let name = rest.split(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_').next();
+        *uses.entry(name).or_default() += 1;
     }
     uses.into_values().max().unwrap_or(1)
 }
@@ -236,7 +238,7 @@ mod tests {
     use crate::v1 as pb;
 
     #[test]
-    fn requests_of_too_many_parts_are_refused() {
+    fn requests_with_too_many_fields_are_rejected() {
         // An empty query, image or id, at different positions of a request.
         for (name, number) in [
             ("BatchSearchRequest", 2),
@@ -264,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_of_pictures_do_not_count_but_packed_numbers_do() {
+    fn image_bytes_do_not_count_but_packed_integers_do() {
         let content = Some(pb::new_image::Data::Content(vec![0x12, 0].repeat(MAX_FIELDS).into()));
         let images = vec![pb::NewImage {
             data: content,
@@ -287,9 +289,9 @@ mod tests {
     }
 
     #[test]
-    fn embeddings_weigh_more_than_pictures_of_their_size() {
+    fn embeddings_cost_more_than_image_files_of_the_same_size() {
         use pb::new_image::Data;
-        let [picture, embedding] = [
+        let [image, embedding] = [
             Data::Content(vec![1; 32 << 10].into()),
             Data::Embedding(pb::Embedding {
                 values: vec![1.0; 8192],
@@ -306,7 +308,7 @@ mod tests {
             )
             .unwrap()
         });
-        assert!(picture < 4 && embedding > 500, "{picture}, {embedding}");
+        assert!(image < 4 && embedding > 500, "{image}, {embedding}");
     }
 
     #[test]
@@ -341,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_messages_are_refused() {
+    fn malformed_messages_are_rejected() {
         for bytes in [&[0xFF][..], &[0], &[0x12, 0x01, 0xFF]] {
             assert_eq!(
                 check("UpsertImagesRequest", bytes).unwrap_err().code(),

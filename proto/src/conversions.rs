@@ -3,7 +3,7 @@
 use crate::v1::Filter;
 use crate::v1::filter::Condition;
 use crate::v1::query::Target;
-use crate::v1::weighted_target::Target as Part;
+use crate::v1::weighted_target::Target as WeightedTargetKind;
 
 impl From<Condition> for Filter {
     fn from(condition: Condition) -> Self {
@@ -14,21 +14,21 @@ impl From<Condition> for Filter {
     }
 }
 
-impl From<Part> for Target {
-    fn from(part: Part) -> Self {
-        match part {
-            Part::Image(picture) => Self::Image(picture),
-            Part::Embedding(embedding) => Self::Embedding(embedding),
-            Part::ImageId(id) => Self::ImageId(id),
-            Part::Text(text) => Self::Text(text),
+impl From<WeightedTargetKind> for Target {
+    fn from(target: WeightedTargetKind) -> Self {
+        match target {
+            WeightedTargetKind::Image(content) => Self::Image(content),
+            WeightedTargetKind::Embedding(embedding) => Self::Embedding(embedding),
+            WeightedTargetKind::ImageId(id) => Self::ImageId(id),
+            WeightedTargetKind::Text(text) => Self::Text(text),
         }
     }
 }
 
-impl From<Target> for Part {
+impl From<Target> for WeightedTargetKind {
     fn from(target: Target) -> Self {
         match target {
-            Target::Image(picture) => Self::Image(picture),
+            Target::Image(content) => Self::Image(content),
             Target::Embedding(embedding) => Self::Embedding(embedding),
             Target::ImageId(id) => Self::ImageId(id),
             Target::Text(text) => Self::Text(text),

@@ -2,6 +2,17 @@
 //!
 //! [`v1`] is the public API. [`internal::v1`] has the messages between nodes, and the formats of replicated commands
 //! and stored log entries.
+//!
+//! ```
+//! use omma_proto::v1::{Query, filter::Condition, query::Target};
+//!
+//! let query = Query {
+//!     target: Some(Target::Text("a red bicycle".into())),
+//!     filter: Some(Condition::Text("price < 500".into()).into()),
+//!     k: 20,
+//!     ..Query::default()
+//! };
+//! ```
 
 #![forbid(unsafe_code)]
 #![allow(missing_docs, clippy::all, clippy::missing_errors_doc)]
@@ -9,6 +20,7 @@
 pub mod attributes;
 pub mod codec;
 mod conversions;
+mod field;
 pub mod json;
 
 /// The public API, package `omma.v1`.

@@ -65,7 +65,7 @@ fn human(status: &GetClusterStatusResponse) -> String {
         status.epoch,
         status.version,
         other_models(status),
-        text_towers(&status.nodes),
+        text_encoders(&status.nodes),
         if status.moves_paused {
             "Moves are paused: `omma cluster resume` resumes them\n"
         } else {
@@ -93,10 +93,10 @@ fn other_models(status: &GetClusterStatusResponse) -> String {
 }
 
 /// A line about the text towers, if there are any. If they differ, the same words have different hits at each node.
-fn text_towers(nodes: &[NodeStatus]) -> String {
+fn text_encoders(nodes: &[NodeStatus]) -> String {
     let encoders = nodes.iter().filter_map(|node| node.encoder.as_ref());
     let towers: BTreeSet<&str> = encoders
-        .map(|encoder| encoder.text_tower.as_str())
+        .map(|encoder| encoder.text_encoder.as_str())
         .filter(|name| !name.is_empty())
         .collect();
     match towers.into_iter().collect::<Vec<_>>().as_slice() {
@@ -346,7 +346,7 @@ mod tests {
             vector_space: space("ours"),
             nodes: vec![NodeStatus {
                 encoder: Some(EncoderStatus {
-                    text_tower: "omma-text-1".into(),
+                    text_encoder: "omma-text-1".into(),
                     vector_space: space("other"),
                     ..Default::default()
                 }),

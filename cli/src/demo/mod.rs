@@ -132,8 +132,8 @@ async fn story(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDir), 
         .first()
         .ok_or_else(|| CliError::Failed("none of the pictures could be stored".into()))?;
 
-    let has_text_tower = !encoder.text_tower.is_empty();
-    let sentences = match (has_text_tower, pictures.are_described) {
+    let has_text_encoder = !encoder.text_tower.is_empty();
+    let sentences = match (has_text_encoder, pictures.are_described) {
         (false, _) => &[],
         (true, true) => OF_SAMPLES,
         (true, false) => OF_EVERYDAY,
@@ -157,7 +157,7 @@ async fn story(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDir), 
     let rows = described.rows.into_iter().chain(searched.rows).collect();
     let sheet = Sheet {
         title: "Omma: contact sheet".into(),
-        lead: lead(has_text_tower, &found),
+        lead: lead(has_text_encoder, &found),
         rows,
         facts,
     };
@@ -173,7 +173,7 @@ async fn story(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDir), 
             "contact_sheet": sheet.display().to_string(),
         })
     };
-    let advice = if has_text_tower { "" } else { SENTENCES_HINT };
+    let advice = if has_text_encoder { "" } else { SENTENCES_HINT };
     output.result(summary, || format!("\nContact sheet: {}{advice}", sheet.display()))?;
     Ok((cluster, temporary))
 }

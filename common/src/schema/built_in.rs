@@ -1,4 +1,4 @@
-//! The fields that each collection has.
+//! The built-in fields, which every collection has.
 
 use std::sync::LazyLock;
 
@@ -7,29 +7,29 @@ use omma_proto::v1::{Field, FieldKind, FieldState};
 
 use crate::ids::FieldId;
 
-/// The attributes that callers give.
+/// The attributes that clients set.
 pub const ATTRIBUTES: FieldId = 1;
-/// What the picture's file knows: see [`crate::file_attributes`].
+/// The file metadata: see [`crate::file_attributes`].
 pub const FILE: FieldId = 2;
-/// A small JPEG of the picture.
+/// A small JPEG of the image.
 pub const THUMBNAIL: FieldId = 3;
-/// The names of the colors in the middle of the picture.
+/// The names of the dominant colors in the center of the image.
 pub const COLORS: FieldId = 4;
-/// The image's group of duplicates, and what was decided: see [`crate::duplicates::state`].
+/// The image's duplicate group, and the user's decisions: see [`crate::duplicates::state`].
 pub const DUPLICATES: FieldId = 5;
-/// The copies that a job has found.
+/// The verified duplicate candidates that a job has found.
 pub const MATCHES: FieldId = 6;
-/// Added fields have greater ids.
+/// The highest ID that is reserved for built-in fields.
 pub const LAST_RESERVED: FieldId = 15;
 
-/// The names of built-in fields and of their attributes begin with this, and no caller's may.
+/// The reserved prefix of the names of built-in fields and their attributes.
 pub const PREFIX: &str = "omma.";
 /// The name of [`ATTRIBUTES`].
 pub const ATTRIBUTES_NAME: &str = "omma.attributes";
 /// The name of [`COLORS`].
 pub const COLORS_NAME: &str = "omma.colors";
 
-/// Each with its source, after which it is named.
+/// The ID, source, kind and origin of each built-in field. Its name is [`PREFIX`] followed by the source.
 const ALL: [(FieldId, &str, FieldKind, Origin); 6] = [
     (ATTRIBUTES, "attributes", FieldKind::Attributes, Origin::Caller),
     (FILE, "file", FieldKind::Attributes, Origin::Content),
@@ -53,7 +53,7 @@ pub(super) fn fields() -> &'static [Field] {
     &*FIELDS
 }
 
-/// `None` for an added field.
+/// Returns the origin of a built-in field, or `None` for a user-defined one.
 pub(super) fn origin(field: FieldId) -> Option<Origin> {
     ALL.iter().find(|(id, ..)| *id == field).map(|(.., origin)| *origin)
 }

@@ -1,4 +1,4 @@
-//! What a field can do. No other code works that out from its settings.
+//! The capabilities of a field. Other code queries [`FieldView`] instead of interpreting a field's settings.
 
 use std::ops::Deref;
 
@@ -9,23 +9,23 @@ use super::built_in;
 use crate::limits::MAP_ROWS;
 use crate::models::has_views;
 
-/// The sources with settings of their own: see `Field.source`.
+/// The values of `Field.source` that need special handling outside the shard node's source registry.
 pub mod source {
-    /// Callers send the values.
+    /// Clients send the values.
     pub const SUPPLIED: &str = "supplied";
-    /// A model embeds the picture.
+    /// A model embeds the image.
     pub const MODEL: &str = "model";
-    /// The model of the input embeds parts of the picture.
+    /// The input field's model embeds regions of the image.
     pub const REGIONS: &str = "regions";
-    /// A linear map of the input's embeddings.
+    /// A linear projection of the input field's embeddings.
     pub const PROJECTION: &str = "projection";
-    /// The word that fits the input's embedding best.
+    /// The tag that best matches the input embedding.
     pub const TAGS: &str = "tags";
-    /// A place in the plane for the input's embedding.
+    /// The position of the input embedding on a two-dimensional map.
     pub const MAP: &str = "map";
 }
 
-/// A field among the others of its collection. It dereferences to its settings.
+/// A field together with the schema that it belongs to. It dereferences to the [`Field`].
 #[derive(Debug, Clone, Copy)]
 pub struct FieldView<'a> {
     pub(super) field: &'a Field,
@@ -41,142 +41,143 @@ impl Deref for FieldView<'_> {
 }
 
 impl<'a> FieldView<'a> {
-    /// Its settings, for as long as the schema lives.
+    /// Returns the field's definition, with the lifetime of the schema.
     pub fn settings(self) -> &'a Field {
         self.field
     }
 
-    fn others(self) -> impl Iterator<Item = Self> {
+    fn sibling_fields(self) -> impl Iterator<Item = Self> {
         self.added.iter().map(move |field| Self { field, ..self })
     }
 
-    /// Whether it has an embedding of each whole image. Only such a field can be named in a query, or be the default.
+    /// Whether the field has one embedding of each whole image. Only such a field can be searched by name, or be the
+    /// default field.
     pub fn is_vector(self) -> bool {
         self.kind() == FieldKind::Vector
     }
 
-    /// Whether it has a vector index.
+    /// Whether the field has a vector index.
     pub fn has_embeddings(self) -> bool {
         matches!(self.kind(), FieldKind::Vector | FieldKind::MultiVector)
     }
 
-    /// Whether its values are attributes with its own name.
+    /// Whether filters see the field as a single attribute with the field's name.
     pub fn is_scalar(self) -> bool {
         matches!(self.kind(), FieldKind::Number | FieldKind::Keywords | FieldKind::Text)
     }
 
-    /// The names by which filters, counts and orders know its values. Built-in fields of attributes have none of their own.
+    /// Returns the attribute names under which the field's values can be filtered, counted and sorted. There are none
+    /// for the built-in fields of the kind `ATTRIBUTES`, whose names are not fixed.
     pub fn attribute_names(self) -> impl Iterator<Item = &'a String> {
-        self.is_scalar()
-            .then_some(&self.field.name)
-            .into_iter()
-            .chain(&self.field.attributes)
+        let scalar_name = self.is_scalar().then_some(&self.field.name);
+        scalar_name.into_iter().chain(&self.field.attributes)
     }
 
-    /// Whether the weights of its projection may be so many floats.
-    pub fn may_have_weights(self, floats: usize) -> bool {
-        let from = self.base().dimension();
+    /// Whether `float_count` matches the shape that `field.proto` specifies for this field's weights.
+    pub fn may_have_weights(self, float_count: usize) -> bool {
+        let input_dimension = self.base().dimension();
         match self.source.as_str() {
-            source::TAGS => floats == from * (1 + self.words.len()),
-            source::MAP => floats
-                .checked_sub(from * (1 + MAP_ROWS))
-                .is_some_and(|rest| rest > 0 && rest % (MAP_ROWS + 3) == 0),
-            _ => floats == from * (1 + self.dimension()),
+            source::TAGS => float_count == input_dimension * (1 + self.class_names().len()),
+            source::MAP => {
+                let landmark_floats = float_count.saturating_sub(input_dimension * (1 + MAP_ROWS));
+                landmark_floats > 0 && landmark_floats.is_multiple_of(MAP_ROWS + 3)
+            }
+            _ => float_count == input_dimension * (1 + self.dimension()),
         }
     }
 
-    /// Whether it is computed from the embeddings of its input, and is none itself.
+    /// Whether the field's values are attributes that are computed from another field's embeddings, as tags are.
     pub fn describes_its_input(self) -> bool {
         self.computed_from().is_some() && !self.is_vector()
     }
 
-    /// Whether it has the text in the picture, which a model reads. Searches look for their words in it, and a thumbnail is too small
-    /// to compute it from.
+    /// Whether the field holds OCR text. Keyword search covers it, and it cannot be computed from a thumbnail.
     pub fn is_text(self) -> bool {
         self.kind() == FieldKind::Text
     }
 
-    /// Whether the images from before it was added have got its values.
+    /// Whether the field's backfill is complete.
     pub fn is_ready(self) -> bool {
         self.state() == FieldState::Ready
     }
 
-    /// Of its embeddings; 0 if it has none.
+    /// Returns the dimension of the field's embeddings, or 0 if it has none.
     pub fn dimension(self) -> usize {
         self.vector_space.as_ref().map_or(0, |space| space.dimension as usize)
     }
 
-    /// The id of its vector space; empty if it has none.
+    /// Returns the ID of the field's vector space, or an empty string if it has none.
     pub fn space_id(self) -> &'a str {
         self.field.vector_space.as_ref().map_or("", |space| &space.id)
     }
 
-    /// The field that it belongs to.
+    /// Returns the field that `Field.input` names.
     pub fn input(self) -> Option<Self> {
-        self.others().find(|other| other.name == self.field.input)
+        self.sibling_fields().find(|other| other.name == self.field.input)
     }
 
-    /// The field whose values it is computed from.
+    /// Returns the field from whose values this one is computed. Regions have none: they are computed from the image.
     pub fn computed_from(self) -> Option<Self> {
         self.input().filter(|_| !self.is_regions())
     }
 
-    /// The field in whose vector space its queries begin: the input of a projection, or else itself.
+    /// Returns the field whose model embeds queries for this one: the input of a derived field, or else this field.
     pub fn base(self) -> Self {
         self.computed_from().unwrap_or(self)
     }
 
-    /// Whether it has the regions of its input.
+    /// Whether the field holds the region embeddings of its input field.
     pub fn is_regions(self) -> bool {
         self.source == source::REGIONS
     }
 
-    /// The field with its regions. A projection has none, but those of its [`base`](Self::base) can verify its hits.
+    /// Returns the field that holds this field's regions. A projection has none, but can use the regions of its
+    /// [`base`](Self::base) to verify hits.
     pub fn regions_field(self) -> Option<Self> {
-        self.others()
+        self.sibling_fields()
             .find(|other| other.is_regions() && other.field.input == self.name)
     }
 
-    /// Whether a model computes it from pictures. After a restore without models, not even regions have one.
+    /// Whether a model embeds images for this field. This is false after a restore without models.
     pub fn has_model(self) -> bool {
-        let whole = if self.is_regions() { self.input() } else { Some(self) };
-        whole.is_some_and(|whole| whole.source == source::MODEL)
+        let vector_field = if self.is_regions() { self.input() } else { Some(self) };
+        vector_field.is_some_and(|field| field.source == source::MODEL)
     }
 
-    /// Whether an image may have embeddings of its parts in it.
+    /// Whether the field can hold embeddings of regions or crops.
     pub fn has_parts(self) -> bool {
         self.is_regions() || has_views(self.base().space_id())
     }
 
-    /// Whether a write returns before the image has its value.
+    /// Whether the field is computed after the write is acknowledged, because it or its input is a background field.
     pub fn follows_writes(self) -> bool {
         self.background || self.base().background
     }
 
-    /// Whether a model would compute the same for `other`.
+    /// Whether `other` would run the same model in the same way, and so be redundant.
     pub fn is_twin_of(self, other: &Field) -> bool {
         (self.has_model() || self.is_regions() || self.is_text())
             && (&self.source, &self.vector_space) == (&other.source, &other.vector_space)
     }
 
-    /// Where its values come from.
+    /// Returns where the field's values come from.
     pub fn origin(self) -> Origin {
         match built_in::origin(self.id) {
             Some(origin) => origin,
             None if self.computed_from().is_some() => Origin::Input,
             None if self.has_embeddings() && !self.has_model() => Origin::Caller,
-            // After a restore without models.
+            // An OCR field that was restored without its model.
             None if self.is_text() && self.model.is_empty() => Origin::Caller,
             None => Origin::Content,
         }
     }
 
-    /// Whether the cluster computes its values from pictures.
+    /// Whether the cluster computes the field's values from the image file or its thumbnail.
     pub fn needs_content(self) -> bool {
         self.origin() == Origin::Content
     }
 
-    /// Whether the cluster computes its values, so that a job can backfill them.
+    /// Whether the cluster computes the field's values, so that a job can backfill them.
     pub fn is_computed(self) -> bool {
         matches!(self.origin(), Origin::Content | Origin::Input)
     }

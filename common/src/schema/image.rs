@@ -1,4 +1,6 @@
-//! Turns the values that shard groups return into what callers see.
+//! Converts the field values that shard groups return into the public `Image` message.
+
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use omma_proto::internal::v1::{GroupImage, RenameToken, UpsertRecord};
@@ -8,16 +10,17 @@ use prost_types::Timestamp;
 
 use super::built_in::{ATTRIBUTES, FILE, THUMBNAIL};
 use super::file_value::FileValue;
-use super::succession::{Fate, passes_on};
+use super::succession::{Transition, passes_on};
 use super::values::{self, Values};
 use super::{FieldView, Schema};
 use crate::file_attributes::Attributes;
 use crate::ids::FieldId;
 
-const MICROS: i64 = 1_000_000;
+const MICROS_PER_SECOND: i64 = 1_000_000;
 
-/// What a caller wants of an image besides its attributes, and the values of its scalar fields.
+/// The optional parts of an `Image` that a request asks for. Attributes and scalar fields are always included.
 #[derive(Debug, Clone, Copy, Default)]
+// RENAME: ImageSelection
 pub struct Parts {
     /// See `Image.embeddings`.
     pub embeddings: bool,
@@ -28,7 +31,7 @@ pub struct Parts {
 }
 
 impl Parts {
-    /// The fields whose values these need.
+    /// Returns the fields that must be read in order to build these parts.
     pub fn field_ids(self, schema: Schema) -> Vec<FieldId> {
         let is_needed = |field: &FieldView| {
             [ATTRIBUTES, FILE].contains(&field.id)
@@ -40,111 +43,110 @@ impl Parts {
         schema.all().filter(is_needed).map(|field| field.id).collect()
     }
 
-    /// The image of `collection` that has the values of [`Parts::field_ids`].
+    /// Builds the public message from an image that was read with [`Self::field_ids`].
+    // RENAME: build_image
     pub fn image(self, collection: &Collection, image: GroupImage) -> Image {
         let schema = Schema::from(collection);
-        let GroupImage {
-            id,
-            content_digest,
-            create_micros,
-            etag,
-            needs_content,
-            values,
-        } = image;
-        let (attributes, file_attributes) = values::own_and_file(&values);
-        let embedding = |field: FieldView| {
-            Some((
-                field.name.clone(),
-                Embedding {
-                    values: values::whole_embedding(&values, field.id)?,
-                },
-            ))
-        };
-        let mut carried = values.clone();
-        carried.retain(|id, _| self.rename_token && schema.get(*id).is_some_and(is_carried_over));
-        if self.rename_token {
-            let supplied = FileValue::from_values(&values).supplied_for_rename();
-            if !supplied.is_empty() {
-                carried.insert(FILE, values::of_attributes(supplied, Bytes::new()));
+        let values = &image.values;
+        let (attributes, file_attributes) = values::own_and_file(values);
+        let text_fields = schema.added().filter(|field| field.is_text());
+        let lines = text_fields.flat_map(|field| values::lines(values, field.id)).collect();
+
+        let mut embeddings = BTreeMap::new();
+        if self.embeddings {
+            for field in schema.added().filter(|field| field.is_vector()) {
+                if let Some(values) = values::whole_embedding(values, field.id) {
+                    embeddings.insert(field.name.clone(), Embedding { values });
+                }
             }
         }
-        let rename_token = RenameToken {
-            collection_uid: collection.uid,
-            content_digest: content_digest.clone(),
-            values: carried,
+        let rename_token = if self.rename_token {
+            encode_rename_token(collection, &image)
+        } else {
+            Vec::new()
         };
+
         Image {
-            id,
+            id: image.id,
             attributes,
             file_attributes,
-            fields: scalars(schema, &values),
-            lines: schema
-                .added()
-                .filter(|field| field.is_text())
-                .flat_map(|field| values::lines(&values, field.id))
-                .collect(),
-            embeddings: schema
-                .added()
-                .filter(|field| self.embeddings && field.is_vector())
-                .filter_map(embedding)
-                .collect(),
-            thumbnail: values
-                .get(&THUMBNAIL)
-                .map(|thumbnail| thumbnail.to_vec())
-                .unwrap_or_default(),
-            rename_token: if rename_token.values.is_empty() {
-                Vec::new()
-            } else {
-                rename_token.encode_to_vec()
-            },
-            content_digest: content_digest.to_vec(),
-            create_time: Some(timestamp(create_micros)),
-            etag,
-            needs_content,
+            fields: scalars(schema, values),
+            lines,
+            embeddings,
+            thumbnail: values.get(&THUMBNAIL).map(|jpeg| jpeg.to_vec()).unwrap_or_default(),
+            rename_token,
+            content_digest: image.content_digest.to_vec(),
+            create_time: Some(timestamp(image.create_micros)),
+            etag: image.etag,
+            needs_content: image.needs_content,
         }
     }
 }
 
-/// Returns whether `Image.rename_token` has the whole value of the field. It never has the attributes, which each put sends, and
-/// only the supplied part of the file attributes.
+/// Encodes the values that `image` keeps when it is renamed. The token is empty if there are none.
+fn encode_rename_token(collection: &Collection, image: &GroupImage) -> Vec<u8> {
+    let schema = Schema::from(collection);
+    let mut inherited = image.values.clone();
+    inherited.retain(|id, _| schema.get(*id).is_some_and(is_carried_over));
+
+    let file_attributes = FileValue::from_values(&image.values).supplied_for_rename();
+    if !file_attributes.is_empty() {
+        inherited.insert(FILE, values::of_attributes(file_attributes, Bytes::new()));
+    }
+    if inherited.is_empty() {
+        return Vec::new();
+    }
+
+    let token = RenameToken {
+        collection_uid: collection.uid,
+        content_digest: image.content_digest.clone(),
+        values: inherited,
+    };
+    token.encode_to_vec()
+}
+
+/// Whether `Image.rename_token` contains the field's whole value. It omits the attributes, which every upsert sends,
+/// and contains only the client-supplied part of the file attributes.
 pub fn is_carried_over(field: FieldView) -> bool {
-    field.id != ATTRIBUTES && passes_on(field.origin(), Fate::Renamed)
+    field.id != ATTRIBUTES && passes_on(field.origin(), Transition::Renamed)
 }
 
-/// See `Image.fields`.
+/// Returns the contents of `Image.fields`: the scalar fields, and the attributes of user-defined fields.
 pub fn scalars(schema: Schema, values: &Values) -> Attributes {
-    let named = |field: FieldView| Some((field.name.clone(), values::scalar(values, field.id)?));
-    let several = schema.added().filter(|field| !field.attributes.is_empty());
-    let several = several.flat_map(|field| values::attributes_value(values, field.id).attributes);
-    schema
-        .all()
-        .filter(|field| field.is_scalar())
-        .filter_map(named)
-        .chain(several)
-        .collect()
+    let mut scalars = Attributes::new();
+    for field in schema.all().filter(|field| field.is_scalar()) {
+        if let Some(value) = values::scalar(values, field.id) {
+            scalars.insert(field.name.clone(), value);
+        }
+    }
+    for field in schema.added().filter(|field| !field.attributes.is_empty()) {
+        scalars.extend(values::attributes_value(values, field.id).attributes);
+    }
+    scalars
 }
 
-/// Converts microseconds since 1970.
+/// Converts microseconds since the Unix epoch to a timestamp.
 pub fn timestamp(micros: i64) -> Timestamp {
     Timestamp {
-        seconds: micros.div_euclid(MICROS),
-        nanos: (micros.rem_euclid(MICROS) * 1000) as i32,
+        seconds: micros.div_euclid(MICROS_PER_SECOND),
+        nanos: (micros.rem_euclid(MICROS_PER_SECOND) * 1000) as i32,
     }
 }
 
 /// The inverse of [`timestamp`].
 pub fn micros(time: Timestamp) -> i64 {
     time.seconds
-        .saturating_mul(MICROS)
+        .saturating_mul(MICROS_PER_SECOND)
         .saturating_add(i64::from(time.nanos) / 1000)
 }
 
-/// As much of an image's record as it takes to recognise a retry, and to answer it.
-pub fn outline(image: &NewImage, intent: &[u8]) -> UpsertRecord {
+/// Returns a record with only the fields that are needed to recognize a retry and replay its result.
+// RENAME: replay_record
+pub fn outline(image: &NewImage, request_fingerprint: &[u8]) -> UpsertRecord {
     let expected_etag = (image.if_absent || !image.if_match.is_empty()).then(String::new);
     UpsertRecord {
         id: image.id.clone(),
-        intent: intent.to_vec().into(),
+        intent: request_fingerprint.to_vec().into(),
         expected_etag,
         ..UpsertRecord::default()
     }

@@ -1,6 +1,7 @@
-//! The fields of a collection, and their values. Pure.
+//! The fields of a collection, and the encoding of their values. This module does no I/O.
 //!
-//! [`FieldView`] answers what a field can do, whatever its source. Replicas know less of it: see [`stored`].
+//! [`FieldView`] describes a field's capabilities independently of its source. Replicas only store the reduced schema
+//! in [`stored`].
 
 pub mod built_in;
 mod field;
@@ -26,46 +27,33 @@ pub struct Schema<'a> {
 }
 
 impl<'a> From<&'a Collection> for Schema<'a> {
-    fn from(
-        Collection {
-            fields,
-            default_field,
-            embedding_field,
-            ..
-        }: &'a Collection,
-    ) -> Self {
+    fn from(collection: &'a Collection) -> Self {
         Self {
-            added: fields,
-            default_field,
-            embedding_field,
+            added: &collection.fields,
+            default_field: &collection.default_field,
+            embedding_field: &collection.embedding_field,
         }
     }
 }
 
 impl<'a> From<&'a GroupRequestHeader> for Schema<'a> {
-    fn from(
-        GroupRequestHeader {
-            fields,
-            default_field,
-            embedding_field,
-            ..
-        }: &'a GroupRequestHeader,
-    ) -> Self {
+    fn from(header: &'a GroupRequestHeader) -> Self {
         Self {
-            added: fields,
-            default_field,
-            embedding_field,
+            added: &header.fields,
+            default_field: &header.default_field,
+            embedding_field: &header.embedding_field,
         }
     }
 }
 
 impl<'a> Schema<'a> {
-    /// Those that were added to the collection, the oldest first. So each comes after its input.
+    /// Returns the user-defined fields in order of creation, so that each comes after its input.
+    // RENAME: user_fields
     pub fn added(self) -> impl DoubleEndedIterator<Item = FieldView<'a>> + Clone {
         self.added.iter().map(move |field| self.view(field))
     }
 
-    /// The built-in fields, and then the added ones.
+    /// Returns the built-in fields, followed by the user-defined ones.
     pub fn all(self) -> impl Iterator<Item = FieldView<'a>> + Clone {
         built_in::fields()
             .iter()
@@ -73,7 +61,7 @@ impl<'a> Schema<'a> {
             .map(move |field| self.view(field))
     }
 
-    /// `field`, which need not be among these yet.
+    /// Returns a view of `field` in this schema. The field does not have to be part of the schema yet.
     pub fn view(self, field: &'a Field) -> FieldView<'a> {
         FieldView {
             field,
@@ -81,48 +69,55 @@ impl<'a> Schema<'a> {
         }
     }
 
-    /// The added field of this name.
+    /// Returns the user-defined field with this name.
+    // RENAME: field_by_name
     pub fn named(self, name: &str) -> Option<FieldView<'a>> {
         self.added().find(|field| field.name == name)
     }
 
-    /// The added field whose values filters know by this name.
+    /// Returns the user-defined field that provides the attribute `name` to filters.
+    // RENAME: field_by_attribute
     pub fn with_attribute(self, name: &str) -> Option<FieldView<'a>> {
         self.added()
-            .find(|field| field.attribute_names().any(|own| own == name))
+            .find(|field| field.attribute_names().any(|attribute| attribute == name))
     }
 
-    /// The added or built-in field with this id.
+    /// Returns the user-defined or built-in field with this ID.
     pub fn get(self, id: FieldId) -> Option<FieldView<'a>> {
         self.all().find(|field| field.id == id)
     }
 
-    /// The field that searches use unless they name others.
+    /// Returns the field that a search uses if it names none.
     pub fn default_field(self) -> Option<FieldView<'a>> {
         self.named(self.default_field)
     }
 
-    /// The field of embeddings that name none; `None` once it is dropped.
+    /// Returns the field that an embedding belongs to if a request names none, unless that field was dropped.
     pub fn embedding_field(self) -> Option<FieldView<'a>> {
         self.named(self.embedding_field)
     }
 
-    /// The field that names the candidates for duplicates.
+    /// Chooses the field whose index is searched for duplicate candidates.
+    // RENAME: duplicate_detection_field
     pub fn for_duplicates(self, built_in_model: &str) -> Option<FieldView<'a>> {
-        let is_sure =
+        let is_complete_model_field =
             |field: &FieldView| field.is_vector() && field.has_model() && field.is_ready() && !field.background;
-        // The built-in model names copies more surely than those that understand sentences.
-        let built_in = self.added().filter(is_sure).find(|field| field.model == built_in_model);
-        // A projection has learned to ignore what tells pictures of one class apart.
+        // The built-in model retrieves duplicates more reliably than image-text models do.
+        let built_in = self
+            .added()
+            .filter(is_complete_model_field)
+            .find(|field| field.model == built_in_model);
+        // Skip a projection, because it was trained to ignore the differences within a class.
         let default = self.default_field().map(FieldView::base);
         built_in
             .or(default.filter(|field| field.has_model()))
-            .or_else(|| self.added().find(is_sure))
+            .or_else(|| self.added().find(is_complete_model_field))
             .or(default)
     }
 }
 
-/// What each request to a shard group says of its collection. `last_field_id` is the highest id that one of its fields has had.
+/// Builds the collection's part of the header for requests to shard groups. `last_field_id` is the highest field ID
+/// that the collection has ever had.
 pub fn header(collection: &Collection, last_field_id: FieldId) -> GroupRequestHeader {
     GroupRequestHeader {
         collection_uid: collection.uid,
@@ -138,71 +133,80 @@ pub fn header(collection: &Collection, last_field_id: FieldId) -> GroupRequestHe
     }
 }
 
-/// Why the images of `wanted` cannot be restored into `actual`, as in `without_thumbnails is true instead of false`.
-pub fn differences(actual: &Collection, wanted: &Collection) -> Vec<String> {
-    let [actual, wanted] = [actual, wanted].map(|collection| {
-        // The pattern names every setting, so that a new one does not compile until restores compare it.
-        let Collection {
-            quantization: _,
-            without_thumbnails,
-            keep_gps,
-            image_url,
-            expiry_attribute,
-            embedding_field,
-            fields: _,
-            name: _,
-            uid: _,
-            tenant: _,
-            text_attributes,
-            vector_space: _,
-            default_field: _,
-            create_time: _,
-            image_count: _,
-            digest: _,
-            thumbnail_bytes: _,
-            memory_bytes: _,
-            // It changes no image.
-            target_recall: _,
-            recalls: _,
-        } = collection;
-        let field = |field: FieldView| {
-            let mut traits = vec![field.source.clone()];
-            traits.extend(field.input().map(|input| format!("of {}", input.name)));
-            traits.extend(field.background.then(|| "in the background".to_owned()));
-            traits.extend(field.gated.then(|| "gated".to_owned()));
-            traits.extend(
-                field
-                    .words
-                    .iter()
-                    .chain([&field.label_attribute])
-                    .filter(|own| !own.is_empty())
-                    .cloned(),
-            );
-            let space = || format!("vector_space {}, dimension {}", field.space_id(), field.dimension());
-            traits.extend(field.has_embeddings().then(space));
-            format!("{} ({})", field.name, traits.join(", "))
-        };
-        [
-            (
-                "its schema",
-                Vec::from_iter(Schema::from(collection).added().map(field)).join(" and "),
-            ),
-            ("embedding_field", format!("{embedding_field:?}")),
-            ("quantization", collection.quantization().as_str_name().to_owned()),
-            ("without_thumbnails", without_thumbnails.to_string()),
-            ("keep_gps", keep_gps.to_string()),
-            ("image_url", format!("{image_url:?}")),
-            ("text_attributes", format!("{text_attributes:?}")),
-            ("expiry_attribute", format!("{expiry_attribute:?}")),
-        ]
-    });
-    let differing = actual
+/// Lists the settings that prevent restoring a backup of `expected` into `actual`, in the form
+/// `without_thumbnails is true instead of false`.
+pub fn differences(actual: &Collection, expected: &Collection) -> Vec<String> {
+    describe_settings(actual)
         .into_iter()
-        .zip(wanted)
-        .filter(|(actual, wanted)| actual != wanted);
-    differing
-        .map(|((name, actual), (_, wanted))| format!("{name} is {actual} instead of {wanted}"))
+        .zip(describe_settings(expected))
+        .filter(|(actual, expected)| actual != expected)
+        .map(|((name, actual), (_, expected))| format!("{name} is {actual} instead of {expected}"))
         .collect()
+}
+
+/// Returns the name and the value of each setting that must match for a restore.
+fn describe_settings(collection: &Collection) -> [(&'static str, String); 8] {
+    // The pattern is exhaustive, so that a new setting does not compile until it is considered here.
+    let Collection {
+        quantization: _,
+        without_thumbnails,
+        keep_gps,
+        image_url,
+        expiry_attribute,
+        embedding_field,
+        fields: _,
+        name: _,
+        uid: _,
+        tenant: _,
+        text_attributes,
+        vector_space: _,
+        default_field: _,
+        create_time: _,
+        image_count: _,
+        digest: _,
+        thumbnail_bytes: _,
+        memory_bytes: _,
+        // The recall target does not affect the stored data.
+        target_recall: _,
+        recalls: _,
+    } = collection;
+
+    let fields: Vec<String> = Schema::from(collection).added().map(describe_field).collect();
+    [
+        ("its schema", fields.join(" and ")),
+        ("embedding_field", format!("{embedding_field:?}")),
+        ("quantization", collection.quantization().as_str_name().to_owned()),
+        ("without_thumbnails", without_thumbnails.to_string()),
+        ("keep_gps", keep_gps.to_string()),
+        ("image_url", format!("{image_url:?}")),
+        ("text_attributes", format!("{text_attributes:?}")),
+        ("expiry_attribute", format!("{expiry_attribute:?}")),
+    ]
+}
+
+fn describe_field(field: FieldView) -> String {
+    let mut properties = vec![field.source.clone()];
+    if let Some(input) = field.input() {
+        properties.push(format!("of {}", input.name));
+    }
+    if field.background {
+        properties.push("in the background".to_owned());
+    }
+    if field.has_ocr_prefilter() {
+        properties.push("prefilter".to_owned());
+    }
+    properties.extend_from_slice(field.class_names());
+    if let Some(settings) = &field.mislabeled {
+        properties.push(settings.label_attribute.clone());
+    }
+    if field.has_embeddings() {
+        properties.push(format!(
+            "vector_space {}, dimension {}",
+            field.space_id(),
+            field.dimension()
+        ));
+    }
+    format!("{} ({})", field.name, properties.join(", "))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! A schema as replicas have it: kinds and origins, but no sources.
+//! The reduced schema that replicas store. It has each field's kind and origin, but not its source.
 
 use omma_proto::internal::v1::{GroupRequestHeader, Origin, StoredField, StoredSchema};
 use omma_proto::v1::FieldKind;
@@ -6,7 +6,8 @@ use omma_proto::v1::FieldKind;
 use super::{FieldView, Schema};
 use crate::ids::FieldId;
 
-/// The schema for the commands of a request.
+/// Builds the schema to include in the Raft commands for a request.
+// RENAME: from_header
 pub fn of(header: &GroupRequestHeader) -> StoredSchema {
     let stored = |field: FieldView| StoredField {
         kind: field.kind,
@@ -36,7 +37,7 @@ pub fn has_embeddings(field: &StoredField) -> bool {
     matches!(field.kind(), FieldKind::Vector | FieldKind::MultiVector)
 }
 
-/// Whether filters see a field.
+/// Whether a field's values are in the attribute index.
 pub fn is_filterable(field: &StoredField) -> bool {
     matches!(
         field.kind(),
@@ -44,7 +45,7 @@ pub fn is_filterable(field: &StoredField) -> bool {
     )
 }
 
-/// The ids of the fields that filters see.
+/// Returns the IDs of the fields whose values are in the attribute index.
 pub fn filterable(schema: &StoredSchema) -> impl Iterator<Item = FieldId> + Clone {
     schema
         .fields
@@ -53,24 +54,29 @@ pub fn filterable(schema: &StoredSchema) -> impl Iterator<Item = FieldId> + Clon
         .map(|(id, _)| *id)
 }
 
-/// What it costs to decode and index a value of such a field: its bytes, and more for each name, each string of a list and each word.
-/// All of these begin where the kind of byte changes; in other scripts, each character may be a word.
+/// Estimates the work of decoding and indexing a filterable value, in bytes: its size plus a fixed cost per token.
+///
+/// Tokens (names, list items and words) are counted without decoding the value. One starts at each change of the
+/// character class, and at each non-ASCII character, because some scripts have a word per character.
 pub fn cost(value: &[u8]) -> usize {
-    const OF_WORD: usize = 32;
-    let begins = |pair: &&[u8]| {
-        let kind = |byte: u8| (byte.is_ascii_alphabetic(), byte.is_ascii_digit());
-        pair[1] >= 0xC0 || pair[1] == b'\n' || (pair[1].is_ascii_alphanumeric() && kind(pair[0]) != kind(pair[1]))
+    const COST_PER_TOKEN: usize = 32;
+    let class = |byte: u8| (byte.is_ascii_alphabetic(), byte.is_ascii_digit());
+    let starts_token = |previous: u8, byte: u8| {
+        byte >= 0xC0 || byte == b'\n' || (byte.is_ascii_alphanumeric() && class(previous) != class(byte))
     };
-    value.len() + OF_WORD * (1 + value.windows(2).filter(begins).count())
+
+    let token_count = 1 + value.windows(2).filter(|pair| starts_token(pair[0], pair[1])).count();
+    value.len() + COST_PER_TOKEN * token_count
 }
 
-/// Whether a job can compute the field from an image's thumbnail. Text is too small there.
+/// Whether a job can compute the field from a thumbnail. OCR needs a higher resolution.
 pub fn follows_from_thumbnail(field: &StoredField) -> bool {
     field.kind() != FieldKind::Text
 }
 
-/// Whether the value of a field is from a caller, in an image with this digest. Without a picture, all embeddings are that are
-/// not derived from others.
+/// Whether a client supplied the field's value for an image with this digest. An image without content (an empty
+/// digest) has supplied embeddings even in a model's field.
+// RENAME: is_client_supplied
 pub fn is_sent(field: &StoredField, content_digest: &[u8]) -> bool {
     match field.origin() {
         Origin::Caller => true,

@@ -1,4 +1,4 @@
-//! What each sort of field can do.
+//! Tests the capabilities of each type of field.
 
 mod succession;
 
@@ -25,7 +25,7 @@ fn field(name: &str, kind: FieldKind, source: &str, input: &str) -> Field {
     }
 }
 
-/// A collection with one field of each sort.
+/// Returns a collection with one field of each type.
 fn collection() -> Collection {
     let mut fields = vec![
         Field {
@@ -46,9 +46,9 @@ fn collection() -> Collection {
         field("number", FieldKind::Number, "sharpness", ""),
         field("keywords", FieldKind::Keywords, "tags", ""),
     ];
-    (built_in::LAST_RESERVED + 1..)
-        .zip(&mut fields)
-        .for_each(|(id, field)| field.id = id);
+    for (id, field) in (built_in::LAST_RESERVED + 1..).zip(&mut fields) {
+        field.id = id;
+    }
     Collection {
         fields,
         default_field: "projection".into(),
@@ -56,35 +56,36 @@ fn collection() -> Collection {
     }
 }
 
-/// The names of the added and built-in fields for which something holds.
-fn those(holds: impl Fn(FieldView) -> bool) -> String {
+/// Returns the space-separated names of the fields that satisfy `predicate`.
+fn fields_where(predicate: impl Fn(FieldView) -> bool) -> String {
     let collection = collection();
-    let all = Schema::from(&collection).all().filter(|field| holds(*field));
-    Vec::from_iter(all.map(|field| field.settings().name.as_str())).join(" ")
+    let fields = Schema::from(&collection).all().filter(|field| predicate(*field));
+    let names: Vec<&str> = fields.map(|field| field.settings().name.as_str()).collect();
+    names.join(" ")
 }
 
 #[test]
 fn the_kind_decides_how_a_field_is_searched() {
     assert_eq!(
-        those(|f| f.is_vector()),
+        fields_where(|f| f.is_vector()),
         "model projection supplied supplied-projection slow slow-projection"
     );
     assert_eq!(
-        those(|f| f.has_embeddings() && !f.is_vector()),
+        fields_where(|f| f.has_embeddings() && !f.is_vector()),
         "regions supplied-regions"
     );
     assert_eq!(
-        those(|f| f.has_embeddings()),
-        those(|f| f.dimension() == 4 && !f.space_id().is_empty())
+        fields_where(|f| f.has_embeddings()),
+        fields_where(|f| f.dimension() == 4 && !f.space_id().is_empty())
     );
-    assert_eq!(those(|f| f.is_scalar()), "omma.colors number keywords");
-    assert_eq!(those(|f| f.is_regions()), "regions supplied-regions");
-    assert_eq!(those(|f| f.has_parts()), "regions supplied-regions");
+    assert_eq!(fields_where(|f| f.is_scalar()), "omma.colors number keywords");
+    assert_eq!(fields_where(|f| f.is_regions()), "regions supplied-regions");
+    assert_eq!(fields_where(|f| f.has_parts()), "regions supplied-regions");
 }
 
 #[test]
 fn the_source_decides_where_values_come_from() {
-    let from = |origin| those(|f| f.origin() == origin);
+    let from = |origin| fields_where(|f| f.origin() == origin);
     assert_eq!(from(Origin::Caller), "omma.attributes supplied supplied-regions");
     assert_eq!(
         from(Origin::Content),
@@ -92,14 +93,17 @@ fn the_source_decides_where_values_come_from() {
     );
     assert_eq!(from(Origin::Input), "projection supplied-projection slow-projection");
     assert_eq!(from(Origin::Annotation), "omma.duplicates omma.matches");
-    assert_eq!(those(|f| f.needs_content()), from(Origin::Content));
-    assert_eq!(those(|f| f.is_computed() && !f.needs_content()), from(Origin::Input));
-    assert_eq!(those(|f| f.has_model()), "model regions slow");
-    assert_eq!(those(|f| f.follows_writes()), "slow slow-projection");
+    assert_eq!(fields_where(|f| f.needs_content()), from(Origin::Content));
+    assert_eq!(
+        fields_where(|f| f.is_computed() && !f.needs_content()),
+        from(Origin::Input)
+    );
+    assert_eq!(fields_where(|f| f.has_model()), "model regions slow");
+    assert_eq!(fields_where(|f| f.follows_writes()), "slow slow-projection");
 }
 
 #[test]
-fn a_field_knows_those_that_belong_to_it() {
+fn related_fields_are_resolved() {
     let collection = collection();
     let schema = Schema::from(&collection);
     for (name, expected) in [
@@ -125,17 +129,17 @@ fn a_field_knows_those_that_belong_to_it() {
 }
 
 #[test]
-fn only_what_a_model_computes_has_twins() {
+fn only_model_fields_can_be_redundant() {
     let renamed = |field: FieldView| Field {
         name: "other".into(),
         ..field.settings().clone()
     };
     assert_eq!(
-        those(|f| f.is_twin_of(&renamed(f))),
+        fields_where(|f| f.is_twin_of(&renamed(f))),
         "model regions supplied-regions slow"
     );
     let first = collection().fields.remove(0);
-    assert_eq!(those(|f| f.is_twin_of(&first)), "model");
+    assert_eq!(fields_where(|f| f.is_twin_of(&first)), "model");
 }
 
 #[test]
@@ -159,17 +163,20 @@ fn replicas_know_names_of_scalars_and_inputs_of_projections() {
     let collection = collection();
     let stored = stored::of(&header(&collection, 30));
     assert_eq!(
-        those(|f| stored.fields[&f.id].name == f.name),
+        fields_where(|f| stored.fields[&f.id].name == f.name),
         "omma.colors number keywords"
     );
     assert_eq!(
-        those(|f| stored.fields[&f.id].input_id == collection.fields[0].id),
+        fields_where(|f| stored.fields[&f.id].input_id == collection.fields[0].id),
         "projection"
     );
     let filterable = "omma.attributes omma.file omma.colors omma.duplicates omma.matches number keywords";
-    assert_eq!(those(|f| stored::filterable(&stored).any(|id| id == f.id)), filterable);
-    let sent = |digest: &[u8]| those(|f| stored::is_sent(&stored.fields[&f.id], digest));
-    assert_eq!(sent(b"a picture"), "omma.attributes supplied supplied-regions");
+    assert_eq!(
+        fields_where(|f| stored::filterable(&stored).any(|id| id == f.id)),
+        filterable
+    );
+    let sent = |digest: &[u8]| fields_where(|f| stored::is_sent(&stored.fields[&f.id], digest));
+    assert_eq!(sent(b"a digest"), "omma.attributes supplied supplied-regions");
     assert_eq!(
         sent(b""),
         "omma.attributes model regions supplied supplied-regions slow"

@@ -1,4 +1,4 @@
-//! What an update of attributes makes of an image. Pure: every replica computes it.
+//! Applies a partial update to an image's attributes. It is deterministic, because every replica runs it.
 
 use bytes::Bytes;
 use omma_proto::internal::v1::{AttributeLimits, RecordProblem};
@@ -12,7 +12,7 @@ use super::succession::Predecessor;
 use super::values::{self, Values};
 use crate::file_attributes::Attributes;
 
-/// The size of attributes, as their limit counts it.
+/// Returns the size of the attributes, as counted for `AttributeLimits.bytes`.
 pub fn byte_count(attributes: &Attributes) -> usize {
     attributes
         .iter()
@@ -29,30 +29,33 @@ pub fn list_string_count(attributes: &Attributes) -> usize {
     attributes.values().map(strings).sum()
 }
 
-/// The values of the `old` image after an update, whose conditions are not looked at. `old` needs only its attributes and those of
-/// its file.
+/// Returns the values of `old` after `update`, without checking the update's conditions. `old` only needs to contain
+/// the attributes and the file attributes.
 ///
 /// # Errors
-/// If the attributes would grow beyond a limit, or an image without a picture would get file attributes.
+/// Fails if the attributes would grow beyond a limit, or if an image without content would get file attributes.
+// RENAME: apply_update
 pub fn updated(old: Predecessor, update: &AttributeUpdate, limits: AttributeLimits) -> Result<Values, RecordProblem> {
-    let sizes = |all: &Attributes| [all.len(), byte_count(all), list_string_count(all)];
-    let mut own = values::attributes_value(old.values, ATTRIBUTES).attributes;
-    let before = sizes(&own);
-    own.retain(|name, _| !update.remove_others && !update.remove.contains(name));
-    own.extend(update.set.iter().map(|(name, value)| (name.clone(), value.clone())));
+    let sizes = |attributes: &Attributes| [attributes.len(), byte_count(attributes), list_string_count(attributes)];
+    let mut attributes = values::attributes_value(old.values, ATTRIBUTES).attributes;
+    let before = sizes(&attributes);
+    attributes.retain(|name, _| !update.remove_others && !update.remove.contains(name));
+    attributes.extend(update.set.iter().map(|(name, value)| (name.clone(), value.clone())));
+
     let limits = [
         (limits.attributes, RecordProblem::TooManyAttributes),
         (limits.bytes, RecordProblem::TooManyBytes),
         (limits.list_strings, RecordProblem::TooManyStrings),
     ];
-    for ((after, before), (most, problem)) in sizes(&own).into_iter().zip(before).zip(limits) {
-        // The image may be older than the limit.
-        if after > before.max(most as usize) {
+    for ((after, before), (limit, problem)) in sizes(&attributes).into_iter().zip(before).zip(limits) {
+        // An image that already exceeds a lowered limit may still be updated, as long as it does not grow.
+        if after > before.max(limit as usize) {
             return Err(problem);
         }
     }
+
     let mut new = old.values.clone();
-    new.insert(ATTRIBUTES, values::of_attributes(own, Bytes::new()));
+    new.insert(ATTRIBUTES, values::of_attributes(attributes, Bytes::new()));
     if !update.file_attributes.is_empty() {
         if old.record.content_digest.is_empty() {
             return Err(RecordProblem::NoContent);

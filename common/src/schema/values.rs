@@ -1,4 +1,4 @@
-//! The values of fields, which travel and are stored as bytes.
+//! Encodes and decodes field values, which are transferred and stored as bytes.
 
 use std::collections::BTreeMap;
 
@@ -14,20 +14,22 @@ use crate::file_attributes::{self, Attributes};
 use crate::ids::FieldId;
 use crate::limits::{MAX_EXTRACTED_TEXT_BYTES, MAX_TEXT_LINES};
 
-/// The values of one image, by the ids of their fields.
+/// The encoded values of one image, by field ID.
 pub type Values = BTreeMap<FieldId, Bytes>;
 
-/// A value of the kind `ATTRIBUTES`. Without attributes and payload it is empty, which is no value.
+/// Encodes an `ATTRIBUTES` value. Without attributes and payload the result is empty, which means "no value".
+// RENAME: encode_attributes
 pub fn of_attributes(attributes: Attributes, payload: Bytes) -> Bytes {
     AttributesValue { attributes, payload }.encode_to_vec().into()
 }
 
-/// A value of the kind `NUMBER` or `KEYWORDS`.
+/// Encodes a `NUMBER` or `KEYWORDS` value.
+// RENAME: encode_scalar
 pub fn of_scalar(value: &AttributeValue) -> Bytes {
     value.encode_to_vec().into()
 }
 
-/// The value of a field of the kind `ATTRIBUTES`; empty if there is none.
+/// Decodes the value of an `ATTRIBUTES` field. A missing value decodes as empty.
 pub fn attributes_value(values: &Values, field: FieldId) -> AttributesValue {
     values
         .get(&field)
@@ -35,7 +37,9 @@ pub fn attributes_value(values: &Values, field: FieldId) -> AttributesValue {
         .unwrap_or_default()
 }
 
-/// A value of the kind `TEXT`, with the first lines that fit. It is not empty, even without any.
+/// Encodes a `TEXT` value, dropping the lines beyond the size limits. The result is never empty, so that an image
+/// without text differs from one that has not been processed.
+// RENAME: encode_lines
 pub fn of_lines(lines: impl IntoIterator<Item = TextLine>) -> Bytes {
     let mut texts = Vec::new();
     let mut boxes = Vec::new();
@@ -55,56 +59,62 @@ pub fn of_lines(lines: impl IntoIterator<Item = TextLine>) -> Bytes {
     .into()
 }
 
-/// The value of a field of the kind `TEXT`.
+/// Decodes the value of a `TEXT` field.
 pub fn lines(values: &Values, field: FieldId) -> Vec<TextLine> {
     let value = values
         .get(&field)
         .and_then(|value| TextValue::decode(value.clone()).ok())
         .unwrap_or_default();
-    let line = |(text, own): (&str, &_)| TextLine {
+    let line = |(text, bounding_box): (&str, &_)| TextLine {
         text: text.to_owned(),
-        r#box: Some(*own),
+        r#box: Some(*bounding_box),
     };
     value.text().split('\n').zip(&value.boxes).map(line).collect()
 }
 
-/// The value of a field of the kind `NUMBER`, `KEYWORDS` or `TEXT`.
+/// Decodes the value of a `NUMBER`, `KEYWORDS` or `TEXT` field.
 pub fn scalar(values: &Values, field: FieldId) -> Option<AttributeValue> {
     AttributeValue::decode(values.get(&field)?.clone()).ok()
 }
 
-/// The embedding of the whole image in a field.
+/// Decodes the embedding of the whole image in a field, if it has one.
 pub fn whole_embedding(values: &Values, field: FieldId) -> Option<Vec<f32>> {
-    Some(Embeddings::from_value(values.get(&field)?).ok()?.whole).filter(|whole| !whole.is_empty())
+    let embedding = Embeddings::from_value(values.get(&field)?).ok()?.whole;
+    (!embedding.is_empty()).then_some(embedding)
 }
 
-/// The attributes that the caller has given, and those of the file.
+/// Returns the attributes that the client set, and the publicly visible file attributes.
 pub fn own_and_file(values: &Values) -> (Attributes, Attributes) {
-    let [own, mut file] = [ATTRIBUTES, FILE].map(|field| attributes_value(values, field).attributes);
+    let user_attributes = attributes_value(values, ATTRIBUTES).attributes;
+    let mut file = attributes_value(values, FILE).attributes;
     file.retain(|name, _| !file_attributes::is_evidence(name));
-    if let Some(taken) = own.get(file_attributes::TAKEN) {
+    if let Some(taken) = user_attributes.get(file_attributes::TAKEN) {
         file_attributes::set_year(&mut file, taken);
     }
-    (own, file)
+    (user_attributes, file)
 }
 
-/// What filters, counts and orders see of an image. Where two fields have the same name, the caller's attributes win.
+/// Returns all attributes by which an image can be filtered, counted and sorted. If names collide, the client's
+/// attributes take precedence.
 pub fn filterable(schema: &StoredSchema, values: &Values) -> Attributes {
-    let (mut own, mut all) = own_and_file(values);
+    let (mut user_attributes, mut all) = own_and_file(values);
     for (&id, field) in schema.fields.iter().filter(|(id, _)| ![ATTRIBUTES, FILE].contains(id)) {
         match field.kind() {
             FieldKind::Attributes => all.extend(attributes_value(values, id).attributes),
             FieldKind::Number | FieldKind::Keywords | FieldKind::Text => {
-                all.extend(scalar(values, id).map(|one| (field.name.clone(), one)))
+                if let Some(value) = scalar(values, id) {
+                    all.insert(field.name.clone(), value);
+                }
             }
             _ => {}
         }
     }
-    all.append(&mut own);
+    all.append(&mut user_attributes);
     all
 }
 
-/// Whether `value` has the form that the kind of `field` demands.
+/// Whether `value` is a valid encoding for the kind of `field`.
+// RENAME: is_valid
 pub fn fits(field: &StoredField, value: &Bytes) -> bool {
     let scalar = || AttributeValue::decode(value.clone()).ok().and_then(|value| value.kind);
     match field.kind() {

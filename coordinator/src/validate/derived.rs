@@ -1,102 +1,158 @@
-//! Validates a new field whose source computes it from the embeddings of another one.
+//! Validates new fields whose values are attributes computed from another field's embeddings: tags, maps, outlier
+//! scores and label checks.
+//!
+//! In all functions, `path` is the prefix for field paths in errors: empty, or ending with a dot.
 
 use std::collections::BTreeSet;
 
-use omma_common::error::{ApiError, Reason};
-use omma_common::limits::{MAX_ATTRIBUTE_NAME_BYTES, MAX_ATTRIBUTES, MAX_FIELD_WORDS, MAX_PROJECTED_DIMENSION};
+use omma_common::error::ApiError;
+use omma_common::limits::{
+    MAX_ATTRIBUTE_NAME_BYTES, MAX_ATTRIBUTES, MAX_CLASS_NAME_BYTES, MAX_CLASS_NAMES, MAX_PROJECTED_DIMENSION,
+};
 use omma_common::schema::{FieldView, Schema, source};
 use omma_proto::internal::v1::FieldSource;
 use omma_proto::v1::Field;
 
-use super::{at_most, attribute_name, bytes_at_most, projection};
+use super::fields::check_settings_match_source;
+use super::{at_most, attribute_name, bytes_at_most, min_score, projection};
 
-/// `plain`, which has only the source and the kind, with the settings that it takes from `new`. `path` is empty, or its path with a dot.
+/// Validates the settings in `requested` that apply to `field_source`, and copies them into `field`.
 pub(super) fn complete(
     path: &str,
-    new: Field,
-    mut plain: Field,
-    known: &FieldSource,
+    requested: Field,
+    mut field: Field,
+    field_source: &FieldSource,
     schema: Schema,
 ) -> Result<Field, ApiError> {
-    (plain.input, plain.background) = (input(path, &new, schema)?.name.clone(), known.has_neighbors);
-    if known.has_labels {
-        attribute_name(&format!("{path}label_attribute"), &new.label_attribute)?;
-        plain.label_attribute.clone_from(&new.label_attribute);
+    field.input = resolve_input(path, &requested, schema)?.name.clone();
+    field.background = field_source.has_neighbors;
+    if field_source.has_labels {
+        attribute_name(
+            &format!("{path}mislabeled.label_attribute"),
+            requested.label_attribute(),
+        )?;
+        field.mislabeled.clone_from(&requested.mislabeled);
     }
-    if [source::TAGS, source::MAP].contains(&new.source.as_str()) {
-        weighed_input(path, &new, schema)?;
-        let problem = "must be set, unless the field is added to a collection that exists";
-        let given = new
-            .projection
-            .ok_or_else(|| ApiError::field(format!("{path}projection"), problem))?;
-        plain.words = new.words;
-        let fits = |weights: &[f32]| !plain.words.is_empty() && schema.view(&plain).may_have_weights(weights.len());
-        plain.projection = Some(projection::checked(path, given, "fit the input and the words", fits)?);
+
+    match requested.source.as_str() {
+        source::TAGS => {
+            weighed_input(path, &requested, schema)?;
+            let mut tags = requested.tags.unwrap_or_default();
+            min_score(&format!("{path}tags.min_score"), tags.min_score)?;
+            tags.min_score = Some(tags.min_score());
+            field.tags = Some(tags);
+            complete_weights(&format!("{path}tags.embeddings"), &mut field, schema)?;
+        }
+        source::MAP => {
+            weighed_input(path, &requested, schema)?;
+            field.map = requested.map;
+            complete_weights(&format!("{path}map.layout"), &mut field, schema)?;
+        }
+        _ => {}
     }
-    Ok(plain)
+    Ok(field)
 }
 
-fn input<'a>(path: &str, new: &Field, schema: Schema<'a>) -> Result<FieldView<'a>, ApiError> {
-    let default = schema
-        .default_field()
-        .map(FieldView::base)
-        .filter(|_| new.input.is_empty());
-    projection::input(
-        path,
-        default.map_or(&new.input, |default| &default.settings().name),
-        schema,
-    )
+/// Checks the weights of a tags or map field, and sets their digest and size.
+fn complete_weights(weights_path: &str, field: &mut Field, schema: Schema) -> Result<(), ApiError> {
+    let float_count = field
+        .weights()
+        .map_or(0, |weights| weights.data.len() / size_of::<f32>());
+    let has_valid_shape = !field.class_names().is_empty() && schema.view(field).may_have_weights(float_count);
+
+    let Some(weights) = field.weights_mut() else {
+        return Err(ApiError::field(
+            weights_path,
+            "must be set, unless the field is added to an existing collection",
+        ));
+    };
+    if !has_valid_shape {
+        return Err(ApiError::field(
+            format!("{weights_path}.data"),
+            "must match the dimension of the input field and the number of names",
+        ));
+    }
+    projection::decode_weights(weights_path, weights)?;
+    projection::set_digest_and_size(weights);
+    Ok(())
 }
 
-/// Checks the sizes of the words and the names of attributes in any new field.
-pub(super) fn sizes(path: &str, new: &Field) -> Result<(), ApiError> {
-    let lists = [
-        ("words", &new.words, MAX_FIELD_WORDS),
-        (
-            "attributes",
-            &new.attributes,
-            (MAX_ATTRIBUTES, MAX_ATTRIBUTE_NAME_BYTES),
-        ),
-    ];
-    for (name, texts, (most, most_bytes)) in lists {
-        let at = format!("{path}{name}");
-        at_most(&at, ["has", "entries"], texts.len(), "entries of a field", most)?;
-        texts
-            .iter()
-            .try_for_each(|text| bytes_at_most(&at, text.len(), "entry bytes", most_bytes))?;
+/// Returns the input field that the request names, or else the base of the collection's default field.
+fn resolve_input<'a>(path: &str, requested: &Field, schema: Schema<'a>) -> Result<FieldView<'a>, ApiError> {
+    let name = match schema.default_field() {
+        Some(default) if requested.input.is_empty() => &default.base().settings().name,
+        _ => &requested.input,
+    };
+    projection::input_field(path, name, schema)
+}
+
+/// Checks the number and the length of the class names and attribute names in a new field of any source.
+pub(super) fn check_name_sizes(path: &str, requested: &Field) -> Result<(), ApiError> {
+    let check_list = |name: &str, entries: &[String], max_entries, max_bytes| -> Result<(), ApiError> {
+        let list_path = format!("{path}{name}");
+        at_most(
+            &list_path,
+            ["has", "entries"],
+            entries.len(),
+            "entries of a field",
+            max_entries,
+        )?;
+        for entry in entries {
+            bytes_at_most(&list_path, entry.len(), "entry bytes", max_bytes)?;
+        }
+        Ok(())
+    };
+
+    if let Some(tags) = &requested.tags {
+        check_list("tags.names", &tags.names, MAX_CLASS_NAMES, MAX_CLASS_NAME_BYTES)?;
     }
+    if let Some(map) = &requested.map {
+        check_list(
+            "map.cluster_names",
+            &map.cluster_names,
+            MAX_CLASS_NAMES,
+            MAX_CLASS_NAME_BYTES,
+        )?;
+    }
+    check_list(
+        "attributes",
+        &requested.attributes,
+        MAX_ATTRIBUTES,
+        MAX_ATTRIBUTE_NAME_BYTES,
+    )?;
     bytes_at_most(
-        &format!("{path}label_attribute"),
-        new.label_attribute.len(),
+        &format!("{path}mislabeled.label_attribute"),
+        requested.label_attribute().len(),
         "attribute name bytes",
         MAX_ATTRIBUTE_NAME_BYTES,
     )
 }
 
-/// The input of a field with words and weights. Also checks the words.
-pub(crate) fn weighed_input<'a>(path: &str, new: &Field, schema: Schema<'a>) -> Result<FieldView<'a>, ApiError> {
-    sizes(path, new)?;
-    let at = format!("{path}words");
+/// Checks everything that must hold before the weights of a tags or map field are computed, and returns its input.
+pub(crate) fn weighed_input<'a>(path: &str, requested: &Field, schema: Schema<'a>) -> Result<FieldView<'a>, ApiError> {
+    check_name_sizes(path, requested)?;
+    check_settings_match_source(path, requested, &requested.source)?;
+
+    let names_path = if requested.source == source::TAGS {
+        "tags.names"
+    } else {
+        "map.cluster_names"
+    };
     let mut seen = BTreeSet::new();
-    for word in &new.words {
-        if word.trim().is_empty() || word.contains(char::is_control) || !seen.insert(word) {
-            return Err(ApiError::field(
-                at,
-                format!("has {word:?}, which is empty, there twice, or has a control character"),
-            ));
+    for name in requested.class_names() {
+        if name.trim().is_empty() || name.contains(char::is_control) || !seen.insert(name) {
+            let problem = format!("has {name:?}, which is empty, appears twice, or contains a control character");
+            return Err(ApiError::field(format!("{path}{names_path}"), problem));
         }
     }
-    let input = input(path, new, schema)?;
+
+    let input = resolve_input(path, requested, schema)?;
     if input.dimension() > MAX_PROJECTED_DIMENSION {
         let problem = format!(
             "has {} dimensions; at most {MAX_PROJECTED_DIMENSION} are allowed",
             input.dimension()
         );
-        return Err(ApiError::bad_field(
-            Reason::InvalidArgument,
-            format!("{path}input"),
-            problem,
-        ));
+        return Err(ApiError::field(format!("{path}input"), problem));
     }
     Ok(input)
 }

@@ -1,4 +1,6 @@
-//! Validates new fields, and completes what a request leaves out.
+//! Validates new fields, and fills in the defaults for what a request omits.
+//!
+//! In all functions, `path` is the prefix for field paths in errors: empty, or ending with a dot.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes;
@@ -11,172 +13,205 @@ use omma_proto::v1::{self as pb, Field, FieldKind, FieldState, Model, Quantizati
 
 use super::{collection_name, derived, named, projection};
 
-/// The name of a field with supplied embeddings that has none.
+/// The default name of a field with supplied embeddings.
 const DEFAULT_NAME: &str = "default";
 
-/// What a new field is added to.
+/// The state that a new field is validated against.
 #[derive(Clone, Copy)]
+// RENAME: FieldContext
 pub(crate) struct Surroundings<'a> {
     pub(crate) collection: &'a pb::Collection,
     pub(crate) models: &'a [Model],
-    /// Those that the shard nodes name.
+    /// The field sources that the shard nodes support.
     pub(crate) sources: &'a [FieldSource],
 }
 
-/// Checks a new field, and completes all but its id. It is ready, unless its state says otherwise. `path` is empty, or its path
-/// with a dot.
-pub(crate) fn new_field(path: &str, new: Field, within: Surroundings) -> Result<Field, ApiError> {
-    let at = |name: &str| format!("{path}{name}");
-    let schema = Schema::from(within.collection);
-    for (name, value) in [
-        ("name", &new.name),
-        ("source", &new.source),
-        ("input", &new.input),
-        ("model", &new.model),
-    ] {
-        if !value.is_empty() {
-            collection_name(&at(name), value)?;
-        }
-    }
-    new.vector_space
-        .iter()
-        .try_for_each(|space| vector_space(&at("vector_space"), space))?;
-    new.projection
-        .iter()
-        .try_for_each(|given| projection::sizes(path, given))?;
-    derived::sizes(path, &new)?;
-    let given = new.clone();
-    let is_inferred = new.source.is_empty();
-    let reader = within
-        .models
-        .iter()
-        .find(|model| model.name == new.model && reads_text(model));
-    let text_source = within.sources.iter().find(|known| known.kind() == FieldKind::Text);
-    let mut new = match new.source.as_str() {
-        source
-            if let Some(known) =
-                text_source.filter(|known| known.name == source || (is_inferred && reader.is_some())) =>
-        {
-            of_text(path, new, known, reader)?
-        }
-        _ if reader.is_some() => {
-            return Err(ApiError::field(
-                at("model"),
-                "reads text, and makes no embeddings: leave the source out",
-            ));
-        }
-        source if source == source::PROJECTION || (is_inferred && new.projection.is_some()) => {
-            projection::complete(path, new, schema)?
-        }
-        "" | source::MODEL | source::SUPPLIED => of_whole_pictures(path, new, within.models)?,
-        source::REGIONS => regions(path, new, schema)?,
-        _ => of_registry(path, new, within.sources, schema)?,
-    };
-    let unused = [
-        ("input", !given.input.is_empty() && new.input != given.input),
-        ("model", !given.model.is_empty() && new.model != given.model),
-        (
-            "vector_space",
-            given.vector_space.is_some() && new.vector_space != given.vector_space,
-        ),
-        ("projection", given.projection.is_some() && new.projection.is_none()),
-        (
-            "background",
-            given.background
-                && !new.background
-                && (schema.view(&new).origin() != Origin::Content || schema.view(&new).is_text()),
-        ),
-        ("gated", given.gated && !new.gated),
-        ("words", given.words != new.words),
-        ("label_attribute", given.label_attribute != new.label_attribute),
-    ];
-    if let Some((name, _)) = unused.into_iter().find(|(_, is_unused)| *is_unused) {
+/// Validates a new field, and returns its complete definition without an ID. Its state is `READY`, unless the request
+/// says `BACKFILLING`, as a restore may.
+pub(crate) fn new_field(path: &str, requested: Field, context: Surroundings) -> Result<Field, ApiError> {
+    let schema = Schema::from(context.collection);
+    check_syntax(path, &requested)?;
+
+    let mut field = resolve_source(path, requested.clone(), context)?;
+    check_nothing_is_ignored(path, &requested, schema.view(&field))?;
+    if requested.background && !field.background && context.collection.without_thumbnails {
         return Err(ApiError::field(
-            at(name),
-            format!(
-                "does not fit this field, whose source is {:?}: leave it out",
-                new.source
-            ),
+            format!("{path}background"),
+            "needs thumbnails to compute the field from, but the collection stores none",
         ));
     }
-    if given.background && !new.background && within.collection.without_thumbnails {
-        return Err(ApiError::field(
-            at("background"),
-            "needs thumbnails to compute the field from, and the collection keeps none",
-        ));
-    }
-    new.name = if given.name.is_empty() {
-        usual_name(&new, schema)
-    } else {
-        given.name
-    };
-    new.attributes
-        .iter_mut()
-        .for_each(|own| *own = format!("{}.{own}", new.name));
-    check_name(&at("name"), schema.view(&new), &within.collection.expiry_attribute)?;
-    let state = if given.state == FieldState::Backfilling as i32 {
+    field.background |= requested.background;
+
+    let is_backfilling = requested.state() == FieldState::Backfilling;
+    field.set_state(if is_backfilling {
         FieldState::Backfilling
     } else {
         FieldState::Ready
+    });
+
+    field.name = if requested.name.is_empty() {
+        default_name(&field, schema)
+    } else {
+        requested.name
     };
-    Ok(Field {
-        background: given.background || new.background,
-        state: state.into(),
-        ..new
-    })
+    for attribute in &mut field.attributes {
+        *attribute = format!("{}.{attribute}", field.name);
+    }
+    check_name(
+        &format!("{path}name"),
+        schema.view(&field),
+        &context.collection.expiry_attribute,
+    )?;
+    Ok(field)
 }
 
-/// A field of a model, or of supplied embeddings.
-fn of_whole_pictures(path: &str, new: Field, models: &[Model]) -> Result<Field, ApiError> {
-    let model = model_of(path, &new, models)?.filter(|_| new.source != source::SUPPLIED);
-    if model.is_none() && new.source == source::MODEL {
+/// Checks the formats and sizes that do not depend on the field's source.
+fn check_syntax(path: &str, requested: &Field) -> Result<(), ApiError> {
+    for (name, value) in [
+        ("name", &requested.name),
+        ("source", &requested.source),
+        ("input", &requested.input),
+        ("model", &requested.model),
+    ] {
+        if !value.is_empty() {
+            collection_name(&format!("{path}{name}"), value)?;
+        }
+    }
+    if let Some(space) = &requested.vector_space {
+        vector_space(&format!("{path}vector_space"), space)?;
+    }
+    projection::check_weight_sizes(path, requested)?;
+    derived::check_name_sizes(path, requested)
+}
+
+/// Determines the field's source, and returns a definition with only the settings that this source uses.
+fn resolve_source(path: &str, requested: Field, context: Surroundings) -> Result<Field, ApiError> {
+    let schema = Schema::from(context.collection);
+    let ocr_model = context
+        .models
+        .iter()
+        .find(|model| model.name == requested.model && reads_text(model));
+    let ocr_source = context.sources.iter().find(|source| source.kind() == FieldKind::Text);
+
+    if let Some(ocr_source) = ocr_source
+        && (requested.source == ocr_source.name || (requested.source.is_empty() && ocr_model.is_some()))
+    {
+        return ocr_field(path, requested, ocr_source, ocr_model);
+    }
+    if ocr_model.is_some() {
+        return Err(ApiError::field(
+            format!("{path}model"),
+            "is an OCR model, which computes no embeddings: omit the source",
+        ));
+    }
+
+    match requested.source.as_str() {
+        source::PROJECTION => projection::complete(path, requested, schema),
+        "" if requested.projection.is_some() => projection::complete(path, requested, schema),
+        "" | source::MODEL | source::SUPPLIED => vector_field(path, requested, context.models),
+        source::REGIONS => regions_field(path, requested, schema),
+        _ => registry_field(path, requested, context.sources, schema),
+    }
+}
+
+/// Rejects a request with a setting that the resolved `field` does not use.
+fn check_nothing_is_ignored(path: &str, requested: &Field, field: FieldView) -> Result<(), ApiError> {
+    let supports_background = field.background || (field.origin() == Origin::Content && !field.is_text());
+    let settings = [
+        ("input", !requested.input.is_empty() && field.input != requested.input),
+        ("model", !requested.model.is_empty() && field.model != requested.model),
+        (
+            "vector_space",
+            requested.vector_space.is_some() && field.vector_space != requested.vector_space,
+        ),
+        ("background", requested.background && !supports_background),
+    ];
+    if let Some((name, _)) = settings.into_iter().find(|(_, is_ignored)| *is_ignored) {
+        return Err(unsupported_setting(path, name, &field.source));
+    }
+    check_settings_match_source(path, requested, &field.source)
+}
+
+/// Rejects the settings messages of other sources. Each message is named after its source.
+pub(super) fn check_settings_match_source(path: &str, requested: &Field, source: &str) -> Result<(), ApiError> {
+    let settings = [
+        ("projection", requested.projection.is_some()),
+        ("ocr", requested.ocr.is_some()),
+        ("tags", requested.tags.is_some()),
+        ("map", requested.map.is_some()),
+        ("mislabeled", requested.mislabeled.is_some()),
+    ];
+    for (name, is_set) in settings {
+        if is_set && name != source {
+            return Err(unsupported_setting(path, name, source));
+        }
+    }
+    Ok(())
+}
+
+fn unsupported_setting(path: &str, name: &str, source: &str) -> ApiError {
+    ApiError::field(
+        format!("{path}{name}"),
+        format!("does not apply to a field whose source is {source:?}: omit it"),
+    )
+}
+
+/// Defines a field whose embeddings come from a model or from clients.
+fn vector_field(path: &str, requested: Field, models: &[Model]) -> Result<Field, ApiError> {
+    let model = find_model(path, &requested, models)?.filter(|_| requested.source != source::SUPPLIED);
+    if model.is_none() && requested.source == source::MODEL {
         return Err(ApiError::bad_field(
             Reason::ModelNotFound,
             format!("{path}vector_space"),
-            "is that of none of the cluster's models",
+            "matches none of the cluster's models",
         ));
     }
+
+    let source = if model.is_some() {
+        source::MODEL
+    } else {
+        source::SUPPLIED
+    };
     Ok(Field {
         kind: FieldKind::Vector.into(),
-        source: if model.is_some() {
-            source::MODEL
-        } else {
-            source::SUPPLIED
-        }
-        .to_owned(),
+        source: source.to_owned(),
         model: model.map(|model| model.name.clone()).unwrap_or_default(),
-        vector_space: new
+        vector_space: requested
             .vector_space
             .or_else(|| model?.vector_space.as_ref().map(whole_space)),
         ..Field::default()
     })
 }
 
-/// The model that `new` names, or whose vector space it has.
-fn model_of<'a>(path: &str, new: &Field, models: &'a [Model]) -> Result<Option<&'a Model>, ApiError> {
+/// Returns the model that the request names, or whose vector space it specifies.
+fn find_model<'a>(path: &str, requested: &Field, models: &'a [Model]) -> Result<Option<&'a Model>, ApiError> {
     let field = |name: &str| format!("{path}{name}");
-    let model = match (new.model.as_str(), &new.vector_space) {
+    let model = match (requested.model.as_str(), &requested.vector_space) {
         ("", None) => return Err(ApiError::field(field("model"), "must be set, or else vector_space")),
         ("", Some(space)) => {
-            let is_it = |model: &&Model| {
+            let has_space = |model: &&Model| {
                 model
                     .vector_space
                     .as_ref()
-                    .is_some_and(|own| own.id == own_space_id(&space.id))
+                    .is_some_and(|model_space| model_space.id == own_space_id(&space.id))
             };
-            models.iter().filter(|model| !reads_text(model)).find(is_it)
+            models.iter().filter(|model| !reads_text(model)).find(has_space)
         }
         (name, _) => Some(models.iter().find(|model| model.name == name).ok_or_else(|| {
             let problem =
-                format!("is {name:?}, which the cluster does not have: `omma collection add-model` hands it over");
+                format!("is {name:?}, which the cluster does not have: upload it with `omma collection add-model`");
             ApiError::bad_field(Reason::ModelNotFound, field("model"), problem)
         })?),
     };
-    if let (Some(own), Some(given)) = (model.and_then(|model| model.vector_space.as_ref()), &new.vector_space) {
-        if own.id != own_space_id(&given.id) {
+
+    if let (Some(model_space), Some(requested_space)) = (
+        model.and_then(|model| model.vector_space.as_ref()),
+        &requested.vector_space,
+    ) {
+        if model_space.id != own_space_id(&requested_space.id) {
             let problem = format!(
-                "is {:?}; that of the cluster's model {} is {:?}",
-                given.id, new.model, own.id
+                "is {:?}, but the vector space of the model {} is {:?}",
+                requested_space.id, requested.model, model_space.id
             );
             return Err(ApiError::bad_field(
                 Reason::VectorSpaceMismatch,
@@ -184,22 +219,25 @@ fn model_of<'a>(path: &str, new: &Field, models: &'a [Model]) -> Result<Option<&
                 problem,
             ));
         }
-        if own.dimension != given.dimension {
+        if model_space.dimension != requested_space.dimension {
             let problem = format!(
-                "is {}; the model's space of this id has {}",
-                given.dimension, own.dimension
+                "is {}, but the model's vector space has {} dimensions",
+                requested_space.dimension, model_space.dimension
             );
-            return Err(ApiError::field(field("vector_space.dimension"), problem).with("expected", own.dimension));
+            return Err(
+                ApiError::field(field("vector_space.dimension"), problem).with("expected", model_space.dimension)
+            );
         }
     }
     Ok(model)
 }
 
-fn regions(path: &str, new: Field, schema: Schema) -> Result<Field, ApiError> {
-    let is_meant = |input: &FieldView| match new.input.as_str() {
-        "" => input.has_model() && (new.model.is_empty() || input.model == new.model),
-        // Only a restore without models has the regions of a supplied field, and it says their vector space.
-        name => input.name == name && (input.has_model() || new.vector_space.is_some()),
+/// Defines a field for the regions of an existing vector field.
+fn regions_field(path: &str, requested: Field, schema: Schema) -> Result<Field, ApiError> {
+    let is_requested = |input: &FieldView| match requested.input.as_str() {
+        "" => input.has_model() && (requested.model.is_empty() || input.model == requested.model),
+        // A supplied field only has regions after a restore without models, which specifies the vector space.
+        name => input.name == name && (input.has_model() || requested.vector_space.is_some()),
     };
     let inputs = schema
         .default_field()
@@ -208,12 +246,12 @@ fn regions(path: &str, new: Field, schema: Schema) -> Result<Field, ApiError> {
         .chain(schema.added());
     let input = inputs
         .filter(|input| input.is_vector() && input.input().is_none())
-        .find(is_meant);
-    let problem = "must be a field of the collection with a model, or with the given one: add that first";
+        .find(is_requested);
+    let problem = "must be a field with a matching model: add that field first";
     let input = input.ok_or_else(|| ApiError::field(format!("{path}input"), problem))?;
     Ok(Field {
         kind: FieldKind::MultiVector.into(),
-        source: new.source,
+        source: requested.source,
         input: input.name.clone(),
         model: input.model.clone(),
         vector_space: input.vector_space.clone(),
@@ -221,11 +259,11 @@ fn regions(path: &str, new: Field, schema: Schema) -> Result<Field, ApiError> {
     })
 }
 
-/// A field of the text that a `reader` finds. Only a restore without models has none, and it says the kind.
-fn of_text(path: &str, new: Field, source: &FieldSource, reader: Option<&Model>) -> Result<Field, ApiError> {
-    if reader.is_none() && !(new.model.is_empty() && new.kind == source.kind) {
+/// Defines an OCR field. The model may only be missing in a restore without models, which specifies the field's kind.
+fn ocr_field(path: &str, requested: Field, source: &FieldSource, ocr_model: Option<&Model>) -> Result<Field, ApiError> {
+    if ocr_model.is_none() && !(requested.model.is_empty() && requested.kind == source.kind) {
         let problem = format!(
-            "must be a model of the cluster that reads text: `omma collection add-model COLLECTION {}` hands one over",
+            "must be one of the cluster's OCR models: upload one with `omma collection add-model COLLECTION {}`",
             source.name
         );
         return Err(ApiError::bad_field(
@@ -237,79 +275,94 @@ fn of_text(path: &str, new: Field, source: &FieldSource, reader: Option<&Model>)
     Ok(Field {
         kind: source.kind,
         source: source.name.clone(),
-        model: new.model,
-        gated: new.gated,
+        model: requested.model,
+        // Default settings are stored as absent, so that equivalent definitions compare equal.
+        ocr: requested.ocr.filter(|settings| settings.prefilter),
         ..Field::default()
     })
 }
 
-/// A field of one of the shard nodes' `sources`. Its attributes still lack its name.
-fn of_registry(path: &str, new: Field, sources: &[FieldSource], schema: Schema) -> Result<Field, ApiError> {
-    let known = sources.iter().find(|known| known.name == new.source).ok_or_else(|| {
-        let others = sources
-            .iter()
-            .map(|known| format!("; {} ({})", known.name, known.description))
-            .collect::<String>();
-        let with_settings = [source::MODEL, source::SUPPLIED, source::REGIONS, source::PROJECTION].join("; ");
-        ApiError::field(
-            format!("{path}source"),
-            format!("is {:?}; there are: {with_settings}{others}", new.source),
-        )
-    })?;
-    let plain = Field {
-        kind: known.kind,
-        source: known.name.clone(),
-        attributes: known.attributes.clone(),
+/// Defines a field with a source from the shard nodes' registry. Its attribute names are not prefixed yet.
+fn registry_field(path: &str, requested: Field, sources: &[FieldSource], schema: Schema) -> Result<Field, ApiError> {
+    let field_source = sources
+        .iter()
+        .find(|field_source| field_source.name == requested.source)
+        .ok_or_else(|| {
+            let others = sources
+                .iter()
+                .map(|field_source| format!("; {} ({})", field_source.name, field_source.description))
+                .collect::<String>();
+            let with_settings = [source::MODEL, source::SUPPLIED, source::REGIONS, source::PROJECTION].join("; ");
+            ApiError::field(
+                format!("{path}source"),
+                format!(
+                    "is {:?}; the available sources are: {with_settings}{others}",
+                    requested.source
+                ),
+            )
+        })?;
+    let field = Field {
+        kind: field_source.kind,
+        source: field_source.name.clone(),
+        attributes: field_source.attributes.clone(),
         ..Field::default()
     };
-    if known.has_input {
-        derived::complete(path, new, plain, known, schema)
+    if field_source.has_input {
+        derived::complete(path, requested, field, field_source, schema)
     } else {
-        Ok(plain)
+        Ok(field)
     }
 }
 
-/// The name that such a field has already, or else that of its model or source, with an ending if another field has that.
-fn usual_name(new: &Field, schema: Schema) -> String {
-    let of_model = || {
+/// Returns the name of an equivalent existing field, or else the name of the model or source. A suffix distinguishes
+/// several fields of one model.
+fn default_name(field: &Field, schema: Schema) -> String {
+    let fields_with_model = || {
         schema
             .added()
-            .filter(|known| (&known.source, &known.model) == (&new.source, &new.model))
+            .filter(|existing| (&existing.source, &existing.model) == (&field.source, &field.model))
     };
-    let ending = match new.source.as_str() {
+    let suffix = match field.source.as_str() {
         source::SUPPLIED => return DEFAULT_NAME.to_owned(),
-        source::PROJECTION => return String::new(),
-        other if schema.view(new).describes_its_input() => return other.to_owned(),
-        _ if let Some(same) = of_model().find(|known| known.vector_space == new.vector_space) => {
+        source::PROJECTION => return String::field(),
+        other if schema.view(field).describes_its_input() => return other.to_owned(),
+        _ if let Some(same) = fields_with_model().find(|existing| existing.vector_space == field.vector_space) => {
             return same.name.clone();
         }
         source::REGIONS => "-regions",
-        source::MODEL if of_model().next().is_none() => "",
-        source::MODEL if has_views(schema.view(new).space_id()) => "-whole",
+        source::MODEL if fields_with_model().next().is_none() => "",
+        source::MODEL if has_views(schema.view(field).space_id()) => "-whole",
         source::MODEL => "-published",
         other => return other.to_owned(),
     };
-    let stem = if new.input.is_empty() { &new.model } else { &new.input };
-    format!("{stem:.most$}{ending}", most = MAX_COLLECTION_NAME_BYTES - ending.len())
+    let stem = if field.input.is_empty() {
+        &field.model
+    } else {
+        &field.input
+    };
+    format!(
+        "{stem:.max_len$}{suffix}",
+        max_len = MAX_COLLECTION_NAME_BYTES - suffix.len()
+    )
 }
 
-/// Refuses a name that means something else to a filter.
-fn check_name(path: &str, new: FieldView, expiry_attribute: &str) -> Result<(), ApiError> {
-    collection_name(path, &new.name)?;
-    if new.name.starts_with(built_in::PREFIX)
-        || new
+/// Rejects a name that is reserved, or that would shadow a file attribute or the expiry attribute in filters.
+fn check_name(path: &str, field: FieldView, expiry_attribute: &str) -> Result<(), ApiError> {
+    collection_name(path, &field.name)?;
+    if field.name.starts_with(built_in::PREFIX)
+        || field
             .attribute_names()
             .any(|name| file_attributes::is_known(name) || name == expiry_attribute)
     {
         return Err(ApiError::field(
             path,
-            format!("is {:?}, which means something else: choose another name", new.name),
+            format!("is {:?}, which is reserved: choose another name", field.name),
         ));
     }
     Ok(())
 }
 
-/// Checks the id and the dimension of a vector space.
+/// Checks the ID and the dimension of a vector space.
 pub(crate) fn vector_space(field: &str, space: &VectorSpace) -> Result<(), ApiError> {
     named(
         &format!("{field}.id"),
@@ -337,7 +390,7 @@ pub(crate) fn quantization(field: &str, value: i32) -> Result<(), ApiError> {
     }
 }
 
-/// The picture or text at `path` needs a model in one of these `fields`.
+/// Checks that one of the `fields` has a model to embed the image or text at `path`.
 pub(crate) fn encodable<'a>(path: &str, fields: impl Iterator<Item = FieldView<'a>> + Clone) -> Result<(), ApiError> {
     if fields.clone().any(FieldView::has_model) {
         return Ok(());
@@ -347,7 +400,7 @@ pub(crate) fn encodable<'a>(path: &str, fields: impl Iterator<Item = FieldView<'
         .map(|field| format!("{:?}", field.name))
         .collect();
     let problem = format!(
-        "cannot be encoded: callers supply the field {}, which has no model; send an embedding",
+        "cannot be embedded: the field {} has no model, because clients supply its embeddings; send an embedding",
         names.join(", ")
     );
     Err(ApiError::bad_field(Reason::VectorSpaceMismatch, path, problem))

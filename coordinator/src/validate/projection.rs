@@ -1,118 +1,143 @@
-//! Validates a new field that is a projection, and the weights of others.
+//! Validates new projection fields, and the weights of all fields that have some.
+//!
+//! In all functions, `path` is the prefix for field paths in errors: empty, or ending with a dot.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_PROJECTED_DIMENSION;
 use omma_common::schema::{FieldView, Schema, source};
 use omma_common::vector;
-use omma_proto::v1::{Field, FieldKind, Projection, VectorSpace};
+use omma_proto::v1::{Field, FieldKind, VectorSpace, Weights};
 
 use super::{at_most, bytes_at_most, min_score};
 
-/// Size of the weights of the largest one.
-const MAX_BYTES: usize = MAX_PROJECTED_DIMENSION * (MAX_PROJECTED_DIMENSION + 1) * size_of::<f32>();
+/// The size of the largest possible projection: a square matrix and a center.
+const MAX_WEIGHTS_BYTES: usize = MAX_PROJECTED_DIMENSION * (MAX_PROJECTED_DIMENSION + 1) * size_of::<f32>();
+/// Larger weights could overflow when they are multiplied and summed.
+const MAX_WEIGHT_MAGNITUDE: f32 = 1e9;
 
-/// The field with its vector space, and with the digest and the size of its weights. `path` is empty, or its path with a dot.
-pub(super) fn complete(path: &str, new: Field, schema: Schema) -> Result<Field, ApiError> {
-    let at = |name: &str| format!("{path}{name}");
-    let given = new
-        .projection
-        .ok_or_else(|| ApiError::field(at("projection"), "must be set"))?;
-    let input = input(path, &new.input, schema)?;
-    let from = input.dimension();
+/// Validates a projection field, and derives its vector space from the weights and the input's space.
+pub(super) fn complete(path: &str, requested: Field, schema: Schema) -> Result<Field, ApiError> {
+    let Some(mut settings) = requested.projection else {
+        return Err(ApiError::field(format!("{path}projection"), "must be set"));
+    };
+    let input = input_field(path, &requested.input, schema)?;
     at_most(
-        &at("input"),
+        &format!("{path}input"),
         ["has", "dimensions"],
-        from,
+        input.dimension(),
         "projected dimension",
         MAX_PROJECTED_DIMENSION,
     )?;
-    let (rows, form) = (
-        (given.weights.len() / size_of::<f32>() / from).saturating_sub(1),
-        format!("be a center and 1 to {from} rows of {from} floats each"),
-    );
-    let mut has_only_zeros = false;
-    let projection = checked(path, given, &form, |weights| {
-        has_only_zeros = weights.iter().skip(from).all(|x| !x.is_normal());
-        weights.len() == from * (1 + rows) && (1..=from).contains(&rows)
-    })?;
-    if has_only_zeros {
-        return Err(ApiError::field(
-            at("projection.weights"),
-            "has only rows of zeros, which tell no images apart",
-        ));
-    }
-    let id = blake3::Hasher::new()
-        .update(&projection.digest)
+    min_score(
+        &format!("{path}projection.unrelated_score"),
+        Some(settings.unrelated_score),
+    )?;
+    min_score(
+        &format!("{path}projection.match_threshold"),
+        Some(settings.match_threshold),
+    )?;
+
+    let weights = settings.weights.get_or_insert_default();
+    let dimension = output_dimension(&format!("{path}projection.weights"), weights, input.dimension())?;
+    set_digest_and_size(weights);
+
+    let space_digest = blake3::Hasher::new()
+        .update(&weights.digest)
         .update(input.space_id().as_bytes())
         .finalize();
     Ok(Field {
         kind: FieldKind::Vector.into(),
         source: source::PROJECTION.to_owned(),
-        input: new.input,
+        input: requested.input,
         vector_space: Some(VectorSpace {
-            id: format!("omma-projection-{:.32}", id.to_hex().as_str()),
-            dimension: rows as u32,
+            id: format!("omma-projection-{:.32}", space_digest.to_hex().as_str()),
+            dimension: dimension as u32,
         }),
-        projection: Some(projection),
+        projection: Some(settings),
         ..Field::default()
     })
 }
 
-/// Checks the sizes in the projection of any new field.
-pub(super) fn sizes(path: &str, given: &Projection) -> Result<(), ApiError> {
-    bytes_at_most(
-        &format!("{path}projection.weights"),
-        given.weights.len(),
-        "projection bytes",
-        MAX_BYTES,
-    )?;
-    bytes_at_most(
-        &format!("{path}projection.digest"),
-        given.digest.len(),
-        "digest bytes",
-        blake3::OUT_LEN,
-    )
+/// Checks that `weights` consist of a center and a nonzero matrix, and returns the number of rows in the matrix.
+fn output_dimension(weights_path: &str, weights: &Weights, input_dimension: usize) -> Result<usize, ApiError> {
+    let floats = decode_weights(weights_path, weights)?;
+    let rows = (floats.len() / input_dimension).saturating_sub(1);
+
+    if floats.len() != input_dimension * (1 + rows) || !(1..=input_dimension).contains(&rows) {
+        let problem = format!("must be a center and 1 to {input_dimension} rows of {input_dimension} floats each");
+        return Err(ApiError::field(format!("{weights_path}.data"), problem));
+    }
+    if !floats[input_dimension..].iter().any(|weight| weight.is_normal()) {
+        let problem = "has only rows of zeros, which would give every image the same embedding";
+        return Err(ApiError::field(format!("{weights_path}.data"), problem));
+    }
+    Ok(rows)
 }
 
-/// The field of this name, if others can be computed from it.
-pub(super) fn input<'a>(path: &str, name: &str, schema: Schema<'a>) -> Result<FieldView<'a>, ApiError> {
-    let input = schema
+/// Checks the size of all weights in a new field of any source.
+pub(super) fn check_weight_sizes(path: &str, requested: &Field) -> Result<(), ApiError> {
+    let check = |name: &str, weights: Option<&Weights>| {
+        let Some(weights) = weights else { return Ok(()) };
+        bytes_at_most(
+            &format!("{path}{name}.data"),
+            weights.data.len(),
+            "projection bytes",
+            MAX_WEIGHTS_BYTES,
+        )?;
+        bytes_at_most(
+            &format!("{path}{name}.digest"),
+            weights.digest.len(),
+            "digest bytes",
+            blake3::OUT_LEN,
+        )
+    };
+
+    if let Some(projection) = &requested.projection {
+        check("projection.weights", projection.weights.as_ref())?;
+    }
+    if let Some(tags) = &requested.tags {
+        check("tags.embeddings", tags.embeddings.as_ref())?;
+    }
+    if let Some(map) = &requested.map {
+        check("map.layout", map.layout.as_ref())?;
+    }
+    Ok(())
+}
+
+/// Returns the field called `name`, if other fields can be derived from it.
+pub(super) fn input_field<'a>(path: &str, name: &str, schema: Schema<'a>) -> Result<FieldView<'a>, ApiError> {
+    let Some(input) = schema
         .named(name)
-        .filter(|input| input.is_vector() && input.input().is_none());
-    let problem =
-        "must name an earlier field of the collection, which has embeddings and is neither regions nor a projection";
-    match input.ok_or_else(|| ApiError::bad_field(Reason::FieldNotFound, format!("{path}input"), problem))? {
-        ready if ready.is_ready() => Ok(ready),
-        _ => Err(ApiError::field(
+        .filter(|input| input.is_vector() && input.input().is_none())
+    else {
+        let problem = "must name an existing vector field that is neither regions nor a projection";
+        return Err(ApiError::bad_field(
+            Reason::FieldNotFound,
+            format!("{path}input"),
+            problem,
+        ));
+    };
+    if !input.is_ready() {
+        return Err(ApiError::field(
             format!("{path}input"),
             "is still being backfilled: wait for its job",
+        ));
+    }
+    Ok(input)
+}
+
+/// Decodes the weights, and checks that all of them are finite and of moderate size.
+pub(super) fn decode_weights(weights_path: &str, weights: &Weights) -> Result<Vec<f32>, ApiError> {
+    match vector::from_bytes(&weights.data) {
+        Ok(floats) if floats.iter().all(|weight| weight.abs() < MAX_WEIGHT_MAGNITUDE) => Ok(floats),
+        _ => Err(ApiError::field(
+            format!("{weights_path}.data"),
+            format!("must be 32-bit floats with magnitudes below {MAX_WEIGHT_MAGNITUDE:e}"),
         )),
     }
 }
 
-/// A projection with the digest and the size of its weights, if these have their `form`, as `fits` finds.
-pub(super) fn checked(
-    path: &str,
-    given: Projection,
-    form: &str,
-    fits: impl FnOnce(&[f32]) -> bool,
-) -> Result<Projection, ApiError> {
-    let at = |name: &str| format!("{path}projection.{name}");
-    let weights = vector::from_bytes(&given.weights).unwrap_or_default();
-    // Larger ones could overflow.
-    if !fits(&weights) || !weights.iter().all(|x| x.abs() < 1e9) {
-        return Err(ApiError::field(
-            at("weights"),
-            format!("must {form}, all less than 1e9"),
-        ));
-    }
-    min_score(&at("unrelated_score"), Some(given.unrelated_score))?;
-    min_score(&at("match_threshold"), Some(given.match_threshold))?;
-    let digest = blake3::hash(&given.weights).as_bytes().to_vec();
-    let size_bytes = given.weights.len() as u64;
-    Ok(Projection {
-        digest,
-        size_bytes,
-        ..given
-    })
+pub(super) fn set_digest_and_size(weights: &mut Weights) {
+    weights.digest = blake3::hash(&weights.data).as_bytes().to_vec();
+    weights.size_bytes = weights.data.len() as u64;
 }

@@ -21,7 +21,7 @@ fn main() -> Result<()> {
     fs::write(out.join("descriptors.bin"), compiler.encode_file_descriptor_set())?;
 
     let mut prost = tonic_prost_build::Config::new();
-    // Pictures and embeddings are not copied out of the received frame.
+    // Image files and embeddings are not copied out of the received frame.
     prost.bytes([
         ".omma.v1.AttributesValue",
         ".omma.v1.BackupValue",
@@ -30,12 +30,16 @@ fn main() -> Result<()> {
         ".omma.v1.EmbeddingsValue",
         ".omma.v1.NewImage.content",
         ".omma.v1.PartEmbedding",
-        ".omma.v1.Projection.weights",
+        ".omma.v1.Weights.data",
         ".omma.v1.Query.image",
         ".omma.v1.SearchDuplicatesRequest.image",
         ".omma.v1.WeightedTarget.image",
         ".omma.internal.v1",
     ]);
+    // Most fields have none of these settings, so boxing them keeps `Field` small.
+    for settings in ["projection", "tags", "map"] {
+        prost.boxed(format!(".omma.v1.Field.{settings}"));
+    }
     // Attribute maps are replicated and digested, so their encoding needs a fixed order.
     prost.btree_map(["."]);
     // The codec looks messages up by name.
@@ -60,15 +64,15 @@ fn main() -> Result<()> {
 
 /// All .proto files below `folder`, sorted.
 fn protos(folder: impl AsRef<Path>) -> Result<Vec<PathBuf>> {
-    let mut found = Vec::new();
+    let mut files = Vec::new();
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
         if path.is_dir() {
-            found.extend(protos(&path)?);
+            files.extend(protos(&path)?);
         } else if path.extension().is_some_and(|extension| extension == "proto") {
-            found.push(path);
+            files.push(path);
         }
     }
-    found.sort();
-    Ok(found)
+    files.sort();
+    Ok(files)
 }

@@ -7,30 +7,31 @@ pub struct GroupQuery {
     pub retrievers: ::prost::alloc::vec::Vec<Retriever>,
     #[prost(message, optional, tag = "2")]
     pub fusion: ::core::option::Option<Fusion>,
-    /// Most hits.
+    /// The maximum number of hits.
     #[prost(uint32, tag = "3")]
     pub limit: u32,
     /// Absent: all images.
     #[prost(message, optional, tag = "4")]
     pub filter: ::core::option::Option<super::super::v1::Filter>,
-    /// Leaves out the images that satisfy this, and those with these ids. While they are few, that costs less than a filter.
+    /// Excludes the images that match this filter or are in excluded_ids. For a few images, this is cheaper than a negated
+    /// filter.
     #[prost(message, optional, tag = "5")]
     pub excluded: ::core::option::Option<super::super::v1::Filter>,
     #[prost(string, repeated, tag = "6")]
     pub excluded_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Absent: no limit for each value.
+    /// If absent, hits are not collapsed.
     #[prost(message, optional, tag = "7")]
     pub collapse: ::core::option::Option<Collapse>,
-    /// Times the usual candidates. Absent: 1.
+    /// Multiplies the calibrated number of candidates. Default: 1.
     #[prost(float, optional, tag = "8")]
     pub accuracy: ::core::option::Option<f32>,
-    /// Most candidates that are read to choose among equal scores by id. Absent: 10,000.
+    /// The maximum number of candidates to read in order to break ties by ID. Default: 10,000.
     #[prost(uint32, optional, tag = "9")]
     pub max_ties: ::core::option::Option<u32>,
     /// Absent for a first page.
     #[prost(message, optional, tag = "10")]
     pub shown: ::core::option::Option<Shown>,
-    /// For the first of excluded_ids: see Query.leave_one_out.
+    /// Applies omma.v1.Query.treat_as_unseen to the first entry of excluded_ids.
     #[prost(bool, tag = "11")]
     pub treat_as_unseen: bool,
 }
@@ -44,13 +45,13 @@ impl ::prost::Name for GroupQuery {
         "/omma.internal.v1.GroupQuery".into()
     }
 }
-/// What the earlier pages of a search had, as fingerprints of 6 bytes each.
+/// The hits of a search's earlier pages, as concatenated fingerprints of 6 bytes each.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Shown {
-    /// Of the ids of their hits, which are no hits again.
+    /// The fingerprints of their IDs. These images are not returned again.
     #[prost(bytes = "bytes", tag = "1")]
     pub ids: ::prost::bytes::Bytes,
-    /// Of the values by which they were collapsed, once for each hit.
+    /// The fingerprints of their collapse values, repeated for each hit.
     #[prost(bytes = "bytes", tag = "2")]
     pub values: ::prost::bytes::Bytes,
 }
@@ -67,7 +68,7 @@ impl ::prost::Name for Shown {
 /// Finds images, and scores them in a way that does not depend on their shard group.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Retriever {
-    /// So many of its own best images are returned besides the hits, whatever the fusion makes of them.
+    /// The number of this retriever's best images to return in addition to the hits, regardless of their fused scores.
     #[prost(uint32, tag = "3")]
     pub own_hits: u32,
     #[prost(oneof = "retriever::Kind", tags = "1, 2, 4")]
@@ -96,12 +97,12 @@ impl ::prost::Name for Retriever {
         "/omma.internal.v1.Retriever".into()
     }
 }
-/// The nearest images by the embeddings of one field. The best embedding of an image counts.
+/// A k-nearest-neighbor search in one field. An image with several embeddings gets the best of their scores.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Knn {
     #[prost(uint32, tag = "1")]
     pub field_id: u32,
-    /// Of unit length, as packed little-endian f32.
+    /// A unit vector, as packed little-endian f32.
     #[prost(bytes = "bytes", tag = "2")]
     pub embedding: ::prost::bytes::Bytes,
 }
@@ -115,13 +116,13 @@ impl ::prost::Name for Knn {
         "/omma.internal.v1.Knn".into()
     }
 }
-/// The images whose texts have some words. They score from 0 to 1, by nothing but their own texts.
+/// A keyword search. Scores range from 0 to 1, and do not depend on corpus statistics.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Words {
-    /// 1 to 32 different ones.
+    /// 1 to 32 distinct words.
     #[prost(message, repeated, tag = "1")]
     pub words: ::prost::alloc::vec::Vec<Word>,
-    /// Where to look. An empty name means the id.
+    /// The attributes to search. An empty name stands for the image ID.
     #[prost(string, repeated, tag = "2")]
     pub attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -137,16 +138,16 @@ impl ::prost::Name for Words {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Word {
-    /// As the index has it: see omma_common::words.
+    /// The normalized token: see omma_common::words.
     #[prost(string, tag = "1")]
     pub text: ::prost::alloc::string::String,
-    /// It is an everyday word, which a file's name may have by chance, and which is hardly mistyped.
+    /// A common word scores less in file names, where it may occur by chance, and has no typo tolerance.
     #[prost(bool, tag = "2")]
     pub is_common: bool,
-    /// Only this very word matches.
+    /// A quoted word must match exactly.
     #[prost(bool, tag = "3")]
     pub is_quoted: bool,
-    /// It and a neighbor without the space between them. These match as it does.
+    /// Concatenations of this word with an adjacent query word, which also count as exact matches.
     #[prost(string, repeated, tag = "4")]
     pub compounds: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -160,13 +161,13 @@ impl ::prost::Name for Word {
         "/omma.internal.v1.Word".into()
     }
 }
-/// Makes one score of those of the retrievers.
+/// Combines the scores of the retrievers into one.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Fusion {
-    /// The weighted sum of these. At least one.
+    /// The fused score is the weighted sum of these signals. At least one.
     #[prost(message, repeated, tag = "1")]
     pub signals: ::prost::alloc::vec::Vec<Signal>,
-    /// Position of a retriever with a condition. Images that do not satisfy it score less.
+    /// The index of a condition retriever. Images that do not satisfy it get a lower score.
     #[prost(uint32, optional, tag = "2")]
     pub boost: ::core::option::Option<u32>,
     #[prost(message, optional, tag = "3")]
@@ -182,10 +183,10 @@ impl ::prost::Name for Fusion {
         "/omma.internal.v1.Fusion".into()
     }
 }
-/// Adds the score of a retriever of words, for the images that it finds.
+/// Adds the weighted score of a keyword retriever to the fused score.
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct Bonus {
-    /// Its position in the query.
+    /// An index into GroupQuery.retrievers.
     #[prost(uint32, tag = "1")]
     pub retriever: u32,
     /// Greater than 0.
@@ -202,13 +203,13 @@ impl ::prost::Name for Bonus {
         "/omma.internal.v1.Bonus".into()
     }
 }
-/// The highest of some scores.
+/// The maximum of the scores of several retrievers.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Signal {
-    /// Those of a fusion add up to 1.
+    /// The weights of a fusion's signals sum to 1.
     #[prost(float, tag = "1")]
     pub weight: f32,
-    /// The usual score of unrelated images. It counts for an image that no input scores.
+    /// The typical score of unrelated images. It is used for an image that no input scores.
     #[prost(float, tag = "2")]
     pub baseline: f32,
     #[prost(message, repeated, tag = "3")]
@@ -226,10 +227,10 @@ impl ::prost::Name for Signal {
 }
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct SignalInput {
-    /// Its position in the query.
+    /// An index into GroupQuery.retrievers.
     #[prost(uint32, tag = "1")]
     pub retriever: u32,
-    /// The share that counts of what it scores above the baseline: more than 0, up to 1.
+    /// A factor in (0, 1] for the part of the score that exceeds the baseline.
     #[prost(float, tag = "2")]
     pub share: f32,
 }
@@ -261,13 +262,13 @@ impl ::prost::Name for Collapse {
         "/omma.internal.v1.Collapse".into()
     }
 }
-/// The answer to a GroupQuery.
+/// The result of a GroupQuery.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GroupHits {
-    /// The best first.
+    /// Ordered by descending score.
     #[prost(message, repeated, tag = "1")]
     pub hits: ::prost::alloc::vec::Vec<GroupHit>,
-    /// Those of Retriever.own_hits that are not among them.
+    /// The images requested by Retriever.extra_hits, unless they are already in hits.
     #[prost(message, repeated, tag = "2")]
     pub own_hits: ::prost::alloc::vec::Vec<GroupHit>,
 }
@@ -285,19 +286,19 @@ impl ::prost::Name for GroupHits {
 pub struct GroupHit {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// By the fusion.
+    /// The fused score.
     #[prost(float, tag = "2")]
     pub score: f32,
     /// See omma.v1.Hit.box.
     #[prost(message, optional, tag = "3")]
     pub r#box: ::core::option::Option<super::super::v1::BoundingBox>,
-    /// Those that are known, by the positions of their retrievers. Empty if there is only one.
+    /// The scores before fusion, by retriever index. Empty if the query has only one retriever.
     #[prost(btree_map = "uint32, float", tag = "4")]
     pub scores: ::prost::alloc::collections::BTreeMap<u32, f32>,
-    /// Of the requested fields, by their ids.
+    /// The values of the requested fields, by field ID.
     #[prost(btree_map = "uint32, bytes", tag = "5")]
     pub values: ::prost::alloc::collections::BTreeMap<u32, ::prost::bytes::Bytes>,
-    /// The fingerprints of its values of the attribute of the Collapse, as in Shown.
+    /// The fingerprints of the image's values for Collapse.attribute, encoded as in PreviousPages.
     #[prost(bytes = "bytes", tag = "6")]
     pub collapsed_by: ::prost::bytes::Bytes,
     #[prost(message, repeated, tag = "7")]
@@ -343,7 +344,8 @@ pub struct SubscriptionEntry {
     pub collection_uid: u64,
     #[prost(message, optional, tag = "3")]
     pub subscription: ::core::option::Option<super::super::v1::Subscription>,
-    /// See Knn. Coordinators do not get the embedding. A filter alone has neither.
+    /// The field and the query embedding, as in Knn. Both are unset if the subscription only has a filter. The embedding
+    /// is not sent to coordinators.
     #[prost(uint32, tag = "4")]
     pub field_id: u32,
     #[prost(bytes = "bytes", tag = "5")]
@@ -351,11 +353,11 @@ pub struct SubscriptionEntry {
     /// See Signal.baseline.
     #[prost(float, tag = "6")]
     pub baseline: f32,
-    /// An omma.v1.Filter: parsed, and with the colors among its words. Empty: none. The metadata keep filters encoded, because each
-    /// change copies them.
+    /// An encoded omma.v1.Filter: the parsed filter, combined with the colors that the query names. Empty if there is
+    /// none. Filters stay encoded because every metadata change copies them.
     #[prost(bytes = "bytes", tag = "7")]
     pub filter: ::prost::bytes::Bytes,
-    /// The same of Subscription.filter.
+    /// The encoded Subscription.filter, as the client sent it.
     #[prost(bytes = "bytes", tag = "8")]
     pub given_filter: ::prost::bytes::Bytes,
     /// Absent if its events have no relevance.
@@ -392,15 +394,16 @@ impl ::prost::Name for SubscriptionMatch {
         "/omma.internal.v1.SubscriptionMatch".into()
     }
 }
-/// Where an event is. The events of one subscription from one group form a log.
+/// The position of an event. The events of one subscription that originate in one group form a log.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EventPlace {
     #[prost(uint64, tag = "1")]
     pub subscription_id: u64,
-    /// The group that has stored the image. Its events stay there when slots move; another group takes them over with its last slots.
+    /// The group that stored the image. Events stay there when slots move, until the group is retired and another one
+    /// adopts them.
     #[prost(uint32, tag = "2")]
     pub origin: u32,
-    /// The version of the write. 0: the head of the log, which is no event.
+    /// The version of the write. Key 0 is the log's header, which is not an event.
     #[prost(uint64, tag = "3")]
     pub key: u64,
 }
@@ -414,7 +417,7 @@ impl ::prost::Name for EventPlace {
         "/omma.internal.v1.EventPlace".into()
     }
 }
-/// An event, or the head of a log.
+/// An event, or the header of an event log.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StoredEvent {
     #[prost(message, optional, tag = "1")]
@@ -428,7 +431,7 @@ pub struct StoredEvent {
     /// See UpsertRecords.write_micros.
     #[prost(int64, tag = "5")]
     pub write_micros: i64,
-    /// For a head: the key of the last event that was removed from the log.
+    /// For a header: the key of the last event that was removed from the log.
     #[prost(uint64, tag = "6")]
     pub forgotten_key: u64,
 }
@@ -442,12 +445,13 @@ impl ::prost::Name for StoredEvent {
         "/omma.internal.v1.StoredEvent".into()
     }
 }
-/// Removes old events, or all of subscriptions that are gone.
+/// Removes up to 4096 events in total.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ForgetEvents {
-    /// Up to 4096 with the next field. The heads of their logs remember it.
+    /// Events that are older than their retention period. Their removal is recorded in the log's header.
     #[prost(message, repeated, tag = "1")]
     pub expired: ::prost::alloc::vec::Vec<EventPlace>,
+    /// Events of deleted subscriptions.
     #[prost(message, repeated, tag = "2")]
     pub orphaned: ::prost::alloc::vec::Vec<EventPlace>,
 }
@@ -461,14 +465,14 @@ impl ::prost::Name for ForgetEvents {
         "/omma.internal.v1.ForgetEvents".into()
     }
 }
-/// How far a reader is in the events of a subscription.
+/// A reader's position in the events of a subscription.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EventCursor {
     #[prost(uint64, tag = "1")]
     pub collection_uid: u64,
     #[prost(uint64, tag = "2")]
     pub subscription_id: u64,
-    /// The key of the last event that it has of each origin.
+    /// The key of the last event that was read, by origin group.
     #[prost(btree_map = "uint32, uint64", tag = "3")]
     pub keys: ::prost::alloc::collections::BTreeMap<u32, u64>,
 }
@@ -508,7 +512,7 @@ pub struct Metadata {
     /// Replicas and slots do not move while this is set.
     #[prost(bool, tag = "9")]
     pub moves_paused: bool,
-    /// Ids of removed nodes, the latest last. They are never accepted again.
+    /// The IDs of removed nodes, the latest last. They are never accepted again.
     #[prost(uint64, repeated, tag = "10")]
     pub removed_node_ids: ::prost::alloc::vec::Vec<u64>,
     /// Requested number of shard groups; 0: the current number.
@@ -517,36 +521,36 @@ pub struct Metadata {
     /// Slots that are moving between groups. A group takes part in one move at a time.
     #[prost(message, repeated, tag = "12")]
     pub slot_moves: ::prost::alloc::vec::Vec<SlotMove>,
-    /// Id of the latest move of slots.
+    /// The ID of the latest slot move.
     #[prost(uint64, tag = "13")]
     pub last_move_id: u64,
-    /// Highest id that a shard group has ever had, if groups were added. Ids are never reused.
+    /// Highest ID that a shard group has ever had, if groups were added. Ids are never reused.
     #[prost(uint32, tag = "14")]
     pub last_group_id: u32,
     /// Groups that were emptied and removed. Nodes delete what is left of them on their disks.
     #[prost(uint32, repeated, tag = "15")]
     pub retired_group_ids: ::prost::alloc::vec::Vec<u32>,
-    /// Decides how commands are applied. Raised only when every node knows the new level, and never lowered.
+    /// Determines how commands are applied. It is only raised once every node supports the new level, and never lowered.
     #[prost(uint32, tag = "16")]
     pub feature_level: u32,
     /// Ordered by name.
     #[prost(message, repeated, tag = "17")]
     pub aliases: ::prost::alloc::vec::Vec<super::super::v1::Alias>,
-    /// The latest requests of clients that had an effect, the oldest first. Coordinators do not get them.
+    /// The latest client requests that had an effect, oldest first. They are not sent to coordinators.
     #[prost(message, repeated, tag = "18")]
     pub requests: ::prost::alloc::vec::Vec<RememberedRequest>,
-    /// What clients were answered, the oldest first. Coordinators get one when they ask for it.
+    /// The responses for retries, oldest first. Coordinators request them individually.
     #[prost(message, repeated, tag = "30")]
     pub saved_responses: ::prost::alloc::vec::Vec<SavedResponse>,
-    /// Ordered by name, the default model among them.
+    /// Ordered by name. Includes the default model.
     #[prost(message, repeated, tag = "19")]
     pub models: ::prost::alloc::vec::Vec<super::super::v1::Model>,
-    /// Ordered by id.
+    /// Ordered by ID.
     #[prost(message, repeated, tag = "20")]
     pub jobs: ::prost::alloc::vec::Vec<JobEntry>,
     #[prost(uint64, tag = "21")]
     pub last_job_id: u64,
-    /// Ordered by collection, then by id.
+    /// Ordered by collection, then by ID.
     #[prost(message, repeated, tag = "22")]
     pub subscriptions: ::prost::alloc::vec::Vec<SubscriptionEntry>,
 }
@@ -560,21 +564,21 @@ impl ::prost::Name for Metadata {
         "/omma.internal.v1.Metadata".into()
     }
 }
-/// A job, and how far it is in each range of slots.
+/// A job, with its progress in each range of slots.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct JobEntry {
     #[prost(uint64, tag = "1")]
     pub id: u64,
     #[prost(uint64, tag = "2")]
     pub collection_uid: u64,
-    /// The names that people know, which outlast the collection and the field.
+    /// The names of the collection and the field, for display. They remain after the collection or field is deleted.
     #[prost(string, tag = "3")]
     pub collection: ::prost::alloc::string::String,
     #[prost(string, tag = "4")]
     pub field: ::prost::alloc::string::String,
     #[prost(enumeration = "super::super::v1::JobState", tag = "7")]
     pub state: i32,
-    /// Each slot is in one of them.
+    /// A partition of all slots.
     #[prost(message, repeated, tag = "8")]
     pub parts: ::prost::alloc::vec::Vec<JobPart>,
     #[prost(uint64, tag = "9")]
@@ -583,10 +587,10 @@ pub struct JobEntry {
     pub create_time: ::core::option::Option<::prost_types::Timestamp>,
     #[prost(message, optional, tag = "11")]
     pub end_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// Why it has failed, while it is in that state.
+    /// The error, while the state is FAILED.
     #[prost(string, tag = "20")]
     pub failure: ::prost::alloc::string::String,
-    /// How often it was resumed after it had failed.
+    /// How many times the job was resumed after a failure.
     #[prost(uint32, tag = "21")]
     pub attempt: u32,
     /// While the job is queued: the job at the head of its queue. Otherwise 0.
@@ -602,7 +606,7 @@ pub mod job_entry {
         /// An encoded omma.v1.Filter. Empty once the job has ended: filters may be large.
         #[prost(bytes, tag = "5")]
         DeleteMatching(::prost::bytes::Bytes),
-        /// Id of the field.
+        /// The ID of the field.
         #[prost(uint32, tag = "6")]
         Backfill(u32),
         #[prost(enumeration = "super::DuplicatesStage", tag = "12")]
@@ -622,15 +626,15 @@ impl ::prost::Name for JobEntry {
         "/omma.internal.v1.JobEntry".into()
     }
 }
-/// The latest report of a job for some slots.
+/// A job's latest progress report for a set of slots.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct JobPart {
     #[prost(message, repeated, tag = "1")]
     pub slots: ::prost::alloc::vec::Vec<SlotRange>,
-    /// The group that reported; 0: none has yet. The cursor and the index mean nothing in another group.
+    /// The group that reported, or 0 before the first report. The cursor and the index are only valid in this group.
     #[prost(uint32, tag = "2")]
     pub group_id: u32,
-    /// The job has dealt with the documents up to this id.
+    /// The job has processed all documents up to this ID.
     #[prost(uint64, tag = "3")]
     pub cursor: u64,
     /// Log index that covers what the job has done.
@@ -650,14 +654,15 @@ pub struct JobPart {
     /// Tells reports apart, so that a repeated one is not counted twice.
     #[prost(message, optional, tag = "10")]
     pub report_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// The document at which a job ends that does not follow further writes; 0: not chosen yet. A backfill first goes from the
-    /// newest document to the oldest one, and this is where it is; 1: it has arrived, and the cursor follows.
+    /// For a job that ignores later writes: the last document to process, or 0 if it is not chosen yet. A backfill first
+    /// runs from the newest document to the oldest, and stores its position here. The value 1 means that this pass is
+    /// complete, and that the backfill continues from cursor.
     #[prost(uint64, tag = "11")]
     pub last_doc: u64,
-    /// The job has tried again those documents up to this id that earlier jobs have skipped.
+    /// The job has retried all documents up to this ID that earlier jobs skipped.
     #[prost(uint64, tag = "12")]
     pub retry_cursor: u64,
-    /// For how long its steps have failed without any progress.
+    /// How long the job's steps have been failing without progress.
     #[prost(double, tag = "13")]
     pub stalled_seconds: f64,
 }
@@ -671,10 +676,10 @@ impl ::prost::Name for JobPart {
         "/omma.internal.v1.JobPart".into()
     }
 }
-/// Identifies the request of a client, so that a retry is recognised.
+/// Identifies the request of a client, so that a retry is recognized.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RequestIdentity {
-    /// Hash of the caller's name. Each caller has its own request ids.
+    /// Hash of the caller's name. Each caller has its own request IDs.
     #[prost(fixed64, tag = "1")]
     pub caller: u64,
     #[prost(string, tag = "2")]
@@ -693,7 +698,7 @@ impl ::prost::Name for RequestIdentity {
         "/omma.internal.v1.RequestIdentity".into()
     }
 }
-/// What a retry needs for the answer of the first call.
+/// The data that is needed to give a retry the original response.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RememberedRequest {
     #[prost(message, optional, tag = "1")]
@@ -713,7 +718,7 @@ impl ::prost::Name for RememberedRequest {
         "/omma.internal.v1.RememberedRequest".into()
     }
 }
-/// The answer to a request of the public API, which each retry gets.
+/// The response to a public API request, which is returned to every retry.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SavedResponse {
     #[prost(message, optional, tag = "1")]
@@ -764,7 +769,7 @@ pub struct Group {
     /// Slots that the group owns.
     #[prost(message, repeated, tag = "2")]
     pub slots: ::prost::alloc::vec::Vec<SlotRange>,
-    /// Node ids of the replicas. The first one is the preferred leader.
+    /// Node IDs of the replicas. The first one is the preferred leader.
     #[prost(uint64, repeated, tag = "3")]
     pub replicas: ::prost::alloc::vec::Vec<u64>,
     /// The replica that is moving to another node. That node is not in the list of replicas yet.
@@ -861,13 +866,14 @@ pub struct CollectionEntry {
     /// The shard groups are dropping the collection. It is hidden, but its name is still taken.
     #[prost(bool, tag = "2")]
     pub deleting: bool,
-    /// Highest id that a field of the collection has had.
+    /// Highest ID that a field of the collection has had.
     #[prost(uint32, tag = "4")]
     pub last_field_id: u32,
-    /// The same of its subscriptions.
+    /// The highest ID that a subscription of the collection has had.
     #[prost(uint64, tag = "5")]
     pub last_subscription_id: u64,
-    /// `last_field_id` when somebody last chose the default field. Only later fields replace it by themselves.
+    /// The value of last_field_id when a user last chose the default field. Only later fields become the default
+    /// automatically.
     #[prost(uint32, tag = "6")]
     pub default_chosen_at: u32,
 }
@@ -941,7 +947,7 @@ pub mod metadata_command {
         UpdateCollection(super::UpdateCollection),
         #[prost(message, tag = "22")]
         RememberRequest(super::RememberRequest),
-        /// Refused (STALE_EPOCH) if the request has an answer already.
+        /// Rejected with STALE_EPOCH if a response is already saved for the request.
         #[prost(message, tag = "40")]
         SaveResponse(super::SavedResponse),
         /// Adds a model that the nodes have loaded. No effect if the cluster has it.
@@ -967,7 +973,7 @@ pub mod metadata_command {
         StartDuplicates(super::StartDuplicates),
         #[prost(message, tag = "31")]
         CompleteDuplicates(super::CompleteDuplicates),
-        /// Without its id.
+        /// The state machine assigns the ID.
         #[prost(message, tag = "32")]
         CreateSubscription(super::SubscriptionEntry),
         #[prost(message, tag = "33")]
@@ -997,7 +1003,7 @@ pub struct FormCluster {
     pub groups: ::prost::alloc::vec::Vec<Group>,
     #[prost(message, optional, tag = "4")]
     pub encoder_space: ::core::option::Option<super::super::v1::VectorSpace>,
-    /// Highest level that all of these nodes know.
+    /// The highest level that all of these nodes support.
     #[prost(uint32, tag = "5")]
     pub feature_level: u32,
     /// Name of the model with encoder_space.
@@ -1032,7 +1038,7 @@ impl ::prost::Name for PutNode {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CreateCollection {
-    /// Without its uid. Its fields are complete, but for their ids.
+    /// The state machine assigns the UID and the field IDs.
     #[prost(message, optional, tag = "1")]
     pub collection: ::core::option::Option<super::super::v1::Collection>,
 }
@@ -1052,7 +1058,7 @@ pub struct RestoreCollection {
     /// As in CreateCollection.
     #[prost(message, optional, tag = "1")]
     pub collection: ::core::option::Option<super::super::v1::Collection>,
-    /// Their ids are ignored, and so are those of their fields.
+    /// Their IDs and field IDs are reassigned.
     #[prost(message, repeated, tag = "2")]
     pub subscriptions: ::prost::alloc::vec::Vec<SubscriptionEntry>,
 }
@@ -1066,7 +1072,7 @@ impl ::prost::Name for RestoreCollection {
         "/omma.internal.v1.RestoreCollection".into()
     }
 }
-/// Changes the settings that it has.
+/// Updates the settings that are present.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpdateCollection {
     #[prost(string, tag = "1")]
@@ -1098,7 +1104,7 @@ impl ::prost::Name for UpdateCollection {
         "/omma.internal.v1.UpdateCollection".into()
     }
 }
-/// Refused if a field uses the model, or if it is the default model.
+/// Rejected if a field uses the model, or if it is the default model.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteModel {
     #[prost(string, tag = "1")]
@@ -1119,7 +1125,7 @@ impl ::prost::Name for DeleteModel {
 pub struct AddField {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// Complete, but for its id and its state.
+    /// The state machine assigns the ID and the state.
     #[prost(message, optional, tag = "2")]
     pub field: ::core::option::Option<super::super::v1::Field>,
     #[prost(message, optional, tag = "3")]
@@ -1213,7 +1219,7 @@ impl ::prost::Name for StartUpdate {
         "/omma.internal.v1.StartUpdate".into()
     }
 }
-/// What a job does to each image that satisfies the update's condition, or to all.
+/// The update that a job applies to every image that satisfies its condition, or to all images if it has none.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MatchingUpdate {
     #[prost(message, optional, tag = "1")]
@@ -1269,7 +1275,7 @@ impl ::prost::Name for StartDuplicates {
         "/omma.internal.v1.StartDuplicates".into()
     }
 }
-/// Ends such a job, whose groups are stored.
+/// Completes a duplicate detection job after its groups have been stored.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CompleteDuplicates {
     #[prost(uint64, tag = "1")]
@@ -1307,7 +1313,7 @@ impl ::prost::Name for SetJobState {
         "/omma.internal.v1.SetJobState".into()
     }
 }
-/// Gives up on a job that makes no progress. No effect unless it may take steps, in this attempt.
+/// Marks a stalled job as failed. It has no effect unless the job is active and still in the same attempt.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FailJob {
     #[prost(uint64, tag = "1")]
@@ -1332,10 +1338,10 @@ impl ::prost::Name for FailJob {
 pub struct ReportJob {
     #[prost(uint64, tag = "1")]
     pub job_id: u64,
-    /// Absent: only asks whether a step may begin, and is refused (JOB_ENDED) if not.
+    /// If absent, the command only checks whether a step may begin, and is rejected with JOB_ENDED if not.
     #[prost(message, optional, tag = "2")]
     pub part: ::core::option::Option<JobPart>,
-    /// Images that the step has dealt with.
+    /// The number of images that the step processed.
     #[prost(uint64, tag = "3")]
     pub done_count: u64,
 }
@@ -1349,8 +1355,7 @@ impl ::prost::Name for ReportJob {
         "/omma.internal.v1.ReportJob".into()
     }
 }
-/// Gives a collection an alias, or takes it from another one. Refused (STALE_EPOCH) if the alias names another collection
-/// than the caller thought.
+/// Creates or switches an alias. Rejected with STALE_EPOCH unless the alias currently points to previous_collection.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetAlias {
     #[prost(string, tag = "1")]
@@ -1371,7 +1376,7 @@ impl ::prost::Name for SetAlias {
         "/omma.internal.v1.SetAlias".into()
     }
 }
-/// Refused (STALE_EPOCH) if the alias names another collection than the caller thought.
+/// Deletes an alias. Rejected with STALE_EPOCH unless it currently points to this collection.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteAlias {
     #[prost(string, tag = "1")]
@@ -1389,8 +1394,8 @@ impl ::prost::Name for DeleteAlias {
         "/omma.internal.v1.DeleteAlias".into()
     }
 }
-/// Has no effect but that its request is remembered, with the collection that it began with. It is for a stream of images
-/// through an alias, which has many commands in the shard groups.
+/// Records the collection that a request resolved to, so that a retried ingest stream to an alias writes to the same
+/// collection.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RememberRequest {
     #[prost(uint64, tag = "1")]
@@ -1423,13 +1428,13 @@ impl ::prost::Name for MarkCollectionDeleting {
         "/omma.internal.v1.MarkCollectionDeleting".into()
     }
 }
-/// Removes a collection that the shard groups have dropped. Refused (STALE_EPOCH) if a group has not: a group that was added
+/// Removes a collection that the shard groups have dropped. Rejected (STALE_EPOCH) if a group has not: a group that was added
 /// meanwhile may have received images of it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveCollection {
     #[prost(uint64, tag = "1")]
     pub collection_uid: u64,
-    /// Highest id of the groups that have dropped it, which are all groups up to this id.
+    /// Highest ID of the groups that have dropped it, which are all groups up to this ID.
     #[prost(uint32, tag = "2")]
     pub last_group_id: u32,
 }
@@ -1443,8 +1448,8 @@ impl ::prost::Name for RemoveCollection {
         "/omma.internal.v1.RemoveCollection".into()
     }
 }
-/// Sets the purpose of a node. Drained is refused while the map has replicas on the node; draining is refused if there are
-/// too few other nodes for the replicas.
+/// Sets the state of a node. DRAINED is rejected while the cluster map has replicas on the node. DRAINING is rejected if
+/// too few other nodes remain for its replicas.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetNodeState {
     #[prost(uint64, tag = "1")]
@@ -1462,7 +1467,7 @@ impl ::prost::Name for SetNodeState {
         "/omma.internal.v1.SetNodeState".into()
     }
 }
-/// Removes a node from the cluster for good. It must be drained or replaced, and have no replicas.
+/// Removes a node from the cluster permanently. It must be drained or replaced, and have no replicas.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveNode {
     #[prost(uint64, tag = "1")]
@@ -1493,7 +1498,7 @@ impl ::prost::Name for SetMovesPaused {
         "/omma.internal.v1.SetMovesPaused".into()
     }
 }
-/// Starts to move a replica. Refused if the cluster map has another epoch than the one that the move was planned for.
+/// Starts to move a replica. Rejected if the cluster map has a different epoch than the one that the move was planned for.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BeginMove {
     #[prost(uint32, tag = "1")]
@@ -1513,7 +1518,7 @@ impl ::prost::Name for BeginMove {
         "/omma.internal.v1.BeginMove".into()
     }
 }
-/// Ends the move of a group's replica. If it is done, the map is updated; otherwise it is cancelled.
+/// Ends the move of a group's replica. If it is done, the map is updated; otherwise it is canceled.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EndMove {
     #[prost(uint32, tag = "1")]
@@ -1571,7 +1576,7 @@ impl ::prost::Name for SetGroups {
         "/omma.internal.v1.SetGroups".into()
     }
 }
-/// Adds a shard group without slots. Refused if the cluster map has another epoch.
+/// Adds a shard group without slots. Rejected if the cluster map has another epoch.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AddGroup {
     #[prost(uint64, repeated, tag = "1")]
@@ -1632,7 +1637,7 @@ impl ::prost::Name for SwitchSlots {
         "/omma.internal.v1.SwitchSlots".into()
     }
 }
-/// Ends a move of slots. The old group has removed its copy.
+/// Ends a slot move. The old group has removed its copy.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EndSlotMove {
     #[prost(uint64, tag = "1")]
@@ -1666,7 +1671,7 @@ impl ::prost::Name for RetireGroup {
         "/omma.internal.v1.RetireGroup".into()
     }
 }
-/// From now on, commands are applied at this feature level. Every node must know it; one that does not will stop.
+/// Applies all later commands at this feature level. A node that does not support it stops.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RaiseFeatureLevel {
     #[prost(uint32, tag = "1")]
@@ -1688,7 +1693,7 @@ pub struct MetadataOutcome {
     /// Metadata version after the command.
     #[prost(uint64, tag = "3")]
     pub version: u64,
-    /// Set if the request is a retry, which had no effect: the command of the first call.
+    /// For a retry, which has no effect: the command of the first attempt.
     #[prost(message, optional, tag = "4")]
     pub first_command: ::core::option::Option<MetadataCommand>,
     /// The job that the command has started or found.
@@ -1718,7 +1723,7 @@ impl ::prost::Name for MetadataOutcome {
         "/omma.internal.v1.MetadataOutcome".into()
     }
 }
-/// What a job that finds duplicates does now.
+/// The current stage of a duplicate detection job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum DuplicatesStage {
@@ -1765,14 +1770,14 @@ pub enum MetadataRejection {
     NodeRemoved = 9,
     TooFewNodes = 10,
     NodeInUse = 11,
-    /// The cluster map has another epoch than the one that the command was planned for.
+    /// The cluster map has a different epoch than the one that the command was planned for.
     StaleEpoch = 12,
     /// The name belongs to an alias.
     IsAlias = 14,
     /// The collection has an alias.
     HasAlias = 15,
     AliasNotFound = 16,
-    /// Another request had the same request id.
+    /// Another request had the same request ID.
     RequestIdReused = 18,
     ModelNotFound = 19,
     ModelExists = 20,
@@ -1873,7 +1878,7 @@ impl MetadataRejection {
         }
     }
 }
-/// An image without its values. Stored under its document id.
+/// An image without its values. Stored under its document ID.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoredRecord {
     #[prost(string, tag = "1")]
@@ -1901,7 +1906,7 @@ pub struct StoredCollection {
     pub uid: u64,
     #[prost(message, optional, tag = "2")]
     pub schema: ::core::option::Option<StoredSchema>,
-    /// Set once the collection is dropped: its records are being removed, and new ones are refused.
+    /// Set once the collection is dropped: its records are being removed, and new ones are rejected.
     #[prost(bool, tag = "3")]
     pub dropped: bool,
     #[prost(uint64, tag = "4")]
@@ -1909,19 +1914,19 @@ pub struct StoredCollection {
     /// Sum of the digests of its records and values, modulo 2^128: 16 bytes, little endian.
     #[prost(bytes = "bytes", tag = "5")]
     pub digest: ::prost::bytes::Bytes,
-    /// Of the fields that have values, by their ids.
+    /// The totals of each field that has values, by field ID.
     #[prost(btree_map = "uint32, message", tag = "6")]
     pub totals: ::prost::alloc::collections::BTreeMap<u32, FieldTotals>,
     /// See UpsertRecords.last_subscription_id.
     #[prost(uint64, tag = "7")]
     pub last_subscription_id: u64,
-    /// As digest, of its events.
+    /// The sum of the digests of its events, in the same format as digest.
     #[prost(bytes = "bytes", tag = "8")]
     pub events_digest: ::prost::bytes::Bytes,
     /// Size of its events, with their keys.
     #[prost(uint64, tag = "9")]
     pub event_bytes: u64,
-    /// The highest cost (`stored::cost`) of a value that filters see which one of its images has ever had here.
+    /// The highest cost (`stored::cost`) of any filterable value that this replica has ever stored for the collection.
     #[prost(uint64, tag = "10")]
     pub largest_attribute_bytes: u64,
 }
@@ -1935,14 +1940,15 @@ impl ::prost::Name for StoredCollection {
         "/omma.internal.v1.StoredCollection".into()
     }
 }
-/// The fields of a collection at some time, the built-in ones among them. A group adds those that are new to it, and drops
-/// those that a schema lacks although it could know them. So schemas may arrive late, or twice.
+/// A version of a collection's fields, including the built-in ones. When a group receives a schema, it adds the new
+/// fields, and drops its own fields whose IDs are missing although they are at most last_id. Schemas can therefore
+/// arrive late or twice.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StoredSchema {
-    /// Highest id that a field of the collection has had until then.
+    /// The highest field ID that had been assigned at that time.
     #[prost(uint32, tag = "1")]
     pub last_id: u32,
-    /// By their ids.
+    /// By field ID.
     #[prost(btree_map = "uint32, message", tag = "2")]
     pub fields: ::prost::alloc::collections::BTreeMap<u32, StoredField>,
     /// Precision of the collection's graphs. It never changes.
@@ -1959,20 +1965,20 @@ impl ::prost::Name for StoredSchema {
         "/omma.internal.v1.StoredSchema".into()
     }
 }
-/// All that a replica knows of a field.
+/// The properties of a field that the storage layer needs.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoredField {
     #[prost(enumeration = "super::super::v1::FieldKind", tag = "1")]
     pub kind: i32,
     #[prost(enumeration = "Origin", tag = "2")]
     pub origin: i32,
-    /// With INPUT: the id of that field, which is lower.
+    /// For ORIGIN_INPUT: the ID of the input field, which is lower than this field's ID.
     #[prost(uint32, tag = "3")]
     pub input_id: u32,
-    /// Of its embeddings; 0 if it has none.
+    /// The dimension of the embeddings, or 0 if the field has none.
     #[prost(uint32, tag = "4")]
     pub dimension: u32,
-    /// Of a NUMBER or KEYWORDS, for filters.
+    /// For a scalar field: the attribute name that filters use.
     #[prost(string, tag = "5")]
     pub name: ::prost::alloc::string::String,
     /// See omma.v1.Field.attributes.
@@ -1989,14 +1995,14 @@ impl ::prost::Name for StoredField {
         "/omma.internal.v1.StoredField".into()
     }
 }
-/// The values of one field together.
+/// Aggregates over all values of one field.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FieldTotals {
     #[prost(uint64, tag = "1")]
     pub image_count: u64,
     #[prost(uint64, tag = "2")]
     pub bytes: u64,
-    /// Their part in the digest of the collection.
+    /// The field's contribution to the collection's digest.
     #[prost(bytes = "bytes", tag = "3")]
     pub digest: ::prost::bytes::Bytes,
 }
@@ -2010,10 +2016,10 @@ impl ::prost::Name for FieldTotals {
         "/omma.internal.v1.FieldTotals".into()
     }
 }
-/// The documents whose rows in the attribute index a batch of commands has changed. A restart repeats that in its checkpoint.
+/// The documents whose attributes a batch of commands changed. A restart replays these changes on top of the checkpoint.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChangedDocuments {
-    /// Each one as the difference from the previous one.
+    /// Delta-encoded document IDs.
     #[prost(uint64, repeated, tag = "1")]
     pub updated: ::prost::alloc::vec::Vec<u64>,
     #[prost(uint64, repeated, tag = "2")]
@@ -2036,7 +2042,7 @@ pub struct RenameToken {
     pub collection_uid: u64,
     #[prost(bytes = "bytes", tag = "2")]
     pub content_digest: ::prost::bytes::Bytes,
-    /// By the ids of their fields.
+    /// By field ID.
     #[prost(btree_map = "uint32, bytes", tag = "3")]
     pub values: ::prost::alloc::collections::BTreeMap<u32, ::prost::bytes::Bytes>,
 }
@@ -2050,7 +2056,7 @@ impl ::prost::Name for RenameToken {
         "/omma.internal.v1.RenameToken".into()
     }
 }
-/// The outcome of a request with a request id.
+/// The outcome of a request with a request ID.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoredOutcome {
     #[prost(uint64, tag = "1")]
@@ -2067,7 +2073,7 @@ pub struct StoredOutcome {
     /// For each image of the request: its slot in the top 12 bits, and a fingerprint in the other bits.
     #[prost(fixed64, repeated, tag = "6")]
     pub parts: ::prost::alloc::vec::Vec<u64>,
-    /// Not 0 if this came with a move of slots: its position in the import at the log index.
+    /// For an outcome that was imported by a slot move: its position within the import command. Otherwise 0.
     #[prost(uint32, tag = "7")]
     pub position: u32,
     /// See GroupRequestHeader.request_scope.
@@ -2095,7 +2101,7 @@ pub struct StoredSlots {
     /// The move that the group takes part in.
     #[prost(message, optional, tag = "2")]
     pub r#move: ::core::option::Option<StoredSlotMove>,
-    /// Id of the latest move.
+    /// The ID of the latest move.
     #[prost(uint64, tag = "3")]
     pub last_move_id: u64,
 }
@@ -2127,7 +2133,7 @@ impl ::prost::Name for SlotHold {
         "/omma.internal.v1.SlotHold".into()
     }
 }
-/// State of a move of slots in one of its two groups.
+/// State of a slot move in one of its two groups.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StoredSlotMove {
     #[prost(uint64, tag = "1")]
@@ -2157,9 +2163,9 @@ impl ::prost::Name for StoredSlotMove {
         "/omma.internal.v1.StoredSlotMove".into()
     }
 }
-/// Position of an import of slots, in log indexes of the source. It runs in passes, each for all changes between two
-/// indexes. A pass goes through the collections, with the changed and removed images of each before its new ones, and ends with the stored
-/// outcomes.
+/// The progress of a slot import, in log indexes of the source group. The import runs in passes, each of which copies
+/// all changes between two indexes. For each collection, a pass copies the changed and removed images, and then the new
+/// ones. It ends with the stored outcomes.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SlotCursor {
     /// All changes up to this index are imported.
@@ -2168,10 +2174,10 @@ pub struct SlotCursor {
     /// End of the current pass; 0: there is none.
     #[prost(uint64, tag = "2")]
     pub until: u64,
-    /// Current pass: everything of collections with lower uids is imported.
+    /// In the current pass, all collections with lower UIDs are complete.
     #[prost(uint64, tag = "3")]
     pub collection_uid: u64,
-    /// Set if the changes of the collection are imported, and its documents up to key. If not set: its changes up to key.
+    /// If true, key is a position among the collection's new documents. Otherwise it is a position among its changes.
     #[prost(bool, tag = "4")]
     pub records: bool,
     #[prost(uint64, tag = "5")]
@@ -2281,7 +2287,7 @@ pub struct StoredAttributes {
     pub key_steps: ::prost::alloc::vec::Vec<u64>,
     #[prost(message, repeated, tag = "3")]
     pub columns: ::prost::alloc::vec::Vec<StoredColumn>,
-    /// The ids of the images, one after the other, and the length of each in bytes.
+    /// The IDs of the images, one after the other, and the length of each in bytes.
     #[prost(bytes = "bytes", tag = "4")]
     pub ids: ::prost::bytes::Bytes,
     #[prost(uint32, repeated, tag = "5")]
@@ -2325,7 +2331,7 @@ pub struct StoredColumn {
     pub nanos: ::prost::alloc::vec::Vec<u32>,
     #[prost(uint32, repeated, tag = "12")]
     pub time_rows: ::prost::alloc::vec::Vec<u32>,
-    /// Those of its strings. Both lists are ordered by their keys.
+    /// The postings of the words in the strings. Like strings, they are ordered by key.
     #[prost(message, repeated, tag = "13")]
     pub words: ::prost::alloc::vec::Vec<StoredPosting>,
 }
@@ -2345,7 +2351,7 @@ pub struct StoredPosting {
     /// Up to 255 bytes.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: ::prost::bytes::Bytes,
-    /// They ascend. Many are in the bitmap instead.
+    /// The rows in ascending order. Long lists are stored in bitmap instead.
     #[prost(uint32, repeated, tag = "2")]
     pub rows: ::prost::alloc::vec::Vec<u32>,
     #[prost(bytes = "bytes", tag = "3")]
@@ -2465,7 +2471,7 @@ pub struct SnapshotRecord {
     pub doc: u64,
     #[prost(message, optional, tag = "3")]
     pub record: ::core::option::Option<StoredRecord>,
-    /// By the ids of their fields.
+    /// By field ID.
     #[prost(btree_map = "uint32, message", tag = "4")]
     pub values: ::prost::alloc::collections::BTreeMap<u32, StoredValue>,
 }
@@ -2482,7 +2488,7 @@ impl ::prost::Name for SnapshotRecord {
 /// The value of one field of one document.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoredValue {
-    /// Log index × 4096 + position of the write. It equals the document id unless the value was set later.
+    /// Log index × 4096 + position of the write. It equals the document ID unless the value was set later.
     #[prost(uint64, tag = "1")]
     pub version: u64,
     /// See omma.v1.BackupValue.value. Not empty.
@@ -2514,18 +2520,18 @@ impl ::prost::Name for SnapshotEnd {
         "/omma.internal.v1.SnapshotEnd".into()
     }
 }
-/// Where the values of a field come from. It decides what an image passes on.
+/// Where a field's values come from. It determines which values are kept when an image is overwritten or renamed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Origin {
     Unspecified = 0,
-    /// Callers send them, and nobody else could bring them back.
+    /// Clients supply the values, so they cannot be recomputed.
     Caller = 1,
-    /// They are computed from the picture or its thumbnail.
+    /// They are computed from the image or its thumbnail.
     Content = 2,
     /// They are computed from the value of another field.
     Input = 3,
-    /// Jobs and people have found or decided them, about the picture.
+    /// Jobs or users attach the values to the image's content.
     Annotation = 4,
 }
 impl Origin {
@@ -2606,7 +2612,7 @@ impl SlotState {
 /// between machines.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImageCommand {
-    /// A retry with the same request id has no second effect. May be empty.
+    /// A retry with the same request ID has no second effect. May be empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
@@ -2653,32 +2659,34 @@ impl ::prost::Name for ImageCommand {
         "/omma.internal.v1.ImageCommand".into()
     }
 }
-/// Without records, it only tells the group of the collection's schema.
+/// Writes a batch of images. Without records, it only informs the group of the collection's schema.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpsertRecords {
-    /// What the proposer knew. The put is refused if the group knows a newer field, which its images would lack.
+    /// The schema that the proposer used. The command is rejected if the group knows a newer field, which the images would
+    /// lack.
     #[prost(message, optional, tag = "1")]
     pub schema: ::core::option::Option<StoredSchema>,
-    /// At most 4096, with different ids: the version of what a record writes consists of the log index and its position here.
+    /// At most 4096 records with distinct IDs. The version of a write consists of the log index and the position in this
+    /// list.
     #[prost(message, repeated, tag = "2")]
     pub records: ::prost::alloc::vec::Vec<UpsertRecord>,
-    /// The proposer's clock, in microseconds since 1970: when new images were stored.
+    /// The proposer's clock, in microseconds since the Unix epoch. It becomes the creation time of new images.
     #[prost(int64, tag = "3")]
     pub write_micros: i64,
     /// An image counts as absent if this attribute has a time that is not after write_micros. May be empty.
     #[prost(string, tag = "4")]
     pub expiry_attribute: ::prost::alloc::string::String,
-    /// The records were compared with the collection's subscriptions up to this id. The put is refused if the group knows of a
-    /// later one. Absent: it makes no events.
+    /// The records were matched against all subscriptions up to this ID. The command is rejected if the group knows a
+    /// later one. If absent, the command produces no events.
     #[prost(uint64, optional, tag = "5")]
     pub last_subscription_id: ::core::option::Option<u64>,
-    /// The group, as the origin of the events.
+    /// The ID of this group, which is recorded as the origin of the events.
     #[prost(uint32, tag = "6")]
     pub group_id: u32,
-    /// The request has further images: they follow in other commands, or were not ready in time. A retry may add them.
+    /// The request has more images, which follow in other commands or were not ready in time. A retry may add them.
     #[prost(bool, tag = "7")]
     pub is_partial: bool,
-    /// For records with an update.
+    /// The limits for records that have an update.
     #[prost(message, optional, tag = "8")]
     pub limits: ::core::option::Option<AttributeLimits>,
 }
@@ -2699,37 +2707,38 @@ pub struct UpsertRecord {
     pub id: ::prost::alloc::string::String,
     #[prost(enumeration = "UpsertMode", tag = "2")]
     pub mode: i32,
-    /// By the ids of their fields: see omma.v1.BackupValue.value. An empty one removes the value. Those of dropped fields are ignored.
+    /// Values by field ID, encoded as omma.v1.BackupValue.value. An empty value removes the stored one. Dropped fields are
+    /// ignored.
     #[prost(btree_map = "uint32, bytes", tag = "3")]
     pub values: ::prost::alloc::collections::BTreeMap<u32, ::prost::bytes::Bytes>,
     #[prost(bytes = "bytes", tag = "4")]
     pub content_digest: ::prost::bytes::Bytes,
-    /// See StoredRecord.create_micros. 0: that of the stored image, or else now.
+    /// See StoredRecord.create_micros. If 0, an existing image keeps its creation time, and a new one gets write_micros.
     #[prost(int64, tag = "5")]
     pub create_micros: i64,
-    /// The record is only stored if the image has this etag; empty: if there is no image.
+    /// The record is only stored if the image has this etag. An empty string requires that the image does not exist.
     #[prost(string, optional, tag = "6")]
     pub expected_etag: ::core::option::Option<::prost::alloc::string::String>,
-    /// The versions of the stored values that the proposer has relied on; 0: there was none. If one is different, the whole command
-    /// is refused as RACED.
+    /// The versions of the stored values that the proposer read, by field ID, or 0 for a missing value. If one has
+    /// changed, the whole command is rejected with VERSION_CONFLICT.
     #[prost(btree_map = "uint32, uint64", tag = "7")]
     pub expected_versions: ::prost::alloc::collections::BTreeMap<u32, u64>,
-    /// Each becomes an event if the record creates or changes an image.
+    /// The matching subscriptions. Each gets an event if the record creates or changes an image.
     #[prost(message, repeated, tag = "8")]
     pub matches: ::prost::alloc::vec::Vec<SubscriptionMatch>,
-    /// What the caller has asked for, or a digest of that. If it is set, a retry is recognised by it, and not by the values.
+    /// The client's request for this image, or its digest. If set, retries are recognized by it instead of by the values.
     #[prost(bytes = "bytes", tag = "9")]
     pub intent: ::prost::bytes::Bytes,
-    /// The copies that the caller is told of. They are kept with the outcome.
+    /// The duplicates to report to the client. They are stored with the outcome.
     #[prost(message, repeated, tag = "10")]
     pub duplicates: ::prost::alloc::vec::Vec<super::super::v1::Duplicate>,
-    /// In place of values: a change of the attributes that the image has when this is applied. Without its id, etag and condition.
+    /// An alternative to values: a partial update of the attributes. Its ID, etag and condition are not used.
     #[prost(message, optional, tag = "11")]
     pub update: ::core::option::Option<super::super::v1::AttributeUpdate>,
-    /// The image with the expected_versions does not satisfy the condition of the update.
+    /// At expected_versions, the image does not satisfy the update's condition.
     #[prost(bool, tag = "12")]
     pub fails_condition: bool,
-    /// It must not replace an image that has a picture.
+    /// The record must not replace an image that was stored from a file.
     #[prost(bool, tag = "13")]
     pub keeps_content: bool,
     /// See omma.v1.WriteResult.duplicates_incomplete.
@@ -2746,7 +2755,7 @@ impl ::prost::Name for UpsertRecord {
         "/omma.internal.v1.UpsertRecord".into()
     }
 }
-/// Gives stored images values that a job has computed for a field.
+/// Stores the values that a job has computed for a field.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SetFields {
     /// See UpsertRecords.schema.
@@ -2768,20 +2777,20 @@ impl ::prost::Name for SetFields {
         "/omma.internal.v1.SetFields".into()
     }
 }
-/// It has no effect if the document is gone, or has a value by now.
+/// The value for one document. It has no effect if the document was deleted, or already has a value.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ComputedValue {
     #[prost(uint64, tag = "1")]
     pub doc: u64,
     #[prost(bytes = "bytes", tag = "2")]
     pub value: ::prost::bytes::Bytes,
-    /// The version of the field's input that it was computed from, if the field has one. It has no effect with another one.
+    /// The version of the input field's value, if the field has an input. The value is discarded if the input has changed.
     #[prost(uint64, tag = "3")]
     pub input_version: u64,
-    /// The values of the fields whose input it is.
+    /// The values of the fields that are derived from this one, by field ID.
     #[prost(btree_map = "uint32, bytes", tag = "4")]
     pub dependents: ::prost::alloc::collections::BTreeMap<u32, ::prost::bytes::Bytes>,
-    /// It takes the place of a value that the document has. An empty one removes that.
+    /// Overwrites an existing value. An empty value then removes it.
     #[prost(bool, tag = "5")]
     pub replaces: bool,
 }
@@ -2799,10 +2808,10 @@ impl ::prost::Name for ComputedValue {
 pub struct DeleteRecords {
     #[prost(string, repeated, tag = "1")]
     pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// For a delete by filter: a digest of the versions that the filter has seen of each image. With others, it is not deleted.
+    /// For a delete by filter: a digest of each image's versions when it matched. An image that has changed since is kept.
     #[prost(fixed64, repeated, tag = "2")]
     pub versions: ::prost::alloc::vec::Vec<u64>,
-    /// The etags that some of the images must still have, by id.
+    /// The etags that some of the images must still have, by ID.
     #[prost(btree_map = "string, string", tag = "3")]
     pub expected_etags: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -2822,7 +2831,7 @@ impl ::prost::Name for DeleteRecords {
         "/omma.internal.v1.DeleteRecords".into()
     }
 }
-/// Drops the collection. Its uid is refused from then on.
+/// Drops the collection. Its UID is rejected from then on.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DropRecords {}
 impl ::prost::Name for DropRecords {
@@ -2835,7 +2844,7 @@ impl ::prost::Name for DropRecords {
         "/omma.internal.v1.DropRecords".into()
     }
 }
-/// One step of a move of slots, for one of the two groups. It has an effect only after the previous step.
+/// One step of a slot move, on the source or the target group. It only takes effect after the previous step.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StepSlots {
     #[prost(uint64, tag = "1")]
@@ -2859,7 +2868,7 @@ impl ::prost::Name for StepSlots {
         "/omma.internal.v1.StepSlots".into()
     }
 }
-/// A batch of changes to moving slots, from the source's state to the target's. Removed collections and ids come first, then
+/// A batch of changes to moving slots, from the source's state to the target's. Removed collections and IDs come first, then
 /// the records.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImportRecords {
@@ -2908,7 +2917,7 @@ impl ::prost::Name for PurgeRecords {
         "/omma.internal.v1.PurgeRecords".into()
     }
 }
-/// Forgets the outcomes of old requests. Their request ids count as new from then on.
+/// Forgets the outcomes of old requests. Their request IDs count as new from then on.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ForgetOutcomes {
     /// Log index of the newest outcome to forget.
@@ -2925,12 +2934,12 @@ impl ::prost::Name for ForgetOutcomes {
         "/omma.internal.v1.ForgetOutcomes".into()
     }
 }
-/// Takes over events from a group that has no slots any more. Known ones have no second effect.
+/// Takes over the events of a group that is being retired. It is idempotent.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AdoptEvents {
     #[prost(message, optional, tag = "1")]
     pub schema: ::core::option::Option<StoredSchema>,
-    /// Up to 4096, in the order of their places.
+    /// Up to 4096 events, ordered by position.
     #[prost(message, repeated, tag = "2")]
     pub events: ::prost::alloc::vec::Vec<StoredEvent>,
 }
@@ -2947,7 +2956,7 @@ impl ::prost::Name for AdoptEvents {
 /// Result of a command.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImageOutcome {
-    /// For a put: the effect of each record, and for SetFields of each value. UNSPECIFIED if the image is not the expected one.
+    /// The effect of each upserted record, or of each value of SetFields. UNSPECIFIED if a precondition failed.
     #[prost(enumeration = "super::super::v1::WriteEffect", repeated, tag = "1")]
     pub effects: ::prost::alloc::vec::Vec<i32>,
     /// For a delete: number of images that existed.
@@ -2956,16 +2965,16 @@ pub struct ImageOutcome {
     /// Set if the command had no effect.
     #[prost(enumeration = "ImageRejection", tag = "3")]
     pub rejection: i32,
-    /// For a delete: whether each id existed.
+    /// For a delete: whether each ID existed.
     #[prost(bool, repeated, tag = "4")]
     pub existed: ::prost::alloc::vec::Vec<bool>,
-    /// For a client's delete: the collection of its first attempt. An alias may lead a retry to another one.
+    /// For a client's delete: the collection of the first attempt, because an alias may resolve differently on a retry.
     #[prost(uint64, tag = "5")]
     pub collection_uid: u64,
-    /// For a put: see UpsertRecord.duplicates. Only images that have some.
+    /// For an upsert: see UpsertRecord.duplicates. Images without duplicates are omitted.
     #[prost(message, repeated, tag = "6")]
     pub duplicates: ::prost::alloc::vec::Vec<super::super::v1::DuplicatesOfImage>,
-    /// For a put, by the ids of the images. Most have none.
+    /// For an upsert: additional results by image ID. Most images have none.
     #[prost(btree_map = "string, message", tag = "7")]
     pub remarks: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -2982,7 +2991,7 @@ impl ::prost::Name for ImageOutcome {
         "/omma.internal.v1.ImageOutcome".into()
     }
 }
-/// What the caller is told of a record besides its effect.
+/// The result of a record, in addition to its effect.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RecordRemark {
     #[prost(enumeration = "RecordProblem", tag = "1")]
@@ -3001,17 +3010,17 @@ impl ::prost::Name for RecordRemark {
         "/omma.internal.v1.RecordRemark".into()
     }
 }
-/// How a record relates to the image that is stored under its id.
+/// How a record relates to the image that is stored under its ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum UpsertMode {
-    /// It is the whole image as a caller has sent it.
+    /// The record is a complete image from a client.
     Unspecified = 0,
-    /// The same, and what was computed from the same picture before does not count.
+    /// Like UNSPECIFIED, but values that were previously computed from the same file are not kept.
     Reencode = 1,
-    /// It has only the values that change. Nothing happens if there is no image.
+    /// The record has only the values that change. It has no effect if the image does not exist.
     Update = 2,
-    /// It is the whole image as it was stored elsewhere, and inherits nothing.
+    /// The record is a complete copy from a backup or another group, and inherits nothing.
     Restore = 3,
 }
 impl UpsertMode {
@@ -3045,9 +3054,9 @@ pub enum SlotAction {
     Unspecified = 0,
     /// Source: starts to record which images of the slots change.
     Leave = 1,
-    /// Source: starts to refuse writes to the slots.
+    /// Source: starts to reject writes to the slots.
     Freeze = 2,
-    /// Source: starts to refuse reads of the slots, too.
+    /// Source: starts to reject reads of the slots, too.
     Release = 3,
     /// Source: has removed all data of the slots.
     Forget = 4,
@@ -3094,12 +3103,12 @@ impl SlotAction {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum RecordProblem {
-    /// It had one, or the image is absent or has another etag.
+    /// The record took effect, or the image does not exist, or its etag differs.
     Unspecified = 0,
     ConditionNotMet = 1,
     /// See UpsertRecord.keeps_content.
     HasContent = 2,
-    /// File attributes need one.
+    /// File attributes can only be set on an image that was stored from a file.
     NoContent = 3,
     /// See AttributeLimits.
     TooManyAttributes = 4,
@@ -3143,9 +3152,9 @@ pub enum ImageRejection {
     CollectionDropped = 1,
     Dimension = 2,
     Invalid = 3,
-    /// Another command had the same request id.
+    /// Another command had the same request ID.
     RequestIdReused = 4,
-    /// The group does not own all slots of the command, or holds their writes for a moment.
+    /// The group does not own all slots of the command, or has frozen them for a move.
     SlotsMoved = 5,
     /// The step or batch is not the next one of the move.
     OutOfStep = 6,
@@ -3188,18 +3197,18 @@ impl ImageRejection {
         }
     }
 }
-/// What is known and decided about the duplicates of an image: the payload of its field omma.duplicates.
+/// An image's duplicate group, and the user's decisions about it. This is the payload of the field omma.duplicates.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DuplicateState {
-    /// Absent if it is in no group.
+    /// Absent if the image belongs to no group.
     #[prost(message, optional, tag = "1")]
     pub membership: ::core::option::Option<Membership>,
     #[prost(enumeration = "super::super::v1::Decision", tag = "2")]
     pub decision: i32,
-    /// If it is hidden: the Membership.picture of the image that stands in for it.
+    /// For a hidden image: the Membership.content_key of the copy that is shown in its place.
     #[prost(sfixed64, tag = "3")]
     pub kept_copy: i64,
-    /// Images that share one of these are no duplicates.
+    /// The IDs of "not duplicates" decisions. Images that share one are never grouped together.
     #[prost(string, repeated, tag = "4")]
     pub separations: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -3218,22 +3227,23 @@ impl ::prost::Name for DuplicateState {
 pub struct DuplicateChange {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// Nothing happens if the image has another one. Absent: any.
+    /// If set, the change only applies if the image has this etag.
     #[prost(string, optional, tag = "2")]
     pub expected_etag: ::core::option::Option<::prost::alloc::string::String>,
-    /// Forgets all decisions first.
+    /// Clears all decisions first.
     #[prost(bool, tag = "3")]
     pub reset: bool,
-    /// Absent: it stays as it is. Only an image in a group is kept or hidden.
+    /// Absent: unchanged. Only a member of a group can be kept or hidden.
     #[prost(enumeration = "super::super::v1::Decision", optional, tag = "4")]
     pub decision: ::core::option::Option<i32>,
-    /// With HIDDEN: see DuplicateState.stand_in.
+    /// For HIDDEN: see DuplicateState.kept_copy.
     #[prost(sfixed64, tag = "5")]
     pub kept_copy: i64,
-    /// Adds this to the image's separations. It is no longer hidden, and leaves its group unless it is the representative.
+    /// An entry to add to DuplicateState.separations. The image is unhidden, and leaves its group unless it is the
+    /// representative.
     #[prost(string, tag = "6")]
     pub separation: ::prost::alloc::string::String,
-    /// Absent: it stays as it is. Without a group id: the image leaves its group.
+    /// Absent: unchanged. A membership without a group ID removes the image from its group.
     #[prost(message, optional, tag = "7")]
     pub membership: ::core::option::Option<Membership>,
 }
@@ -3247,12 +3257,12 @@ impl ::prost::Name for DuplicateChange {
         "/omma.internal.v1.DuplicateChange".into()
     }
 }
-/// What the verification of an image's candidates has found: the payload of its field omma.matches.
+/// The verified duplicate candidates of an image. This is the payload of the field omma.matches.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Matches {
     #[prost(message, repeated, tag = "1")]
     pub matches: ::prost::alloc::vec::Vec<Match>,
-    /// Why there may be more. If it is set, the next job looks at the image again.
+    /// Why the list may be incomplete. If it is set, the next job examines the image again.
     #[prost(enumeration = "super::super::v1::SkipReason", tag = "2")]
     pub skip_reason: i32,
 }
@@ -3266,16 +3276,16 @@ impl ::prost::Name for Matches {
         "/omma.internal.v1.Matches".into()
     }
 }
-/// A fact about two pictures. It holds for as long as some image has the other picture.
+/// A verified relation to another image file. It stays valid while any image has that content.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Match {
-    /// An image that had it.
+    /// The ID of an image that had the other content.
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// The first 16 bytes of its digest, or of the hash of its embedding if there is no picture.
+    /// The first 16 bytes of the other content's digest, or of the hash of its embedding if it has no file.
     #[prost(bytes = "bytes", tag = "2")]
     pub identity: ::prost::bytes::Bytes,
-    /// How the picture with the lower identity relates to the other one, so that both sides store the same.
+    /// How the content with the lower identity relates to the other one, so that both images store the same relation.
     #[prost(message, optional, tag = "3")]
     pub relation: ::core::option::Option<super::super::v1::Relation>,
 }
@@ -3289,28 +3299,29 @@ impl ::prost::Name for Match {
         "/omma.internal.v1.Match".into()
     }
 }
-/// An image's place in a group of duplicates.
+/// An image's membership in a duplicate group.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Membership {
-    /// The id that the representative had when the group was formed.
+    /// The ID that the representative had when the group was formed.
     #[prost(string, tag = "1")]
     pub group_id: ::prost::alloc::string::String,
-    /// With the representative, without its id. Absent for the representative.
+    /// The match with the representative, without its ID. Absent for the representative.
     #[prost(message, optional, tag = "2")]
     pub representative: ::core::option::Option<Match>,
     /// How the image relates to the representative. Absent for the representative.
     #[prost(message, optional, tag = "3")]
     pub relation: ::core::option::Option<super::super::v1::Relation>,
-    /// For the representative: the kinds of the others.
+    /// For the representative: the kinds of duplicates that the group contains.
     #[prost(enumeration = "super::super::v1::DuplicateKind", repeated, tag = "4")]
     pub kinds: ::prost::alloc::vec::Vec<i32>,
-    /// A better image of the group has the same bytes, so this one counts as identical.
+    /// A preferred member of the group has the same bytes, so this image counts as identical.
     #[prost(bool, tag = "5")]
     pub is_twin: bool,
-    /// The first bytes of the image's own Match.identity. Hidden images refer to it, so that it may get another id. Not 0.
+    /// The first 8 bytes of this image's Match.identity. Never 0. Hidden images refer to their kept copy by this key, so
+    /// that the reference survives a rename.
     #[prost(sfixed64, tag = "6")]
     pub picture: i64,
-    /// The best few other pictures of the group that differ from it in nothing but size and compression.
+    /// The content keys of the best few members that differ from this image only in size and compression.
     #[prost(sfixed64, repeated, tag = "7")]
     pub plain_copies: ::prost::alloc::vec::Vec<i64>,
 }
@@ -3334,10 +3345,10 @@ pub struct GetMetadataRequest {
     /// Always return the metadata if the node belongs to another cluster than this.
     #[prost(string, tag = "3")]
     pub known_cluster_id: ::prost::alloc::string::String,
-    /// Leave the embeddings in the subscriptions of the collection with this uid, for its backup.
+    /// Includes the query embeddings of this collection's subscriptions, for a backup.
     #[prost(uint64, tag = "4")]
     pub backup_of: u64,
-    /// Also return the answer that is kept for this request.
+    /// Also returns the saved response to this request.
     #[prost(message, optional, tag = "5")]
     pub saved_response_for: ::core::option::Option<RequestIdentity>,
 }
@@ -3359,17 +3370,17 @@ pub struct GetMetadataResponse {
     /// Leaders that this node knows, so that a coordinator need not search for them.
     #[prost(message, repeated, tag = "2")]
     pub leaders: ::prost::alloc::vec::Vec<LeaderHint>,
-    /// Of the models that this node has loaded, by the ids of their vector spaces. They are not replicated, so that they can
-    /// be improved without a new cluster.
+    /// The traits of the models that this node has loaded, by vector space ID. They are not replicated, so an upgrade can
+    /// change them.
     #[prost(btree_map = "string, message", tag = "3")]
     pub traits: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ModelTraits,
     >,
-    /// The sources without settings that this node has. Only with the metadata.
+    /// The field sources in this node's registry. Only set together with metadata.
     #[prost(message, repeated, tag = "4")]
     pub sources: ::prost::alloc::vec::Vec<FieldSource>,
-    /// See GetMetadataRequest.answer_to. Absent if there is none.
+    /// See GetMetadataRequest.saved_response_for. Absent if there is none.
     #[prost(bytes = "bytes", optional, tag = "5")]
     pub answer: ::core::option::Option<::prost::bytes::Bytes>,
 }
@@ -3390,19 +3401,19 @@ pub struct FieldSource {
     pub name: ::prost::alloc::string::String,
     #[prost(enumeration = "super::super::v1::FieldKind", tag = "2")]
     pub kind: i32,
-    /// What its values are, for people.
+    /// A human-readable description of the values.
     #[prost(string, tag = "3")]
     pub description: ::prost::alloc::string::String,
-    /// Of the kind ATTRIBUTES: their names, which follow that of the field and a dot.
+    /// For the kind ATTRIBUTES: the attribute names, without the prefix "FIELD_NAME.".
     #[prost(string, repeated, tag = "4")]
     pub attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// It is computed from the embedding of its input.
+    /// The values are computed from the embedding of an input field.
     #[prost(bool, tag = "5")]
     pub has_input: bool,
-    /// It is computed from the image's neighbors, too, and so in the background.
+    /// The values also depend on the image's nearest neighbors, so they are computed in the background.
     #[prost(bool, tag = "6")]
     pub has_neighbors: bool,
-    /// It needs Field.label_attribute.
+    /// The source requires omma.v1.MislabeledSettings.
     #[prost(bool, tag = "7")]
     pub has_labels: bool,
 }
@@ -3416,12 +3427,12 @@ impl ::prost::Name for FieldSource {
         "/omma.internal.v1.FieldSource".into()
     }
 }
-/// What is known of a model besides its vector space.
+/// The properties of a model, other than its vector space.
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct ModelTraits {
     #[prost(message, optional, tag = "1")]
     pub calibration: ::core::option::Option<Calibration>,
-    /// It has a text tower, or a table of words.
+    /// The model has a text encoder or a vocabulary of word embeddings.
     #[prost(bool, tag = "2")]
     pub supports_text: bool,
 }
@@ -3435,7 +3446,7 @@ impl ::prost::Name for ModelTraits {
         "/omma.internal.v1.ModelTraits".into()
     }
 }
-/// What a model's scores mean, for each kind of query. Absent: not known.
+/// The scale of a model's scores, for image queries and for text queries. Absent if unknown.
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct Calibration {
     #[prost(message, optional, tag = "1")]
@@ -3476,12 +3487,13 @@ impl ::prost::Name for LeaderHint {
 pub struct ProposeMetadataRequest {
     #[prost(message, optional, tag = "1")]
     pub command: ::core::option::Option<MetadataCommand>,
-    /// Set by coordinators. The command then waits for the turn of its client, and fails with QUOTA_EXCEEDED beyond these limits.
+    /// Set by coordinators. The command is then queued fairly by client, and fails with QUOTA_EXCEEDED if it exceeds these
+    /// limits.
     #[prost(message, optional, tag = "2")]
     pub quotas: ::core::option::Option<Quotas>,
     #[prost(fixed64, tag = "3")]
     pub client: u64,
-    /// With quotas: only says what the outcome would be.
+    /// Returns the outcome without proposing the command. Requires quotas.
     #[prost(bool, tag = "4")]
     pub dry_run: bool,
 }
@@ -3495,7 +3507,7 @@ impl ::prost::Name for ProposeMetadataRequest {
         "/omma.internal.v1.ProposeMetadataRequest".into()
     }
 }
-/// Limits on what all collections may have together, and how they apply to the caller.
+/// The cluster-wide resource limits, and how they apply to the caller.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Quotas {
     #[prost(uint64, tag = "1")]
@@ -3575,7 +3587,7 @@ pub struct DiscoverResponse {
     /// The node's metadata group has started: a cluster exists or is being formed.
     #[prost(bool, tag = "6")]
     pub forming: bool,
-    /// The highest feature level that the node knows.
+    /// The highest feature level that the node supports.
     #[prost(uint32, tag = "7")]
     pub feature_level: u32,
 }
@@ -3593,13 +3605,13 @@ impl ::prost::Name for DiscoverResponse {
 pub struct JoinRequest {
     #[prost(message, optional, tag = "1")]
     pub node: ::core::option::Option<Node>,
-    /// Empty for a node without a cluster. Refused if it is another cluster.
+    /// Empty if the node has no cluster yet. Otherwise it must be this cluster's ID.
     #[prost(string, tag = "2")]
     pub cluster_id: ::prost::alloc::string::String,
-    /// Vector space of the node's encoder. Refused if it is not that of the cluster.
+    /// The vector space of the node's default model. It must equal the cluster's.
     #[prost(message, optional, tag = "3")]
     pub encoder_space: ::core::option::Option<super::super::v1::VectorSpace>,
-    /// The highest feature level that the node knows. Refused if it is below that of the cluster.
+    /// The highest feature level that the node supports. It must be at least the cluster's.
     #[prost(uint32, tag = "4")]
     pub feature_level: u32,
 }
@@ -3640,7 +3652,7 @@ pub mod metadata_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// The cluster map, the collections, and how a node joins.
+    /// Serves the cluster metadata, and lets nodes join the cluster.
     #[derive(Debug, Clone)]
     pub struct MetadataServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -3721,7 +3733,7 @@ pub mod metadata_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Returns the node's copy of the metadata. On request it is linearizable, or NOT_LEADER if the node has none.
+        /// Returns the node's copy of the metadata. A linearizable read fails with NOT_LEADER if the node cannot serve it.
         pub async fn get_metadata(
             &mut self,
             request: impl tonic::IntoRequest<super::GetMetadataRequest>,
@@ -3841,7 +3853,7 @@ pub mod metadata_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with MetadataServiceServer.
     #[async_trait]
     pub trait MetadataService: std::marker::Send + std::marker::Sync + 'static {
-        /// Returns the node's copy of the metadata. On request it is linearizable, or NOT_LEADER if the node has none.
+        /// Returns the node's copy of the metadata. A linearizable read fails with NOT_LEADER if the node cannot serve it.
         async fn get_metadata(
             &self,
             request: tonic::Request<super::GetMetadataRequest>,
@@ -3871,7 +3883,7 @@ pub mod metadata_service_server {
             request: tonic::Request<super::JoinRequest>,
         ) -> std::result::Result<tonic::Response<super::JoinResponse>, tonic::Status>;
     }
-    /// The cluster map, the collections, and how a node joins.
+    /// Serves the cluster metadata, and lets nodes join the cluster.
     #[derive(Debug)]
     pub struct MetadataServiceServer<T> {
         inner: Arc<T>,
@@ -4182,10 +4194,10 @@ impl ::prost::Name for GetEncoderConfigRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetEncoderConfigResponse {
-    /// Only their ids and addresses.
+    /// Only the IDs and addresses are set.
     #[prost(message, repeated, tag = "1")]
     pub nodes: ::prost::alloc::vec::Vec<Node>,
-    /// The one that the shard nodes were started with has its files, too.
+    /// Unlike in the public API, the default model also lists its files.
     #[prost(message, repeated, tag = "2")]
     pub models: ::prost::alloc::vec::Vec<super::super::v1::Model>,
 }
@@ -4226,10 +4238,10 @@ impl ::prost::Name for RunTasksRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EncoderReport {
-    /// Of a shard node, only the id.
+    /// A shard node sets only the ID.
     #[prost(message, optional, tag = "1")]
     pub node: ::core::option::Option<super::super::v1::EncoderNodeStatus>,
-    /// The models that it offers to run.
+    /// The models that the remote encoder can run.
     #[prost(message, repeated, tag = "2")]
     pub models: ::prost::alloc::vec::Vec<EncoderModel>,
 }
@@ -4264,13 +4276,13 @@ impl ::prost::Name for EncoderModel {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EncoderLoad {
-    /// From the start of a picture's run to its end.
+    /// The inference latency of one image.
     #[prost(uint32, tag = "1")]
     pub latency_micros: u32,
-    /// Between two pictures, while there are enough of them.
+    /// The time between two completed images at full load: the inverse of the throughput.
     #[prost(uint32, tag = "2")]
     pub interval_micros: u32,
-    /// Pictures that must end before a further one can begin.
+    /// The number of images that must complete before a new one can start.
     #[prost(uint32, tag = "3")]
     pub ahead: u32,
 }
@@ -4288,13 +4300,13 @@ impl ::prost::Name for EncoderLoad {
 pub struct TaskResult {
     #[prost(uint64, tag = "1")]
     pub task_id: u64,
-    /// Packed little-endian f32. Empty if the helper could not compute it.
+    /// Packed little-endian f32. Empty if inference failed.
     #[prost(bytes = "bytes", tag = "2")]
     pub embedding: ::prost::bytes::Bytes,
-    /// How long the helper has had the picture.
+    /// The time that the task spent on the remote encoder.
     #[prost(uint32, tag = "3")]
     pub held_micros: u32,
-    /// See EncoderLoad.ahead.
+    /// See EncoderLoad.queue_length.
     #[prost(uint32, tag = "4")]
     pub ahead: u32,
 }
@@ -4308,14 +4320,14 @@ impl ::prost::Name for TaskResult {
         "/omma.internal.v1.TaskResult".into()
     }
 }
-/// One picture to embed.
+/// A task: one decoded image to embed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RunTasksResponse {
     #[prost(uint64, tag = "1")]
     pub task_id: u64,
     #[prost(string, tag = "2")]
     pub vector_space_id: ::prost::alloc::string::String,
-    /// RGB, row by row, in the size that the model takes.
+    /// Row-major RGB pixels in the model's input size.
     #[prost(bytes = "bytes", tag = "3")]
     pub pixels: ::prost::bytes::Bytes,
     /// See EncodeImageRequest.
@@ -4323,12 +4335,12 @@ pub struct RunTasksResponse {
     pub client: u64,
     #[prost(bool, tag = "5")]
     pub background: bool,
-    /// It is a query.
+    /// The image is a search query, which has priority.
     #[prost(bool, tag = "6")]
     pub urgent: bool,
     #[prost(uint32, tag = "7")]
     pub timeout_millis: u32,
-    /// The helper counts the picture.
+    /// This is the last crop of its image. The remote encoder's statistics count each image once.
     #[prost(bool, tag = "8")]
     pub is_last_view: bool,
 }
@@ -4354,8 +4366,8 @@ pub mod offload_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Lets a node run models on the decoded pictures of a shard node. The helper calls, so it needs no port of its own. With
-    /// ShardService.ReadModelFile, this is all that an encoder node may call.
+    /// Lets a remote encoder run inference for a shard node. The remote encoder opens the connection, so it needs no
+    /// listening port. An encoder node may only use this service and ShardService.ReadModelFile.
     #[derive(Debug, Clone)]
     pub struct OffloadServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -4436,7 +4448,7 @@ pub mod offload_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Returns what an encoder node must know of the cluster.
+        /// Returns the shard nodes to connect to, and the models to load.
         pub async fn get_encoder_config(
             &mut self,
             request: impl tonic::IntoRequest<super::GetEncoderConfigRequest>,
@@ -4466,7 +4478,8 @@ pub mod offload_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// The caller reports each second, gets pictures, and answers them in any order. FAILED_PRECONDITION if it fails a test.
+        /// Streams tasks to a remote encoder, which returns the results in any order and reports its load every second. Fails
+        /// with FAILED_PRECONDITION if it computes a wrong embedding for a test image.
         pub async fn help(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::RunTasksRequest>,
@@ -4507,7 +4520,7 @@ pub mod offload_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with OffloadServiceServer.
     #[async_trait]
     pub trait OffloadService: std::marker::Send + std::marker::Sync + 'static {
-        /// Returns what an encoder node must know of the cluster.
+        /// Returns the shard nodes to connect to, and the models to load.
         async fn get_encoder_config(
             &self,
             request: tonic::Request<super::GetEncoderConfigRequest>,
@@ -4521,14 +4534,15 @@ pub mod offload_service_server {
             >
             + std::marker::Send
             + 'static;
-        /// The caller reports each second, gets pictures, and answers them in any order. FAILED_PRECONDITION if it fails a test.
+        /// Streams tasks to a remote encoder, which returns the results in any order and reports its load every second. Fails
+        /// with FAILED_PRECONDITION if it computes a wrong embedding for a test image.
         async fn help(
             &self,
             request: tonic::Request<tonic::Streaming<super::RunTasksRequest>>,
         ) -> std::result::Result<tonic::Response<Self::HelpStream>, tonic::Status>;
     }
-    /// Lets a node run models on the decoded pictures of a shard node. The helper calls, so it needs no port of its own. With
-    /// ShardService.ReadModelFile, this is all that an encoder node may call.
+    /// Lets a remote encoder run inference for a shard node. The remote encoder opens the connection, so it needs no
+    /// listening port. An encoder node may only use this service and ShardService.ReadModelFile.
     #[derive(Debug)]
     pub struct OffloadServiceServer<T> {
         inner: Arc<T>,
@@ -4918,7 +4932,7 @@ pub struct VoteRequest {
     /// A pre-vote: nothing is stored, and no term changes.
     #[prost(bool, tag = "5")]
     pub pre_vote: bool,
-    /// Id of the receiving node, because another node may have its address now. 0 from senders without this field.
+    /// The ID of the receiving node, because another node may have its address now. 0 from senders without this field.
     #[prost(uint64, tag = "6")]
     pub to: u64,
     /// The leader that hands over to this candidate. Its followers vote although its lease is still valid.
@@ -4993,7 +5007,7 @@ pub mod append_response {
         HigherVote(super::RaftVote),
         #[prost(message, tag = "5")]
         Accepted(super::AppendAccepted),
-        /// The log differs at this log id.
+        /// The log differs at this log ID.
         #[prost(message, tag = "6")]
         Conflict(super::RaftLogId),
     }
@@ -5010,7 +5024,7 @@ impl ::prost::Name for AppendResponse {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AppendAccepted {
-    /// Entries up to this log id are in the log. Without an id, none are.
+    /// Entries up to this log ID are in the log. Without an ID, none are.
     #[prost(message, optional, tag = "1")]
     pub matching: ::core::option::Option<RaftLogId>,
 }
@@ -5833,7 +5847,7 @@ pub struct ObserveNodeResponse {
     /// Unspecified counts as ample.
     #[prost(enumeration = "DiskSpaceLevel", tag = "4")]
     pub disk_space_level: i32,
-    /// The highest feature level that the node knows.
+    /// The highest feature level that the node supports.
     #[prost(uint32, tag = "5")]
     pub feature_level: u32,
 }
@@ -5873,8 +5887,8 @@ pub struct ObservedReplica {
     pub committed_index: u64,
     #[prost(uint64, tag = "10")]
     pub applied_index: u64,
-    /// The replica would accept pictures as the leader: its node has the cluster's model, and enough images are in its graphs.
-    /// For the metadata group, only the model counts.
+    /// The replica could accept writes as the leader: its node has the cluster's model, and its indexing backlog is small.
+    /// For the metadata group, only the model matters.
     #[prost(bool, tag = "11")]
     pub may_lead: bool,
     #[prost(uint64, tag = "12")]
@@ -5961,7 +5975,7 @@ impl ::prost::Name for StepSlotsRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StepSlotsResponse {
-    /// State after the step, even if the step was refused.
+    /// State after the step, even if the step was rejected.
     #[prost(message, optional, tag = "1")]
     pub r#move: ::core::option::Option<StoredSlotMove>,
     #[prost(uint64, tag = "2")]
@@ -6096,7 +6110,7 @@ impl ::prost::Name for PurgeSlotsResponse {
 pub struct ExportEventsRequest {
     #[prost(uint32, tag = "1")]
     pub group_id: u32,
-    /// The collection and the place of the last event of the previous response; 0 at first.
+    /// The collection and the position of the last event in the previous response. Unset in the first request.
     #[prost(uint64, tag = "2")]
     pub collection_uid: u64,
     #[prost(message, optional, tag = "3")]
@@ -6167,9 +6181,9 @@ impl ::prost::Name for ImportEventsResponse {
 pub enum DiskSpaceLevel {
     Unspecified = 0,
     Ample = 1,
-    /// Enough for now. This step between the two others keeps leaderships from moving back and forth.
+    /// Low, but still sufficient. This level provides hysteresis, so that leadership does not flap.
     Little = 2,
-    /// The node refuses new images.
+    /// The node rejects new images.
     None = 3,
 }
 impl DiskSpaceLevel {
@@ -6208,7 +6222,8 @@ pub mod placement_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Calls of the metadata leader to shard nodes, to move replicas and slots.
+    /// The RPCs with which the metadata leader moves replicas and slots. All except ObserveNode must be sent to the group's
+    /// leader.
     #[derive(Debug, Clone)]
     pub struct PlacementServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -6316,8 +6331,8 @@ pub mod placement_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Changes the members of a group, or transfers its leadership. Only for the group's leader. Refused if the members are not
-        /// those that the change was planned for, so that late or repeated changes have no effect.
+        /// Changes the membership of a group, or transfers its leadership. Rejected unless the membership is still at
+        /// members_index, so that late or repeated requests have no effect.
         pub async fn change_members(
             &mut self,
             request: impl tonic::IntoRequest<super::ChangeMembersRequest>,
@@ -6344,8 +6359,7 @@ pub mod placement_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Lets a group take one step of a move of slots, if it is the next one. Only for the group's leader, like the following
-        /// calls.
+        /// Applies one step of a slot move, if it is the next one.
         pub async fn step_slots(
             &mut self,
             request: impl tonic::IntoRequest<super::StepSlotsRequest>,
@@ -6372,7 +6386,7 @@ pub mod placement_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Reads the next changes of slots that leave a group.
+        /// Reads the next batch of changes from the source group of a slot move.
         pub async fn export_slots(
             &mut self,
             request: impl tonic::IntoRequest<super::ExportSlotsRequest>,
@@ -6399,7 +6413,7 @@ pub mod placement_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Lets a group import changes of slots that it receives.
+        /// Applies a batch of changes to the target group of a slot move.
         pub async fn import_slots(
             &mut self,
             request: impl tonic::IntoRequest<super::ImportSlotsRequest>,
@@ -6426,7 +6440,7 @@ pub mod placement_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Lets a group remove some images of slots that it has released.
+        /// Deletes a batch of images from slots that the group has released.
         pub async fn purge_slots(
             &mut self,
             request: impl tonic::IntoRequest<super::PurgeSlotsRequest>,
@@ -6453,7 +6467,7 @@ pub mod placement_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Reads the next events of a group that has no slots any more.
+        /// Reads the next batch of events from a group that is being retired.
         pub async fn export_events(
             &mut self,
             request: impl tonic::IntoRequest<super::ExportEventsRequest>,
@@ -6480,7 +6494,7 @@ pub mod placement_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Lets another group take them over.
+        /// Stores a batch of exported events in another group.
         pub async fn import_events(
             &mut self,
             request: impl tonic::IntoRequest<super::ImportEventsRequest>,
@@ -6531,8 +6545,8 @@ pub mod placement_service_server {
             tonic::Response<super::ObserveNodeResponse>,
             tonic::Status,
         >;
-        /// Changes the members of a group, or transfers its leadership. Only for the group's leader. Refused if the members are not
-        /// those that the change was planned for, so that late or repeated changes have no effect.
+        /// Changes the membership of a group, or transfers its leadership. Rejected unless the membership is still at
+        /// members_index, so that late or repeated requests have no effect.
         async fn change_members(
             &self,
             request: tonic::Request<super::ChangeMembersRequest>,
@@ -6540,8 +6554,7 @@ pub mod placement_service_server {
             tonic::Response<super::ChangeMembersResponse>,
             tonic::Status,
         >;
-        /// Lets a group take one step of a move of slots, if it is the next one. Only for the group's leader, like the following
-        /// calls.
+        /// Applies one step of a slot move, if it is the next one.
         async fn step_slots(
             &self,
             request: tonic::Request<super::StepSlotsRequest>,
@@ -6549,7 +6562,7 @@ pub mod placement_service_server {
             tonic::Response<super::StepSlotsResponse>,
             tonic::Status,
         >;
-        /// Reads the next changes of slots that leave a group.
+        /// Reads the next batch of changes from the source group of a slot move.
         async fn export_slots(
             &self,
             request: tonic::Request<super::ExportSlotsRequest>,
@@ -6557,7 +6570,7 @@ pub mod placement_service_server {
             tonic::Response<super::ExportSlotsResponse>,
             tonic::Status,
         >;
-        /// Lets a group import changes of slots that it receives.
+        /// Applies a batch of changes to the target group of a slot move.
         async fn import_slots(
             &self,
             request: tonic::Request<super::ImportSlotsRequest>,
@@ -6565,7 +6578,7 @@ pub mod placement_service_server {
             tonic::Response<super::ImportSlotsResponse>,
             tonic::Status,
         >;
-        /// Lets a group remove some images of slots that it has released.
+        /// Deletes a batch of images from slots that the group has released.
         async fn purge_slots(
             &self,
             request: tonic::Request<super::PurgeSlotsRequest>,
@@ -6573,7 +6586,7 @@ pub mod placement_service_server {
             tonic::Response<super::PurgeSlotsResponse>,
             tonic::Status,
         >;
-        /// Reads the next events of a group that has no slots any more.
+        /// Reads the next batch of events from a group that is being retired.
         async fn export_events(
             &self,
             request: tonic::Request<super::ExportEventsRequest>,
@@ -6581,7 +6594,7 @@ pub mod placement_service_server {
             tonic::Response<super::ExportEventsResponse>,
             tonic::Status,
         >;
-        /// Lets another group take them over.
+        /// Stores a batch of exported events in another group.
         async fn import_events(
             &self,
             request: tonic::Request<super::ImportEventsRequest>,
@@ -6590,7 +6603,8 @@ pub mod placement_service_server {
             tonic::Status,
         >;
     }
-    /// Calls of the metadata leader to shard nodes, to move replicas and slots.
+    /// The RPCs with which the metadata leader moves replicas and slots. All except ObserveNode must be sent to the group's
+    /// leader.
     #[derive(Debug)]
     pub struct PlacementServiceServer<T> {
         inner: Arc<T>,
@@ -7070,10 +7084,10 @@ pub mod placement_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-#[derive(Clone, PartialEq, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ProjectEmbeddingRequest {
     #[prost(message, optional, tag = "1")]
-    pub projection: ::core::option::Option<super::super::v1::Projection>,
+    pub weights: ::core::option::Option<super::super::v1::Weights>,
     /// Packed little-endian f32.
     #[prost(bytes = "bytes", tag = "2")]
     pub embedding: ::prost::bytes::Bytes,
@@ -7105,36 +7119,36 @@ impl ::prost::Name for ProjectEmbeddingResponse {
         "/omma.internal.v1.ProjectEmbeddingResponse".into()
     }
 }
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ReadProjectionRequest {
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadWeightsRequest {
     #[prost(message, optional, tag = "1")]
-    pub projection: ::core::option::Option<super::super::v1::Projection>,
+    pub weights: ::core::option::Option<super::super::v1::Weights>,
     #[prost(fixed64, tag = "2")]
     pub client: u64,
 }
-impl ::prost::Name for ReadProjectionRequest {
-    const NAME: &'static str = "ReadProjectionRequest";
+impl ::prost::Name for ReadWeightsRequest {
+    const NAME: &'static str = "ReadWeightsRequest";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.ReadProjectionRequest".into()
+        "omma.internal.v1.ReadWeightsRequest".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.ReadProjectionRequest".into()
+        "/omma.internal.v1.ReadWeightsRequest".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ReadProjectionResponse {
+pub struct ReadWeightsResponse {
     #[prost(bytes = "bytes", tag = "1")]
-    pub weights: ::prost::bytes::Bytes,
+    pub data: ::prost::bytes::Bytes,
 }
-impl ::prost::Name for ReadProjectionResponse {
-    const NAME: &'static str = "ReadProjectionResponse";
+impl ::prost::Name for ReadWeightsResponse {
+    const NAME: &'static str = "ReadWeightsResponse";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.ReadProjectionResponse".into()
+        "omma.internal.v1.ReadWeightsResponse".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.ReadProjectionResponse".into()
+        "/omma.internal.v1.ReadWeightsResponse".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7172,7 +7186,7 @@ pub struct ListGroupEventsRequest {
     pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(message, optional, tag = "2")]
     pub after: ::core::option::Option<EventCursor>,
-    /// Most events of each origin.
+    /// The maximum number of events from each origin group.
     #[prost(uint32, tag = "3")]
     pub count: u32,
     #[prost(fixed64, tag = "4")]
@@ -7190,7 +7204,7 @@ impl ::prost::Name for ListGroupEventsRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListGroupEventsResponse {
-    /// With the heads of their logs, in the order of their places.
+    /// The events and the headers of their logs, ordered by position.
     #[prost(message, repeated, tag = "1")]
     pub events: ::prost::alloc::vec::Vec<StoredEvent>,
     /// The group's later events will have greater keys.
@@ -7212,7 +7226,7 @@ pub struct PollEventsRequest {
     /// Without a collection.
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<GroupRequestHeader>,
-    /// The applied_index of the previous answer; 0 if there was none.
+    /// The applied_index of the previous response; 0 if there was none.
     #[prost(uint64, tag = "2")]
     pub after_index: u64,
 }
@@ -7230,10 +7244,10 @@ impl ::prost::Name for PollEventsRequest {
 pub struct PollEventsResponse {
     #[prost(uint64, tag = "1")]
     pub applied_index: u64,
-    /// Those that may have got events after that index.
+    /// The subscriptions that may have new events since after_index.
     #[prost(message, repeated, tag = "2")]
     pub subscriptions: ::prost::alloc::vec::Vec<SubscriptionKey>,
-    /// The replica does not remember so far back: any subscription may have got events.
+    /// The replica's history does not reach back to after_index, so any subscription may have new events.
     #[prost(bool, tag = "3")]
     pub is_incomplete: bool,
 }
@@ -7268,7 +7282,7 @@ impl ::prost::Name for SubscriptionKey {
 pub struct StoreModelFileRequest {
     #[prost(message, optional, tag = "1")]
     pub part: ::core::option::Option<super::super::v1::UploadModelFileRequest>,
-    /// For the weights of a projection: the client who is charged with the file until a field has it.
+    /// For a field's weights: the client that is charged for the file until the field is created.
     #[prost(fixed64, optional, tag = "2")]
     pub client: ::core::option::Option<u64>,
 }
@@ -7369,9 +7383,10 @@ pub struct GroupRequestHeader {
     pub group_id: u32,
     #[prost(uint64, tag = "2")]
     pub collection_uid: u64,
-    /// The collection's fields in the sender's cluster map, and the highest id that one has had.
+    /// The collection's fields, according to the sender's cluster map.
     #[prost(message, repeated, tag = "3")]
     pub fields: ::prost::alloc::vec::Vec<super::super::v1::Field>,
+    /// The highest field ID that the collection has ever had.
     #[prost(uint32, tag = "4")]
     pub last_field_id: u32,
     /// Epoch of the sender's cluster map.
@@ -7380,13 +7395,14 @@ pub struct GroupRequestHeader {
     /// Precision of the collection's graphs.
     #[prost(enumeration = "super::super::v1::Quantization", tag = "6")]
     pub quantization: i32,
-    /// Slots index of the group in that map. A replica that has applied less does not know its slots yet.
+    /// See Group.slots_index. A replica that has not applied this index cannot serve the request yet.
     #[prost(uint64, tag = "7")]
     pub slots_index: u64,
-    /// Cluster of the sender. Others refuse: their groups have the same ids. Empty: any.
+    /// The sender's cluster. A node of another cluster rejects the request, because group IDs are not globally unique.
+    /// Optional.
     #[prost(string, tag = "8")]
     pub cluster_id: ::prost::alloc::string::String,
-    /// Do not create thumbnails of new pictures.
+    /// Do not create thumbnails of new images.
     #[prost(bool, tag = "9")]
     pub without_thumbnails: bool,
     /// Reads leave out images whose time in this attribute is not after `now`. Empty: no image expires.
@@ -7394,11 +7410,11 @@ pub struct GroupRequestHeader {
     pub expiry_attribute: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "11")]
     pub now: ::core::option::Option<::prost_types::Timestamp>,
-    /// Request ids are unique within this: a hash of the caller and of the name that it gave the collection, so that a retry is
-    /// recognised after an alias was switched. 0: within the collection.
+    /// The namespace of request IDs: a hash of the caller and of the collection name or alias in the request, so that a
+    /// retry is recognized after an alias is switched. If 0, the namespace is the collection.
     #[prost(fixed64, tag = "12")]
     pub request_scope: u64,
-    /// Keep the places of new pictures.
+    /// Store the GPS coordinates of new images.
     #[prost(bool, tag = "13")]
     pub keep_gps: bool,
     /// See omma.v1.Collection.
@@ -7428,10 +7444,10 @@ pub struct UpsertImagesRequest {
     /// Identifies the client, so that each gets its share of the encoder; 0 if unknown.
     #[prost(fixed64, tag = "4")]
     pub client: u64,
-    /// One for each image, if the client may repeat the request: see UpsertRecord.intent.
+    /// One for each image, if the client may retry the request: see UpsertRecord.request_fingerprint.
     #[prost(bytes = "bytes", repeated, tag = "5")]
     pub intents: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    /// In place of images. Their conditions are parsed.
+    /// An alternative to images. Their conditions are already parsed.
     #[prost(message, repeated, tag = "6")]
     pub updates: ::prost::alloc::vec::Vec<super::super::v1::AttributeUpdate>,
     #[prost(message, optional, tag = "7")]
@@ -7468,7 +7484,7 @@ impl ::prost::Name for UpsertImagesResponse {
 pub struct ReplayUpsertRequest {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<GroupRequestHeader>,
-    /// Only with their ids and intents, and an expected_etag if they are conditional.
+    /// Only the ID, the request fingerprint and the expected etag are set.
     #[prost(message, repeated, tag = "2")]
     pub records: ::prost::alloc::vec::Vec<UpsertRecord>,
     #[prost(string, tag = "3")]
@@ -7488,7 +7504,7 @@ impl ::prost::Name for ReplayUpsertRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReplayUpsertResponse {
-    /// Of the images that an earlier try has written, by their positions.
+    /// The results of the images that an earlier attempt wrote, by index in records.
     #[prost(btree_map = "uint32, message", tag = "1")]
     pub results: ::prost::alloc::collections::BTreeMap<
         u32,
@@ -7607,7 +7623,7 @@ pub struct GroupImage {
     pub etag: ::prost::alloc::string::String,
     #[prost(bool, tag = "5")]
     pub needs_content: bool,
-    /// By the ids of their fields.
+    /// By field ID.
     #[prost(btree_map = "uint32, bytes", tag = "6")]
     pub values: ::prost::alloc::collections::BTreeMap<u32, ::prost::bytes::Bytes>,
 }
@@ -7634,7 +7650,7 @@ pub struct SearchGroupRequest {
     /// See GroupHit.values.
     #[prost(uint32, repeated, tag = "6")]
     pub field_ids: ::prost::alloc::vec::Vec<u32>,
-    /// Only search images of these slots. Refused if the group does not serve all of them. Empty: all that it serves.
+    /// Only search images of these slots. Rejected if the group does not serve all of them. Empty: all that it serves.
     #[prost(message, repeated, tag = "8")]
     pub slots: ::prost::alloc::vec::Vec<SlotRange>,
     #[prost(fixed64, tag = "9")]
@@ -7657,7 +7673,7 @@ pub struct SearchGroupResponse {
     pub hits: ::prost::alloc::vec::Vec<GroupHits>,
     #[prost(uint64, tag = "2")]
     pub applied_index: u64,
-    /// Number of images that lack a field, by its id. Without the fields that all images have.
+    /// The number of images that lack a field, by field ID. Zero counts are omitted.
     #[prost(btree_map = "uint32, uint64", tag = "3")]
     pub missing_counts: ::prost::alloc::collections::BTreeMap<u32, u64>,
 }
@@ -7674,7 +7690,7 @@ impl ::prost::Name for SearchGroupResponse {
 /// A SearchGroupRequest for each of the groups.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SearchGroupsRequest {
-    /// That of any of the groups.
+    /// The header for any one of the groups.
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(message, repeated, tag = "2")]
@@ -7698,7 +7714,7 @@ impl ::prost::Name for SearchGroupsRequest {
         "/omma.internal.v1.SearchGroupsRequest".into()
     }
 }
-/// What differs between the requests for several groups.
+/// The group-specific part of a SearchGroupsRequest.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RequestedGroup {
     #[prost(uint32, tag = "1")]
@@ -7722,7 +7738,8 @@ impl ::prost::Name for RequestedGroup {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SearchGroupsResponse {
-    /// By the ids of their groups. Each may lack hits that are not among the best of all of them, so that they only count together.
+    /// The responses by group ID. They must be merged together, because each may omit hits that are not among the overall
+    /// best.
     #[prost(btree_map = "uint32, message", tag = "1")]
     pub responses: ::prost::alloc::collections::BTreeMap<u32, SearchGroupResponse>,
 }
@@ -7819,7 +7836,7 @@ impl ::prost::Name for GetKeptCopiesResponse {
         "/omma.internal.v1.GetKeptCopiesResponse".into()
     }
 }
-/// The content keys (Membership.picture) that occur in a selection of images. Both lists are sorted and have no repetitions.
+/// The content keys (Membership.content_key) that occur in a selection of images. Both lists are sorted and have no repetitions.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContentKeys {
     /// The keys that the images which are marked as hidden refer to.
@@ -7841,7 +7858,7 @@ impl ::prost::Name for ContentKeys {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LocateImageRequest {
-    /// The thumbnail of what is looked for.
+    /// The thumbnail of the image to locate.
     #[prost(bytes = "bytes", tag = "1")]
     pub part: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", repeated, tag = "2")]
@@ -7861,7 +7878,7 @@ impl ::prost::Name for LocateImageRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LocateImageResponse {
-    /// Where it is, by the positions of the thumbnails that have it.
+    /// The location in each thumbnail that contains the image, by index in thumbnails.
     #[prost(btree_map = "uint32, message", tag = "1")]
     pub boxes: ::prost::alloc::collections::BTreeMap<u32, super::super::v1::BoundingBox>,
 }
@@ -7880,13 +7897,13 @@ pub struct MatchImagesRequest {
     /// The collection to look in.
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<GroupRequestHeader>,
-    /// Either this or images.
+    /// An image file. Set either this or images.
     #[prost(bytes = "bytes", tag = "2")]
     pub content: ::prost::bytes::Bytes,
-    /// With their thumbnails, what their files know, and their embeddings by the ids that their vector spaces have in this collection.
+    /// Images with their thumbnails, file metadata and embeddings. Embeddings are keyed by this collection's field IDs.
     #[prost(message, repeated, tag = "3")]
     pub images: ::prost::alloc::vec::Vec<GroupImage>,
-    /// The images are of this collection, and no copies of themselves.
+    /// The images belong to this collection, and must not be reported as their own duplicates.
     #[prost(bool, tag = "4")]
     pub are_stored: bool,
     #[prost(fixed64, tag = "5")]
@@ -7904,7 +7921,7 @@ impl ::prost::Name for MatchImagesRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MatchImagesResponse {
-    /// One for the picture, or for each image.
+    /// One result for content, or one for each of the images.
     #[prost(message, repeated, tag = "1")]
     pub found: ::prost::alloc::vec::Vec<super::super::v1::DuplicatesOfImage>,
 }
@@ -7927,7 +7944,7 @@ pub struct EncodeImageRequest {
     pub vector_space_id: ::prost::alloc::string::String,
     #[prost(fixed64, tag = "3")]
     pub client: u64,
-    /// For a job: the picture only gets processor time that requests leave.
+    /// Runs at the priority of jobs, which only get the CPU time that requests do not use.
     #[prost(bool, tag = "4")]
     pub background: bool,
     #[prost(enumeration = "ImageParts", tag = "5")]
@@ -7954,7 +7971,7 @@ impl ::prost::Name for EncodeImageRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EncodeImageResponse {
-    /// Not rounded.
+    /// Not quantized.
     #[prost(message, optional, tag = "1")]
     pub embeddings: ::core::option::Option<super::super::v1::EmbeddingsValue>,
     #[prost(uint64, tag = "2")]
@@ -8001,10 +8018,10 @@ impl ::prost::Name for EncodeTextRequest {
 pub struct EncodeTextResponse {
     #[prost(string, repeated, tag = "2")]
     pub unknown_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Images that satisfy it come first: they have the colors that the text names. Absent: none.
+    /// Matches the images with the colors that the text names, which should rank higher. Absent if it names none.
     #[prost(message, optional, tag = "3")]
     pub boost: ::core::option::Option<super::super::v1::Filter>,
-    /// Those of its words that are Word.is_common.
+    /// The common words in the text: see Word.is_common.
     #[prost(string, repeated, tag = "5")]
     pub common_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(oneof = "encode_text_response::Subject", tags = "1, 4")]
@@ -8017,7 +8034,7 @@ pub mod encode_text_response {
         /// Packed little-endian f32, of unit length.
         #[prost(bytes, tag = "1")]
         Embedding(::prost::bytes::Bytes),
-        /// The text names no thing that the model knows.
+        /// The text has no word in the model's vocabulary, other than colors.
         #[prost(message, tag = "4")]
         OnlyColors(super::OnlyColors),
     }
@@ -8032,7 +8049,7 @@ impl ::prost::Name for EncodeTextResponse {
         "/omma.internal.v1.EncodeTextResponse".into()
     }
 }
-/// Apart from its unknown words, a text names nothing but colors, if any.
+/// Marks a text that consists only of color words and unknown words.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OnlyColors {}
 impl ::prost::Name for OnlyColors {
@@ -8086,10 +8103,10 @@ impl ::prost::Name for ListGroupRequest {
         "/omma.internal.v1.ListGroupRequest".into()
     }
 }
-/// What a shard group must know of a job to tell which images it has skipped.
+/// Identifies the images that a job has skipped: those before its cursor that still lack its field.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SkippedBy {
-    /// The field that it gives to images.
+    /// The field that the job computes.
     #[prost(uint32, tag = "1")]
     pub field_id: u32,
     /// Its JobPart.cursor, by shard group.
@@ -8129,7 +8146,7 @@ impl ::prost::Name for ListGroupResponse {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListedImage {
-    /// Absent at the end of a page, if this only says how far the group has looked.
+    /// Absent in a final entry that only reports how far the group has scanned.
     #[prost(message, optional, tag = "1")]
     pub image: ::core::option::Option<GroupImage>,
     /// Orders the images of all groups. Compared byte by byte.
@@ -8226,7 +8243,7 @@ impl ::prost::Name for DropCollectionResponse {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetNodeStatusRequest {
-    /// If set, the answer has only the counts of this collection, and the leaders and applied indexes of the replicas.
+    /// If set, the response has only the counts of this collection, and the leaders and applied indexes of the replicas.
     #[prost(uint64, optional, tag = "1")]
     pub collection_uid: ::core::option::Option<u64>,
 }
@@ -8248,7 +8265,7 @@ pub struct GetNodeStatusResponse {
     pub replicas: ::prost::alloc::vec::Vec<ReplicaState>,
     #[prost(message, repeated, tag = "3")]
     pub collections: ::prost::alloc::vec::Vec<CollectionCount>,
-    /// Those that are connected to this node.
+    /// The encoder nodes that are connected to this node.
     #[prost(message, repeated, tag = "4")]
     pub encoder_nodes: ::prost::alloc::vec::Vec<super::super::v1::EncoderNodeStatus>,
 }
@@ -8273,7 +8290,7 @@ pub struct ReplicaState {
     pub leader_node_id: u64,
     #[prost(message, optional, tag = "4")]
     pub status: ::core::option::Option<super::super::v1::ReplicaStatus>,
-    /// The move of slots that the group takes part in.
+    /// The slot move that the group takes part in.
     #[prost(message, optional, tag = "5")]
     pub slot_move: ::core::option::Option<StoredSlotMove>,
 }
@@ -8287,7 +8304,7 @@ impl ::prost::Name for ReplicaState {
         "/omma.internal.v1.ReplicaState".into()
     }
 }
-/// What one group has of one collection, according to this node's replica.
+/// The statistics of one collection in one of this node's replicas.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CollectionCount {
     #[prost(uint32, tag = "1")]
@@ -8301,13 +8318,13 @@ pub struct CollectionCount {
     pub digest: ::prost::bytes::Bytes,
     #[prost(uint64, tag = "5")]
     pub thumbnail_bytes: u64,
-    /// Number of images that have a field, by its id.
+    /// Number of images that have a field, by its ID.
     #[prost(btree_map = "uint32, uint64", tag = "6")]
     pub field_counts: ::prost::alloc::collections::BTreeMap<u32, u64>,
-    /// Of its indexes, approximately.
+    /// The approximate memory usage of the indexes.
     #[prost(uint64, tag = "7")]
     pub memory_bytes: u64,
-    /// Of the indexes that have measured it, by the ids of their fields.
+    /// The measured recall of each index, by field ID.
     #[prost(btree_map = "uint32, float", tag = "8")]
     pub recalls: ::prost::alloc::collections::BTreeMap<u32, f32>,
 }
@@ -8323,7 +8340,7 @@ impl ::prost::Name for CollectionCount {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BeginGroupBackupRequest {
-    /// The snapshot has these fields. FIELD_NOT_FOUND if the group knows of a later change of them.
+    /// The snapshot contains the header's fields. Fails with FIELD_NOT_FOUND if the group has a newer schema.
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<GroupRequestHeader>,
 }
@@ -8365,7 +8382,7 @@ pub struct ReadGroupBackupRequest {
     pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(uint64, tag = "2")]
     pub backup_id: u64,
-    /// Only return documents with greater ids.
+    /// Only return documents with greater IDs.
     #[prost(uint64, tag = "3")]
     pub after_doc: u64,
 }
@@ -8381,10 +8398,10 @@ impl ::prost::Name for ReadGroupBackupRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReadGroupBackupResponse {
-    /// In the order of their documents.
+    /// Ordered by document ID.
     #[prost(message, repeated, tag = "1")]
     pub images: ::prost::alloc::vec::Vec<super::super::v1::BackupImage>,
-    /// That of the last one; 0 if no more follow.
+    /// The document ID of the last image, or 0 if no more follow.
     #[prost(uint64, tag = "2")]
     pub last_doc: u64,
 }
@@ -8455,13 +8472,13 @@ pub struct GetDigestsResponse {
     /// Oldest first. Empty while the replica catches up.
     #[prost(message, repeated, tag = "1")]
     pub marks: ::prost::alloc::vec::Vec<DigestMark>,
-    /// The node's disk is nearly full, and it refuses new images.
+    /// The node's disk is nearly full, and it rejects new images.
     #[prost(bool, tag = "2")]
     pub disk_nearly_full: bool,
-    /// The same of its memory. Then no group with a replica on it accepts new images.
+    /// The node's memory is nearly full, so every group with a replica on it rejects new images.
     #[prost(bool, tag = "3")]
     pub memory_nearly_full: bool,
-    /// The tenants that may store no more on the node, by their names.
+    /// The tenants that have reached a storage limit on this node, by name.
     #[prost(btree_map = "string, message", tag = "4")]
     pub quota_violations: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -8478,10 +8495,10 @@ impl ::prost::Name for GetDigestsResponse {
         "/omma.internal.v1.GetDigestsResponse".into()
     }
 }
-/// Why a tenant may store no more on a node.
+/// The storage limit that a tenant has reached on a node.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct QuotaViolation {
-    /// Otherwise it is about the disk.
+    /// Whether the limit is on memory rather than on disk space.
     #[prost(bool, tag = "1")]
     pub is_memory: bool,
     #[prost(uint64, tag = "2")]
@@ -8496,7 +8513,7 @@ pub mod quota_violation {
         /// The tenant has reached its quota.
         #[prost(uint64, tag = "3")]
         QuotaMib(u64),
-        /// Only this reserve for smaller tenants is left.
+        /// The only free space left is this percentage, which is reserved for smaller tenants.
         #[prost(uint64, tag = "4")]
         ReservePercent(u64),
     }
@@ -8530,15 +8547,15 @@ impl ::prost::Name for DigestMark {
         "/omma.internal.v1.DigestMark".into()
     }
 }
-/// Which parts of a picture get embeddings of their own.
+/// The parts of an image to embed separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum ImageParts {
     /// None, as for a query.
     Unspecified = 0,
-    /// The views of a long picture, if the vector space has them.
+    /// The crops of a very wide or tall image, if the vector space uses them.
     Views = 1,
-    /// Its regions, without the whole.
+    /// The regions, but not the whole image.
     Regions = 2,
 }
 impl ImageParts {
@@ -8575,7 +8592,8 @@ pub mod shard_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Calls of coordinators. A node that cannot serve the group answers with NOT_LEADER or UNKNOWN_GROUP.
+    /// The RPCs that coordinators send to shard nodes. A node that cannot serve the group fails with NOT_LEADER or
+    /// UNKNOWN_GROUP.
     #[derive(Debug, Clone)]
     pub struct ShardServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -8656,7 +8674,7 @@ pub mod shard_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Encodes the pictures, proposes all images as one command, and answers when it is applied.
+        /// Computes the images' fields, proposes them as one command, and responds once it is applied.
         pub async fn upsert_images(
             &mut self,
             request: impl tonic::IntoRequest<super::UpsertImagesRequest>,
@@ -8683,7 +8701,7 @@ pub mod shard_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Returns what an earlier try of a put has done, and changes nothing.
+        /// Returns the results of an earlier attempt of an upsert, without writing anything.
         pub async fn replay_upsert(
             &mut self,
             request: impl tonic::IntoRequest<super::ReplayUpsertRequest>,
@@ -8785,7 +8803,8 @@ pub mod shard_service_client {
                 .insert(GrpcMethod::new("omma.internal.v1.ShardService", "SearchGroup"));
             self.inner.unary(req, path, codec).await
         }
-        /// The same for several groups of this node, which share the effort. It leaves out those that it cannot answer for at once.
+        /// Searches several groups on this node with a shared candidate budget. Omits the groups that it cannot serve
+        /// immediately.
         pub async fn search_groups(
             &mut self,
             request: impl tonic::IntoRequest<super::SearchGroupsRequest>,
@@ -8812,7 +8831,7 @@ pub mod shard_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Finds copies of pictures in all groups. Any node can answer.
+        /// Finds the duplicates of images in all groups. Any node can serve it.
         pub async fn match_images(
             &mut self,
             request: impl tonic::IntoRequest<super::MatchImagesRequest>,
@@ -8837,7 +8856,7 @@ pub mod shard_service_client {
                 .insert(GrpcMethod::new("omma.internal.v1.ShardService", "MatchImages"));
             self.inner.unary(req, path, codec).await
         }
-        /// Changes what is known and decided about the duplicates of images, and answers when that is applied.
+        /// Updates the DuplicateState of images, and responds once the change is applied.
         pub async fn change_duplicates(
             &mut self,
             request: impl tonic::IntoRequest<super::ChangeDuplicatesRequest>,
@@ -8891,7 +8910,7 @@ pub mod shard_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Looks for a picture in thumbnails. Any node can answer.
+        /// Locates an image within thumbnails by geometric verification. Any node can serve it.
         pub async fn locate_image(
             &mut self,
             request: impl tonic::IntoRequest<super::LocateImageRequest>,
@@ -8916,7 +8935,7 @@ pub mod shard_service_client {
                 .insert(GrpcMethod::new("omma.internal.v1.ShardService", "LocateImage"));
             self.inner.unary(req, path, codec).await
         }
-        /// Turns a picture into an embedding.
+        /// Embeds an image file.
         pub async fn encode_image(
             &mut self,
             request: impl tonic::IntoRequest<super::EncodeImageRequest>,
@@ -8941,7 +8960,7 @@ pub mod shard_service_client {
                 .insert(GrpcMethod::new("omma.internal.v1.ShardService", "EncodeImage"));
             self.inner.unary(req, path, codec).await
         }
-        /// Turns words into an embedding.
+        /// Embeds a string.
         pub async fn encode_text(
             &mut self,
             request: impl tonic::IntoRequest<super::EncodeTextRequest>,
@@ -9016,7 +9035,7 @@ pub mod shard_service_client {
                 .insert(GrpcMethod::new("omma.internal.v1.ShardService", "CountGroup"));
             self.inner.unary(req, path, codec).await
         }
-        /// Removes a collection from a group for good.
+        /// Removes a collection from a group permanently.
         pub async fn drop_collection(
             &mut self,
             request: impl tonic::IntoRequest<super::DropCollectionRequest>,
@@ -9149,7 +9168,7 @@ pub mod shard_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Stores the records of a backup, and answers when they are applied.
+        /// Stores the records of a backup, and responds once they are applied.
         pub async fn import_records(
             &mut self,
             request: impl tonic::IntoRequest<super::ImportRecordsRequest>,
@@ -9230,7 +9249,7 @@ pub mod shard_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Lets this node get, check and load a model that the cluster does not have yet. Returns how far it is.
+        /// Makes this node fetch, verify and load a new model. Returns its vector space once it is loaded.
         pub async fn prepare_model(
             &mut self,
             request: impl tonic::IntoRequest<super::PrepareModelRequest>,
@@ -9257,7 +9276,7 @@ pub mod shard_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Passes an embedding through a projection, whose weights are a file like those of models. Any node can answer.
+        /// Applies a projection to an embedding. Any node can serve it.
         pub async fn project_embedding(
             &mut self,
             request: impl tonic::IntoRequest<super::ProjectEmbeddingRequest>,
@@ -9284,12 +9303,12 @@ pub mod shard_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the weights of a projection. Any node can answer.
-        pub async fn read_projection(
+        /// Returns the data of a field's weights, which are stored like model files. Any node can serve it.
+        pub async fn read_weights(
             &mut self,
-            request: impl tonic::IntoRequest<super::ReadProjectionRequest>,
+            request: impl tonic::IntoRequest<super::ReadWeightsRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::ReadProjectionResponse>,
+            tonic::Response<super::ReadWeightsResponse>,
             tonic::Status,
         > {
             self.inner
@@ -9302,16 +9321,15 @@ pub mod shard_service_client {
                 })?;
             let codec = crate::codec::CheckedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/ReadProjection",
+                "/omma.internal.v1.ShardService/ReadWeights",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "ReadProjection"),
-                );
+                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "ReadWeights"));
             self.inner.unary(req, path, codec).await
         }
-        /// Tells the group of the schema and of a new subscription. From now on, it accepts only puts that were prepared with these.
+        /// Informs the group of the current schema and of a new subscription. It then rejects upserts that were prepared
+        /// without them.
         pub async fn announce(
             &mut self,
             request: impl tonic::IntoRequest<super::AnnounceRequest>,
@@ -9363,7 +9381,7 @@ pub mod shard_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Returns which subscriptions of all collections have got events in one group.
+        /// Returns the subscriptions that have new events in one group, across all collections.
         pub async fn poll_events(
             &mut self,
             request: impl tonic::IntoRequest<super::PollEventsRequest>,
@@ -9404,7 +9422,7 @@ pub mod shard_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with ShardServiceServer.
     #[async_trait]
     pub trait ShardService: std::marker::Send + std::marker::Sync + 'static {
-        /// Encodes the pictures, proposes all images as one command, and answers when it is applied.
+        /// Computes the images' fields, proposes them as one command, and responds once it is applied.
         async fn upsert_images(
             &self,
             request: tonic::Request<super::UpsertImagesRequest>,
@@ -9412,7 +9430,7 @@ pub mod shard_service_server {
             tonic::Response<super::UpsertImagesResponse>,
             tonic::Status,
         >;
-        /// Returns what an earlier try of a put has done, and changes nothing.
+        /// Returns the results of an earlier attempt of an upsert, without writing anything.
         async fn replay_upsert(
             &self,
             request: tonic::Request<super::ReplayUpsertRequest>,
@@ -9442,7 +9460,8 @@ pub mod shard_service_server {
             tonic::Response<super::SearchGroupResponse>,
             tonic::Status,
         >;
-        /// The same for several groups of this node, which share the effort. It leaves out those that it cannot answer for at once.
+        /// Searches several groups on this node with a shared candidate budget. Omits the groups that it cannot serve
+        /// immediately.
         async fn search_groups(
             &self,
             request: tonic::Request<super::SearchGroupsRequest>,
@@ -9450,7 +9469,7 @@ pub mod shard_service_server {
             tonic::Response<super::SearchGroupsResponse>,
             tonic::Status,
         >;
-        /// Finds copies of pictures in all groups. Any node can answer.
+        /// Finds the duplicates of images in all groups. Any node can serve it.
         async fn match_images(
             &self,
             request: tonic::Request<super::MatchImagesRequest>,
@@ -9458,7 +9477,7 @@ pub mod shard_service_server {
             tonic::Response<super::MatchImagesResponse>,
             tonic::Status,
         >;
-        /// Changes what is known and decided about the duplicates of images, and answers when that is applied.
+        /// Updates the DuplicateState of images, and responds once the change is applied.
         async fn change_duplicates(
             &self,
             request: tonic::Request<super::ChangeDuplicatesRequest>,
@@ -9474,7 +9493,7 @@ pub mod shard_service_server {
             tonic::Response<super::GetKeptCopiesResponse>,
             tonic::Status,
         >;
-        /// Looks for a picture in thumbnails. Any node can answer.
+        /// Locates an image within thumbnails by geometric verification. Any node can serve it.
         async fn locate_image(
             &self,
             request: tonic::Request<super::LocateImageRequest>,
@@ -9482,7 +9501,7 @@ pub mod shard_service_server {
             tonic::Response<super::LocateImageResponse>,
             tonic::Status,
         >;
-        /// Turns a picture into an embedding.
+        /// Embeds an image file.
         async fn encode_image(
             &self,
             request: tonic::Request<super::EncodeImageRequest>,
@@ -9490,7 +9509,7 @@ pub mod shard_service_server {
             tonic::Response<super::EncodeImageResponse>,
             tonic::Status,
         >;
-        /// Turns words into an embedding.
+        /// Embeds a string.
         async fn encode_text(
             &self,
             request: tonic::Request<super::EncodeTextRequest>,
@@ -9514,7 +9533,7 @@ pub mod shard_service_server {
             tonic::Response<super::CountGroupResponse>,
             tonic::Status,
         >;
-        /// Removes a collection from a group for good.
+        /// Removes a collection from a group permanently.
         async fn drop_collection(
             &self,
             request: tonic::Request<super::DropCollectionRequest>,
@@ -9554,7 +9573,7 @@ pub mod shard_service_server {
             tonic::Response<super::ReadGroupBackupResponse>,
             tonic::Status,
         >;
-        /// Stores the records of a backup, and answers when they are applied.
+        /// Stores the records of a backup, and responds once they are applied.
         async fn import_records(
             &self,
             request: tonic::Request<super::ImportRecordsRequest>,
@@ -9578,7 +9597,7 @@ pub mod shard_service_server {
             tonic::Response<super::ReadModelFileResponse>,
             tonic::Status,
         >;
-        /// Lets this node get, check and load a model that the cluster does not have yet. Returns how far it is.
+        /// Makes this node fetch, verify and load a new model. Returns its vector space once it is loaded.
         async fn prepare_model(
             &self,
             request: tonic::Request<super::PrepareModelRequest>,
@@ -9586,7 +9605,7 @@ pub mod shard_service_server {
             tonic::Response<super::PrepareModelResponse>,
             tonic::Status,
         >;
-        /// Passes an embedding through a projection, whose weights are a file like those of models. Any node can answer.
+        /// Applies a projection to an embedding. Any node can serve it.
         async fn project_embedding(
             &self,
             request: tonic::Request<super::ProjectEmbeddingRequest>,
@@ -9594,15 +9613,16 @@ pub mod shard_service_server {
             tonic::Response<super::ProjectEmbeddingResponse>,
             tonic::Status,
         >;
-        /// Returns the weights of a projection. Any node can answer.
-        async fn read_projection(
+        /// Returns the data of a field's weights, which are stored like model files. Any node can serve it.
+        async fn read_weights(
             &self,
-            request: tonic::Request<super::ReadProjectionRequest>,
+            request: tonic::Request<super::ReadWeightsRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::ReadProjectionResponse>,
+            tonic::Response<super::ReadWeightsResponse>,
             tonic::Status,
         >;
-        /// Tells the group of the schema and of a new subscription. From now on, it accepts only puts that were prepared with these.
+        /// Informs the group of the current schema and of a new subscription. It then rejects upserts that were prepared
+        /// without them.
         async fn announce(
             &self,
             request: tonic::Request<super::AnnounceRequest>,
@@ -9618,7 +9638,7 @@ pub mod shard_service_server {
             tonic::Response<super::ListGroupEventsResponse>,
             tonic::Status,
         >;
-        /// Returns which subscriptions of all collections have got events in one group.
+        /// Returns the subscriptions that have new events in one group, across all collections.
         async fn poll_events(
             &self,
             request: tonic::Request<super::PollEventsRequest>,
@@ -9627,7 +9647,8 @@ pub mod shard_service_server {
             tonic::Status,
         >;
     }
-    /// Calls of coordinators. A node that cannot serve the group answers with NOT_LEADER or UNKNOWN_GROUP.
+    /// The RPCs that coordinators send to shard nodes. A node that cannot serve the group fails with NOT_LEADER or
+    /// UNKNOWN_GROUP.
     #[derive(Debug)]
     pub struct ShardServiceServer<T> {
         inner: Arc<T>,
@@ -10788,25 +10809,25 @@ pub mod shard_service_server {
                     };
                     Box::pin(fut)
                 }
-                "/omma.internal.v1.ShardService/ReadProjection" => {
+                "/omma.internal.v1.ShardService/ReadWeights" => {
                     #[allow(non_camel_case_types)]
-                    struct ReadProjectionSvc<T: ShardService>(pub Arc<T>);
+                    struct ReadWeightsSvc<T: ShardService>(pub Arc<T>);
                     impl<
                         T: ShardService,
-                    > tonic::server::UnaryService<super::ReadProjectionRequest>
-                    for ReadProjectionSvc<T> {
-                        type Response = super::ReadProjectionResponse;
+                    > tonic::server::UnaryService<super::ReadWeightsRequest>
+                    for ReadWeightsSvc<T> {
+                        type Response = super::ReadWeightsResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::ReadProjectionRequest>,
+                            request: tonic::Request<super::ReadWeightsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as ShardService>::read_projection(&inner, request).await
+                                <T as ShardService>::read_weights(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -10817,7 +10838,7 @@ pub mod shard_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = ReadProjectionSvc(inner);
+                        let method = ReadWeightsSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

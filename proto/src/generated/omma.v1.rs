@@ -2,8 +2,7 @@
 /// A unit-length vector in the vector space of a field.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Embedding {
-    /// As many finite numbers as the vector space has dimensions. Omma scales them to unit length. A vector of length zero
-    /// is refused.
+    /// One finite value for each dimension of the vector space. Omma normalizes the vector, and rejects a zero vector.
     #[prost(float, repeated, tag = "1")]
     pub values: ::prost::alloc::vec::Vec<f32>,
 }
@@ -17,7 +16,8 @@ impl ::prost::Name for Embedding {
         "/omma.v1.Embedding".into()
     }
 }
-/// A rectangle in an upright picture, in fractions of its width and height: 0 to 1, from its top left corner.
+/// A rectangle in an image, after its Exif orientation is applied. Coordinates are fractions of the width and height,
+/// from 0 to 1, measured from the top left corner.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(serde::Deserialize)]
@@ -94,7 +94,7 @@ impl ::prost::Name for StringList {
         "/omma.v1.StringList".into()
     }
 }
-/// A stored image. Omma does not keep the bytes of the picture.
+/// A stored image. Omma does not keep the original file.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -107,60 +107,62 @@ pub struct Image {
         ::prost::alloc::string::String,
         AttributeValue,
     >,
-    /// BLAKE3-256 of the picture's bytes; empty if the image was stored as an embedding.
+    /// The BLAKE3-256 digest of the image file. Empty if the image was stored as an embedding.
     #[prost(bytes = "vec", tag = "3")]
     #[serde(with = "crate::json::Hex")]
     pub content_digest: ::prost::alloc::vec::Vec<u8>,
-    /// Those of its fields of the kind VECTOR, by their names. Only returned on request.
+    /// The embeddings of the VECTOR fields, by field name. Only returned on request.
     #[prost(btree_map = "string, message", tag = "4")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub embeddings: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         Embedding,
     >,
-    /// A small JPEG of the picture, with a shorter side of at most 512 pixels, mostly 256. Only returned on request. Empty
-    /// if the image was stored as an embedding, or its collection keeps none.
+    /// A JPEG whose shorter side is usually 256 pixels, and at most 512. Only returned on request. Empty if the image was
+    /// stored as an embedding, or if the collection stores no thumbnails.
     #[prost(bytes = "vec", tag = "5")]
     #[serde(with = "crate::json::Base64")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub thumbnail: ::prost::alloc::vec::Vec<u8>,
-    /// When an image with this id was first stored, by the clock of a server. Changes of the image do not change it.
+    /// When this ID was first stored, according to the server's clock. Later writes do not change it.
     #[prost(message, optional, tag = "6")]
     #[serde(with = "crate::json::Time")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub create_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// Changes with the attributes, and with the picture or embedding that was put. For NewImage.if_match.
+    /// Changes whenever the attributes, the content or a supplied embedding change. See NewImage.if_match.
     #[prost(string, tag = "7")]
     pub etag: ::prost::alloc::string::String,
-    /// The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names, and those of Field.attributes. Its colors are
-    /// among them, as omma.colors.
+    /// The values of the NUMBER, KEYWORDS and TEXT fields by field name, and of the attributes in Field.attributes. It
+    /// includes the dominant colors, as omma.colors.
     #[prost(btree_map = "string, message", tag = "8")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub fields: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         AttributeValue,
     >,
-    /// The image lacks a field that is computed from its picture, and that needs more than its thumbnail, if it has one: put its
-    /// picture again.
+    /// A field is missing that can only be computed from the original file. Upsert the file again.
     #[prost(bool, tag = "9")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub needs_content: bool,
-    /// What its file knows, as far as it does: taken, taken_source, year, camera, exposure, software, width, height, format, bytes,
-    /// quality, traits, title, caption, keywords, rating, has_place, page and pages; of PDF and SVG page_text; of DICOM modality, body_part
-    /// and series; place.latitude and place.longitude with Collection.keep_gps; and folder, boxes, link, missing and file_digest, if
-    /// the sender has named them. Filters, counts and orders use each one that attributes does not have.
+    /// File metadata, where available. Filters, counts and sorting use these values unless attributes has the same name.
+    /// - All formats: taken, taken_source, year, camera, exposure, software, width, height, format, bytes, quality,
+    ///    traits, title, caption, keywords, rating, has_place, page and pages.
+    /// - PDF and SVG: page_text.
+    /// - DICOM: modality, body_part and series.
+    /// - With Collection.keep_gps: place.latitude and place.longitude.
+    /// - If the client sent them: folder, boxes, link, missing and file_digest.
     #[prost(btree_map = "string, message", tag = "10")]
     pub file_attributes: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         AttributeValue,
     >,
-    /// What the image passes on if it is renamed, for NewImage.rename_token. Opaque. Only returned on request, and empty if there
-    /// is nothing.
+    /// An opaque value for NewImage.rename_token. Only returned on request, and empty if a renamed image would inherit
+    /// nothing.
     #[prost(bytes = "vec", tag = "11")]
     #[serde(with = "crate::json::Base64")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub rename_token: ::prost::alloc::vec::Vec<u8>,
-    /// The lines of its fields of the kind TEXT, in the order of reading.
+    /// The lines of the TEXT fields, in reading order.
     #[prost(message, repeated, tag = "12")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub lines: ::prost::alloc::vec::Vec<TextLine>,
@@ -175,7 +177,7 @@ impl ::prost::Name for Image {
         "/omma.v1.Image".into()
     }
 }
-/// A line of text in a picture.
+/// A line of text in an image.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -213,18 +215,18 @@ impl ::prost::Name for SessionToken {
         "/omma.v1.SessionToken".into()
     }
 }
-/// Which shard groups answered a query.
+/// Which shard groups contributed to a result.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Coverage {
-    /// Number of shard groups asked.
+    /// The number of shard groups that were queried.
     #[prost(uint32, tag = "1")]
     pub total_groups: u32,
-    /// Number of shard groups that answered.
+    /// The number of shard groups that responded successfully.
     #[prost(uint32, tag = "2")]
     pub successful_groups: u32,
-    /// One entry for each group that did not answer.
+    /// One entry for each group that failed.
     #[prost(message, repeated, tag = "3")]
     pub failures: ::prost::alloc::vec::Vec<GroupFailure>,
 }
@@ -238,7 +240,7 @@ impl ::prost::Name for Coverage {
         "/omma.v1.Coverage".into()
     }
 }
-/// Why a shard group is missing from an answer.
+/// Why a shard group is missing from a result.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -300,23 +302,24 @@ impl Consistency {
         }
     }
 }
-/// Selects images by their attributes and ids. At most 8 levels deep, with 64 conditions, 10,000 values or ids in its lists, and
-/// 512 KiB in total. A parameter counts each time that it is used. The filter of a job may have 64 KiB, and no empty list or text.
+/// Selects images by their attributes and IDs. A filter is limited to 8 levels of nesting, 64 conditions, 10,000 list
+/// values and 512 KiB. A parameter counts each time it is used. A job's filter is limited to 64 KiB, and must not
+/// contain an empty list or an empty expression.
 ///
-/// Values are compared by type. Strings, bools and timestamps only compare with values of the same type. Integers and
-/// floats compare with each other by their exact mathematical value: 3 equals 3.0, and 9007199254740993 does not equal
-/// 9007199254740992.0. A list of strings equals each string that it contains. If an attribute is missing, or has a type
-/// that does not compare with the value, no comparison holds, and so its negation holds.
+/// Strings, booleans and timestamps are only comparable with values of the same type. Integers and floats are compared
+/// by their exact mathematical value: 3 equals 3.0, and 9007199254740993 does not equal 9007199254740992.0. A list of
+/// strings equals each string that it contains. If an attribute is missing or has an incomparable type, the comparison
+/// is false, and its negation is true.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Filter {
-    /// The value of each $name in this message's own text, without the "$": ASCII letters, digits and "_".
-    /// A value is never read as a filter, so it needs no quotes.
+    /// The value of each $name in this message's expression. Names omit the "$", and consist of ASCII letters, digits and
+    /// "_". Values are never parsed, so they need no quoting.
     #[prost(btree_map = "string, message", tag = "11")]
     pub parameters: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         AttributeValue,
     >,
-    /// The same for the lists of "in $name". A list of strings may also be among the parameters.
+    /// The list for each "in $name". A list of strings may also be passed in parameters.
     #[prost(btree_map = "string, message", tag = "12")]
     pub list_parameters: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -337,30 +340,31 @@ pub mod filter {
         Range(super::RangeCondition),
         #[prost(message, tag = "4")]
         Exists(super::ExistsCondition),
-        /// All filters hold.
+        /// Logical AND.
         #[prost(message, tag = "5")]
         AllOf(super::FilterList),
-        /// At least one of the filters holds.
+        /// Logical OR.
         #[prost(message, tag = "6")]
         AnyOf(super::FilterList),
-        /// The filter does not hold.
+        /// Logical NOT.
         #[prost(message, tag = "7")]
         Not(::prost::alloc::boxed::Box<super::Filter>),
-        /// A filter as text, such as "color = 'red' and price < $most". It has =, !=, <, <=, >, >=, between, in (…), in $list,
-        /// exists(…), has words, begins with, within … km of (…), and, or, not and parentheses. The word id means the image's id. As a part of another filter,
-        /// it cannot change what the other parts mean. An empty text is no filter: it may stand alone, or in all_of.
+        /// A filter expression, such as "color = 'red' and price < $limit". It supports =, !=, <, <=, >, >=, between, in
+        /// (…), in $list, exists(…), has words, begins with, within … km of (…), and, or, not and parentheses. The name id
+        /// refers to the image's ID. A nested expression is parsed on its own, so it cannot affect the rest of the filter.
+        /// An empty expression matches all images, and is only allowed at the top level or in all_of.
         #[prost(string, tag = "8")]
         Text(::prost::alloc::string::String),
         #[prost(message, tag = "9")]
         Within(super::WithinCondition),
         #[prost(message, tag = "10")]
         Ids(super::IdCondition),
-        /// A string, or the strings of a list together, have all words of the text, in any order. This is not a substring match:
-        /// case, accents and punctuation are ignored, so "2019-07-03" also matches "2019-03-07". Words end at punctuation and where
-        /// letters meet digits. The text has 1 to 32 words.
+        /// Full-text match: the string, or the list of strings, contains all of the 1 to 32 words, in any order. This is not
+        /// a substring match: case, accents and punctuation are ignored, so "2019-07-03" also matches "2019-03-07". Words
+        /// are split at punctuation, and between letters and digits.
         #[prost(message, tag = "13")]
         HasWords(super::TextCondition),
-        /// A string, or one of a list, begins with exactly these bytes: 1 to 128, or for ids up to 256.
+        /// Prefix match on a string, or on any string of a list. The prefix has 1 to 128 bytes, or up to 256 for IDs.
         #[prost(message, tag = "14")]
         BeginsWith(super::TextCondition),
     }
@@ -391,7 +395,7 @@ impl ::prost::Name for ValueList {
         "/omma.v1.ValueList".into()
     }
 }
-/// The image has one of these ids. Without any, no image does.
+/// Matches the images with these IDs. An empty list matches nothing.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IdCondition {
     #[prost(string, repeated, tag = "1")]
@@ -407,10 +411,10 @@ impl ::prost::Name for IdCondition {
         "/omma.v1.IdCondition".into()
     }
 }
-/// Compares strings with a text.
+/// The operands of a string condition.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TextCondition {
-    /// Empty: the image's id.
+    /// Empty: the image's ID.
     #[prost(string, tag = "1")]
     pub attribute: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -466,7 +470,7 @@ impl ::prost::Name for EqualsCondition {
 pub struct InCondition {
     #[prost(string, tag = "1")]
     pub attribute: ::prost::alloc::string::String,
-    /// Of any type except lists of strings. Without any, the condition holds for no image.
+    /// Values of any type except lists of strings. An empty list matches nothing.
     #[prost(message, repeated, tag = "2")]
     pub values: ::prost::alloc::vec::Vec<AttributeValue>,
 }
@@ -488,7 +492,7 @@ pub struct RangeCondition {
     /// An integer, a float or a timestamp.
     #[prost(oneof = "range_condition::Lower", tags = "2, 3")]
     pub lower: ::core::option::Option<range_condition::Lower>,
-    /// Must compare with the lower bound.
+    /// Must be comparable with the lower bound.
     #[prost(oneof = "range_condition::Upper", tags = "4, 5")]
     pub upper: ::core::option::Option<range_condition::Upper>,
 }
@@ -502,7 +506,7 @@ pub mod range_condition {
         #[prost(message, tag = "3")]
         AtLeast(super::AttributeValue),
     }
-    /// Must compare with the lower bound.
+    /// Must be comparable with the lower bound.
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Upper {
         #[prost(message, tag = "4")]
@@ -537,8 +541,8 @@ impl ::prost::Name for ExistsCondition {
         "/omma.v1.ExistsCondition".into()
     }
 }
-/// A place is at most a distance away from a point, along the surface of the earth. A place consists of two attributes with
-/// numbers of degrees: "place.latitude" and "place.longitude", if it is called "place".
+/// Geo radius match, by great-circle distance. A location named "place" consists of the numeric attributes
+/// "place.latitude" and "place.longitude", in degrees.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WithinCondition {
     #[prost(string, tag = "1")]
@@ -549,7 +553,7 @@ pub struct WithinCondition {
     /// -180 to 180; east is positive.
     #[prost(double, tag = "3")]
     pub longitude: f64,
-    /// Not negative.
+    /// The radius. Must not be negative.
     #[prost(double, tag = "4")]
     pub meters: f64,
 }
@@ -566,88 +570,88 @@ impl ::prost::Name for WithinCondition {
 /// What to search for.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Query {
-    /// Combines up to 16 targets: finds the images nearest to the weighted sum of their embeddings. Stored images that are
-    /// targets are not among the hits. If the model is calibrated, texts are scaled so that they count as much as pictures
-    /// of the same weight. Use it for "more like these, less like those".
+    /// Searches for the weighted sum of the embeddings of up to 16 targets ("more like these, less like those"). Stored
+    /// images among them are excluded from the hits. If the model is calibrated, text is scaled to have the same influence
+    /// as an image of equal weight.
     #[prost(message, repeated, tag = "8")]
     pub targets: ::prost::alloc::vec::Vec<WeightedTarget>,
-    /// Number of hits of a page: 1 to 1000; 0 means 10.
+    /// The number of hits per page: 1 to 1000; 0 means 10.
     #[prost(uint32, tag = "4")]
     pub k: u32,
-    /// Leave out hits with a lower score: -1 to 1.
+    /// Omits hits with a lower score: -1 to 1.
     #[prost(float, optional, tag = "5")]
     pub min_score: ::core::option::Option<f32>,
-    /// Only find images that satisfy this filter. Returns the k best of them, even if there are few. Absent: all images.
+    /// Restricts the search to matching images. The search returns the best k of them, however selective the filter is.
     #[prost(message, optional, tag = "6")]
     pub filter: ::core::option::Option<Filter>,
     /// Limits the hits for each value of an attribute, for example to one per product.
     #[prost(message, optional, tag = "9")]
     pub group_by: ::core::option::Option<GroupBy>,
-    /// How thoroughly to look, as a multiple of the effort that reaches Collection.target_recall: 0.1 to 100. With 2, more of the
-    /// nearest images are found, in up to twice the time. 100 compares all images, and so is an exact search. Absent: 1.
+    /// Multiplies the number of candidates (`ef`) that was calibrated for Collection.target_recall: 0.1 to 100. A value of
+    /// 2 improves recall, at up to twice the latency. 100 is an exact search. Default: 1.
     #[prost(float, optional, tag = "10")]
     pub accuracy: ::core::option::Option<f32>,
-    /// Leave out hits with a lower relevance: 0 to 1. With 0.5, only images that really match remain, and perhaps none.
-    /// FAILED_PRECONDITION if the hits would have no relevance.
+    /// Omits hits with a lower relevance: 0 to 1. With 0.5, only good matches remain, so the result may be empty. Fails
+    /// with FAILED_PRECONDITION if the model is not calibrated.
     #[prost(float, optional, tag = "11")]
     pub min_relevance: ::core::option::Option<f32>,
-    /// The fields to compare, and so the models to search with: up to 8.
-    /// Several give one ranking, by the weighted mean of their scores. If their models
-    /// are calibrated, the weights are scaled so that equal weights count equally. Empty: the collection's default field;
-    /// for words that its model does not take, the newest ready field whose model does.
+    /// Up to 8 vector fields to search. Hits are ranked by the weighted mean of their scores. If the models are
+    /// calibrated, equal weights have equal influence. Default: the collection's default field. For a text query that its
+    /// model does not support, the default is the newest ready field whose model does.
     #[prost(message, repeated, tag = "12")]
     pub fields: ::prost::alloc::vec::Vec<WeightedField>,
-    /// Only the best hit of each group of duplicates: see FindDuplicates. Cannot be combined with group_by.
+    /// Returns only the best hit of each duplicate group: see FindDuplicates. Cannot be combined with group_by.
     #[prost(bool, tag = "13")]
     pub collapse_duplicates: bool,
     /// Also returns hidden duplicates: see DecideDuplicatesRequest.hide. Otherwise a hidden image is left out if this query can find
     /// its kept copy: that copy satisfies the filter, and matches the same words of the query.
     #[prost(bool, tag = "14")]
     pub include_hidden: bool,
-    /// Only this part of the picture or of the stored image is the query. A stored image needs its thumbnail for that. The best
-    /// hits are reranked: see Hit.verified.
+    /// Crops the query image to this box. A stored image must have a thumbnail. The best hits are reranked: see
+    /// Hit.verified.
     #[prost(message, optional, tag = "15")]
     pub r#box: ::core::option::Option<BoundingBox>,
-    /// Do not compare the regions of the images: see Field.source. Words are never compared with them.
+    /// Ignores the embeddings of regions: see Field.source. Text queries always ignore them.
     #[prost(bool, tag = "16")]
     pub without_regions: bool,
-    /// How much hits should differ from each other: 0 to 1. With 0.5, that counts as much as their scores (maximal marginal
-    /// relevance). They are chosen among four times as many, and are in the order of that choice. Absent: 0.
+    /// The weight of diversity in maximal marginal relevance (MMR): 0 to 1. With 0.5, diversity and score are equally
+    /// important. Hits are selected from 4 × k candidates, and are returned in the order of selection. Default: 0.
     #[prost(float, optional, tag = "17")]
     pub diversity: ::core::option::Option<f32>,
-    /// How much it counts that the texts of an image have the query's words: 0 to 100. See Hit.matches. With 0, only what the
-    /// pictures show counts. Absent: 1.
+    /// The weight of keyword matches in a hybrid search: 0 to 100. See Hit.matches. 0 gives a purely semantic search.
+    /// Default: 1.
     #[prost(float, optional, tag = "18")]
     pub text_weight: ::core::option::Option<f32>,
-    /// For measuring recall: the index searches as if it had never had the stored image that is the first target. Otherwise its own
-    /// links lead to its neighbors, which makes it an easier query than a new picture.
+    /// For measuring recall: searches as if the stored image that is the first target were not indexed (leave-one-out).
+    /// Otherwise its graph links lead directly to its neighbors, which overestimates the recall of new queries.
     #[prost(bool, tag = "19")]
     pub treat_as_unseen: bool,
-    /// Turns a date in the query text, such as "in March 2022" or "2019", into a filter on the attribute taken. The result depends only
-    /// on the text. A date in quotation marks stays text. SearchResponse.reading reports what was parsed.
+    /// Turns a date in the query text, such as "in March 2022" or "2019", into a filter on the attribute taken. The result
+    /// depends only on the text. A date in quotation marks stays text. SearchResponse.parsed_query reports what was
+    /// parsed.
     #[prost(bool, tag = "20")]
     pub parse_dates: bool,
-    /// Absent if there are terms.
+    /// Set either this or targets.
     #[prost(oneof = "query::Target", tags = "1, 2, 3, 7")]
     pub target: ::core::option::Option<query::Target>,
 }
 /// Nested message and enum types in `Query`.
 pub mod query {
-    /// Absent if there are terms.
+    /// Set either this or targets.
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Target {
-        /// An encoded picture. See NewImage.picture.
+        /// An image file. See NewImage.content.
         #[prost(bytes, tag = "1")]
         Image(::prost::bytes::Bytes),
-        /// For the one field that the query names, or else for Collection.embedding_field.
+        /// An embedding for the single field in fields, or for Collection.embedding_field if the query names none.
         #[prost(message, tag = "2")]
         Embedding(super::Embedding),
-        /// The images nearest to a stored image, without that image: "more like this".
+        /// The ID of a stored image ("more like this"). That image is excluded from the hits.
         #[prost(string, tag = "3")]
         ImageId(::prost::alloc::string::String),
-        /// What the images show, what is written in them or what they are called, such as "a red bicycle" or "IMG_0417": up to 1000
-        /// bytes. Fields whose models take no words are left out; FAILED_PRECONDITION if none is left, and no text of an image matches.
-        /// A date among the words is ordinary text, unless parse_dates is set.
+        /// A hybrid (semantic and keyword) query of up to 1000 bytes, such as "a red bicycle" or "IMG_0417". Fields whose
+        /// models have no text encoder are skipped. Fails with FAILED_PRECONDITION if no field remains and no keyword
+        /// matches. Dates are ordinary text unless parse_dates is set.
         #[prost(string, tag = "7")]
         Text(::prost::alloc::string::String),
     }
@@ -668,7 +672,7 @@ pub struct WeightedField {
     /// See Field.name.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// 0.001 to 100. Absent: 1.
+    /// 0.001 to 100. Default: 1.
     #[prost(float, optional, tag = "2")]
     pub weight: ::core::option::Option<f32>,
 }
@@ -685,7 +689,7 @@ impl ::prost::Name for WeightedField {
 /// One of several targets of a query.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WeightedTarget {
-    /// -100 to 100, but not 0. A negative weight avoids similar images. Absent: 1.
+    /// -100 to 100, but not 0. A negative weight penalizes similar images. Default: 1.
     #[prost(float, optional, tag = "5")]
     pub weight: ::core::option::Option<f32>,
     /// See Query.box.
@@ -718,13 +722,13 @@ impl ::prost::Name for WeightedTarget {
         "/omma.v1.WeightedTarget".into()
     }
 }
-/// Limits the hits with the same value of an attribute. Images without the attribute are not limited. An image with a
-/// list of strings counts for each of them, and is left out if better hits have filled one.
+/// Limits the number of hits that share a value of an attribute. Images without the attribute are not limited. An image
+/// with a list of strings counts toward each of them, and is omitted if any of them has reached the limit.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GroupBy {
     #[prost(string, tag = "1")]
     pub attribute: ::prost::alloc::string::String,
-    /// Most hits for each value: 1 to 1000; 0 means 1.
+    /// The maximum number of hits for each value: 1 to 1000; 0 means 1.
     #[prost(uint32, tag = "2")]
     pub max_hits: u32,
 }
@@ -749,27 +753,28 @@ pub struct SearchRequest {
     #[serde(skip)]
     pub query: ::core::option::Option<Query>,
     #[prost(enumeration = "Consistency", tag = "3")]
-    #[serde(with = "crate::json::Named::<Consistency>")]
+    #[serde(with = "crate::json::EnumName::<Consistency>")]
     pub consistency: i32,
     #[prost(message, repeated, tag = "4")]
     #[serde(deserialize_with = "crate::json::list")]
     pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
-    /// Accept an answer that lacks some shard groups. Otherwise such an answer is an error: UNAVAILABLE.
+    /// Accepts a result to which some shard groups did not contribute. By default, such a search fails with UNAVAILABLE.
     #[prost(bool, tag = "5")]
     pub allow_partial: bool,
-    /// The hits bring all their attributes, unless attribute_names chooses some.
+    /// Returns the attributes of each hit.
     #[prost(bool, tag = "6")]
     pub include_attributes: bool,
-    /// The hits bring only these of their attributes, file_attributes and fields: up to 64. It needs no include_attributes.
+    /// Returns only these attributes, file attributes and fields: up to 64. Implies include_attributes.
     #[prost(string, repeated, tag = "7")]
     #[serde(deserialize_with = "crate::json::list")]
     pub attribute_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(bool, tag = "8")]
     pub include_thumbnail: bool,
-    /// next_page_token of the previous page, which may be a result of BatchSearch. The collection and the query must be the same,
-    /// except for k and accuracy. The page has the best images that no earlier page had, so none is repeated or passed over.
-    /// group_by and collapse_duplicates hold across all pages; diversity and verification order each page. All pages are of the
-    /// collection that had the alias for the first one. A page must begin within the first 10,000 hits: INVALID_ARGUMENT otherwise.
+    /// The next_page_token of the previous page, which may come from BatchSearch. The collection and the query must be the
+    /// same, except for k and accuracy. Each page has the best images that no earlier page returned, so none is repeated
+    /// or skipped. group_by and collapse_duplicates apply across pages, while diversity and verification reorder each
+    /// page. An alias is resolved once, for the first page. Fails with INVALID_ARGUMENT unless the page begins within the
+    /// first 10,000 hits.
     #[prost(string, tag = "9")]
     pub page_token: ::prost::alloc::string::String,
 }
@@ -787,7 +792,7 @@ impl ::prost::Name for SearchRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SearchResponse {
-    /// Best first: the verified ones, then by score, then by id, unless the query has a diversity.
+    /// Verified hits come first. The others are ordered by descending score and then by ID, unless Query.diversity is set.
     #[prost(message, repeated, tag = "1")]
     pub hits: ::prost::alloc::vec::Vec<Hit>,
     #[prost(message, optional, tag = "2")]
@@ -796,14 +801,14 @@ pub struct SearchResponse {
     #[prost(message, optional, tag = "3")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timings: ::core::option::Option<SearchTimings>,
-    /// Words of the query that the model does not know, and that the texts of no hit match.
+    /// The query words that are outside the model's vocabulary, and that match no hit as keywords.
     #[prost(string, repeated, tag = "4")]
     pub unknown_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Attributes that the filter needs and that no image has: they are probably misspelled. Only set if no image satisfies it.
+    /// Filter attributes that no image has, and that are probably misspelled. Only set if no image matches the filter.
     #[prost(string, repeated, tag = "5")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Names of the fields that were compared.
+    /// The fields that were searched.
     #[prost(string, repeated, tag = "6")]
     pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// For each field that the search compares, filters by or groups by, the number of images in the collection that have no value
@@ -815,15 +820,15 @@ pub struct SearchResponse {
         ::prost::alloc::string::String,
         u64,
     >,
-    /// Empty if there are no more hits. A full page always has one, so the last page may be empty. It does not expire, any coordinator
-    /// takes it, and it grows by 8 characters for each hit, and for each value by which hits are grouped.
+    /// Empty if there are no more hits. A full page always has a token, so the last page may be empty. The token does not
+    /// expire, and every coordinator accepts it. It grows by 8 characters for each hit, and for each group_by value.
     #[prost(string, tag = "8")]
     pub next_page_token: ::prost::alloc::string::String,
     /// The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest.
     #[prost(bool, tag = "9")]
     pub truncated: bool,
-    /// Attributes that have a value of the filter, but as a number instead of a string or the other way round, as with "price = '8'".
-    /// Only set if no image satisfies the filter.
+    /// The attributes that the filter compares with a string although they hold that value as a number, or vice versa, as
+    /// in "price = '8'". Only set if no image matches the filter.
     #[prost(string, repeated, tag = "10")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub mistyped_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -842,7 +847,7 @@ impl ::prost::Name for SearchResponse {
         "/omma.v1.SearchResponse".into()
     }
 }
-/// The date and the negation that were found in the text of a query. Text in quotation marks is neither.
+/// The date and the negation that were detected in a text query. Text in quotation marks is not parsed.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -850,15 +855,14 @@ pub struct ParsedQuery {
     /// The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01". Empty without Query.parse_dates.
     #[prost(string, tag = "1")]
     pub date: ::prost::alloc::string::String,
-    /// The filter on the attribute taken that the date has become, in the filter language. Images that have the words of the date in
-    /// one of their texts also pass.
+    /// The resulting filter expression on the attribute taken. Images that match the date as keywords also pass.
     #[prost(string, tag = "2")]
     pub filter: ::prost::alloc::string::String,
     /// The query text without the date. If the query has nothing else, all images of that period are hits, with the score 1.
     #[prost(string, tag = "3")]
     pub text: ::prost::alloc::string::String,
-    /// The words after "without", "no", "not" or "except". Models ignore negations, so pass these words as a term with a negative
-    /// weight instead. Reporting them does not change the search.
+    /// The words after "without", "no", "not" or "except". Models ignore negations, so pass these words as a target with a
+    /// negative weight instead. Reporting them does not change the search.
     #[prost(string, tag = "4")]
     pub negated: ::prost::alloc::string::String,
 }
@@ -879,9 +883,9 @@ impl ::prost::Name for ParsedQuery {
 pub struct Hit {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// Cosine similarity to the query: -1 to 1. What is a good score depends on the model and on the kind of query. Where several
-    /// scores are fused, a region counts a little less than its cosine, and so does an image without the colors that the words
-    /// name. If they name nothing but colors, it is 1. Matches raise it, also above 1.
+    /// The cosine similarity to the query: -1 to 1. Its scale depends on the model and on the type of query. When scores
+    /// are fused, regions are slightly discounted, and so are images that lack the colors which the query names. A query
+    /// that names only colors scores 1. Keyword matches add a bonus, so the score can exceed 1.
     #[prost(float, tag = "2")]
     pub score: f32,
     #[prost(btree_map = "string, message", tag = "3")]
@@ -889,9 +893,9 @@ pub struct Hit {
         ::prost::alloc::string::String,
         AttributeValue,
     >,
-    /// The score on a scale that is the same for all models and queries: 0 to 1. Images that match have 0.5 or more, unrelated
-    /// ones about 0.05, and verified ones 1. An embedding as a target counts as a picture's. Absent if the model is not
-    /// calibrated, or the collection has a vector space of its own.
+    /// The score on a calibrated scale that is comparable across models and queries: 0 to 1. Matching images have at least
+    /// 0.5, unrelated ones about 0.05, and verified ones 1. A query by embedding is calibrated like a query by image.
+    /// Absent if the model is not calibrated, or if clients supply the embeddings.
     #[prost(float, optional, tag = "4")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relevance: ::core::option::Option<f32>,
@@ -907,21 +911,21 @@ pub struct Hit {
         ::prost::alloc::string::String,
         AttributeValue,
     >,
-    /// The part of the image that has the score: a region, or a view of a long picture. Absent: the whole image.
+    /// The region or crop that produced the score. Absent if it was the whole image.
     #[prost(message, optional, tag = "6")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub r#box: ::core::option::Option<BoundingBox>,
-    /// Geometric verification has found the query's own picture in the thumbnail, and box is exactly where. Such hits come first,
-    /// whatever their scores. If the query is one picture, up to 24 images are looked at: the best ones if it has a box, and
-    /// else those whose regions rival the best hit.
+    /// Geometric verification found the query image in this hit's thumbnail, at box. Verified hits come first, regardless
+    /// of score. For a query with a single image, up to 24 candidates are checked: the best ones if the query has a box,
+    /// and otherwise those with a region that scores almost as well as the best hit.
     #[prost(bool, tag = "7")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub verified: bool,
-    /// For a recommendation: the id of the liked image that it is for.
+    /// For a recommendation: the ID of the liked image that it is based on.
     #[prost(string, tag = "8")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub seed_id: ::prost::alloc::string::String,
-    /// The plain cosine by each field that has scored the image, also by regions. Empty if the search has used only one field.
+    /// The cosine similarity before fusion, by field name, including regions fields. Empty if only one field was searched.
     #[prost(btree_map = "string, float", tag = "10")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub scores: ::prost::alloc::collections::BTreeMap<
@@ -933,8 +937,8 @@ pub struct Hit {
     #[serde(with = "crate::json::Base64")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub thumbnail: ::prost::alloc::vec::Vec<u8>,
-    /// Where its texts have words of the query, if that has raised its score. A search looks at the id, at the attributes folder,
-    /// title, caption, keywords and page_text, at those of Collection.text_attributes, and at fields of the kind TEXT.
+    /// The keyword matches that raised the score. Keyword search covers the ID, the attributes folder, title, caption,
+    /// keywords and page_text, Collection.text_attributes, and TEXT fields.
     #[prost(message, repeated, tag = "12")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub matches: ::prost::alloc::vec::Vec<TextMatch>,
@@ -949,20 +953,20 @@ impl ::prost::Name for Hit {
         "/omma.v1.Hit".into()
     }
 }
-/// The words of a query in one text of an image.
+/// The keyword matches in one attribute or field.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TextMatch {
-    /// Name of the attribute or field; "id" for the image's id.
+    /// Name of the attribute or field; "id" for the image's ID.
     #[prost(string, tag = "1")]
     pub attribute: ::prost::alloc::string::String,
-    /// As they are written there, each up to the next space or slash: at most 8.
+    /// Up to 8 matching words in their original spelling, each extended to the next space or slash.
     #[prost(string, repeated, tag = "2")]
     pub words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// That of the word that fits least.
+    /// The weakest kind of match among the words.
     #[prost(enumeration = "TextMatchKind", tag = "3")]
-    #[serde(with = "crate::json::Named::<TextMatchKind>")]
+    #[serde(with = "crate::json::EnumName::<TextMatchKind>")]
     pub kind: i32,
 }
 impl ::prost::Name for TextMatch {
@@ -984,20 +988,22 @@ pub struct SearchTimings {
     #[serde(with = "crate::json::Seconds")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total: ::core::option::Option<::prost_types::Duration>,
-    /// Encoding of a query's picture, including the network; zero for other queries.
+    /// The time to embed the query image, including the network. Zero for other queries.
     #[prost(message, optional, tag = "2")]
     #[serde(with = "crate::json::Seconds")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encode: ::core::option::Option<::prost_types::Duration>,
-    /// Parts of encode: decoding and resizing, the wait for a batch, and the model.
+    /// The part of encode that was spent on decoding and resizing.
     #[prost(message, optional, tag = "3")]
     #[serde(with = "crate::json::Seconds")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decode: ::core::option::Option<::prost_types::Duration>,
+    /// The part of encode that was spent waiting for a batch.
     #[prost(message, optional, tag = "4")]
     #[serde(with = "crate::json::Seconds")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encode_queue: ::core::option::Option<::prost_types::Duration>,
+    /// The part of encode that was spent in the model.
     #[prost(message, optional, tag = "5")]
     #[serde(with = "crate::json::Seconds")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -1011,7 +1017,7 @@ pub struct SearchTimings {
     #[serde(with = "crate::json::Seconds")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub merge: ::core::option::Option<::prost_types::Duration>,
-    /// Absent if no hit was looked at: see Hit.verified.
+    /// The time for geometric verification, if it ran: see Hit.verified.
     #[prost(message, optional, tag = "8")]
     #[serde(with = "crate::json::Seconds")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -1039,7 +1045,7 @@ pub struct BatchSearchRequest {
     #[serde(skip)]
     pub queries: ::prost::alloc::vec::Vec<Query>,
     #[prost(enumeration = "Consistency", tag = "3")]
-    #[serde(with = "crate::json::Named::<Consistency>")]
+    #[serde(with = "crate::json::EnumName::<Consistency>")]
     pub consistency: i32,
     #[prost(message, repeated, tag = "4")]
     #[serde(deserialize_with = "crate::json::list")]
@@ -1113,11 +1119,12 @@ impl ::prost::Name for BatchSearchResult {
 pub struct RecommendRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// Ids of images: at least one, and up to 1000 together with dislikes. None of them is a hit.
+    /// The IDs of positive examples: at least one, and up to 1000 together with dislikes. Examples are excluded from the
+    /// hits.
     #[prost(string, repeated, tag = "2")]
     #[serde(deserialize_with = "crate::json::list")]
     pub likes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Each one steers the interest that it resembles away from it.
+    /// The IDs of negative examples. Each is subtracted from the interest that is most similar to it.
     #[prost(string, repeated, tag = "3")]
     #[serde(deserialize_with = "crate::json::list")]
     pub dislikes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -1136,7 +1143,7 @@ pub struct RecommendRequest {
     #[prost(bool, tag = "8")]
     pub collapse_duplicates: bool,
     #[prost(enumeration = "Consistency", tag = "9")]
-    #[serde(with = "crate::json::Named::<Consistency>")]
+    #[serde(with = "crate::json::EnumName::<Consistency>")]
     pub consistency: i32,
     #[prost(message, repeated, tag = "10")]
     #[serde(deserialize_with = "crate::json::list")]
@@ -1167,10 +1174,12 @@ impl ::prost::Name for RecommendRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RecommendResponse {
-    /// The interests take turns, the larger ones more often. Scores are those for the hit's interest.
+    /// The hits of all interests, interleaved in proportion to the interests' sizes. Each score is relative to the hit's
+    /// interest.
     #[prost(message, repeated, tag = "1")]
     pub hits: ::prost::alloc::vec::Vec<Hit>,
-    /// Likes and dislikes that were ignored: there is no such image, or it lacks the field. IMAGE_NOT_FOUND if no like is left.
+    /// The examples that were ignored because they do not exist or lack the field. The request fails with IMAGE_NOT_FOUND
+    /// if no like remains.
     #[prost(string, repeated, tag = "2")]
     pub unknown_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Name of the field that was compared.
@@ -1219,7 +1228,7 @@ pub struct EmbedRequest {
     #[prost(message, repeated, tag = "2")]
     #[serde(deserialize_with = "crate::json::list")]
     pub inputs: ::prost::alloc::vec::Vec<EmbedInput>,
-    /// The field whose embeddings these are to be compared with. Empty: that of the model which a search for all of the inputs would use.
+    /// The field whose vector space to use. Default: the field that a search for all of the inputs would use.
     #[prost(string, tag = "3")]
     pub field: ::prost::alloc::string::String,
 }
@@ -1233,13 +1242,13 @@ impl ::prost::Name for EmbedRequest {
         "/omma.v1.EmbedRequest".into()
     }
 }
-/// Either a picture or a text.
+/// Either an image file or a string.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EmbedInput {
-    /// See NewImage.picture.
+    /// See NewImage.content.
     #[prost(bytes = "bytes", tag = "1")]
     #[serde(with = "crate::json::Base64")]
     pub image: ::prost::bytes::Bytes,
@@ -1282,7 +1291,8 @@ impl ::prost::Name for EmbedResponse {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EmbedResult {
-    /// Of unit length. Absent if error is set, or if a text names nothing that the model knows. The built-in model leaves colors out.
+    /// A unit-length embedding. Absent if error is set, or if the model knows no word of the text. The built-in model
+    /// ignores color words.
     #[prost(message, optional, tag = "1")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub embedding: ::core::option::Option<Embedding>,
@@ -1304,16 +1314,16 @@ impl ::prost::Name for EmbedResult {
         "/omma.v1.EmbedResult".into()
     }
 }
-/// How well a word fits that of a query; the best comes first.
+/// How a word matches a query word, from strongest to weakest.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum TextMatchKind {
     Unspecified = 0,
-    /// They differ at most in case and accents. Words in quotation marks only match so.
+    /// The words differ at most in case and accents. Quoted words must match exactly.
     Exact = 1,
-    /// It begins with the query's word, or is its singular.
+    /// The word begins with the query word, or is its singular.
     Prefix = 2,
     /// One letter is missing, added or wrong, or two are swapped.
     Typo = 3,
@@ -1354,7 +1364,7 @@ pub mod search_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Finds the images that look most like a picture, or match words.
+    /// Searches images by image, text or embedding.
     #[derive(Debug, Clone)]
     pub struct SearchServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -1435,7 +1445,7 @@ pub mod search_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Answers one query with a page of hits.
+        /// Runs one query, and returns a page of hits.
         pub async fn search(
             &mut self,
             request: impl tonic::IntoRequest<super::SearchRequest>,
@@ -1457,8 +1467,8 @@ pub mod search_service_client {
                 .insert(GrpcMethod::new("omma.v1.SearchService", "Search"));
             self.inner.unary(req, path, codec).await
         }
-        /// Answers up to 64 queries. Each has its own outcome. Those whose hits do not fit into the answer's 4 MiB get MESSAGE_TOO_LARGE:
-        /// send each of them to Search.
+        /// Runs up to 64 queries, with a separate result for each. A query whose hits do not fit into the 4 MiB response fails
+        /// with MESSAGE_TOO_LARGE, and should be sent to Search instead.
         pub async fn batch_search(
             &mut self,
             request: impl tonic::IntoRequest<super::BatchSearchRequest>,
@@ -1483,8 +1493,8 @@ pub mod search_service_client {
                 .insert(GrpcMethod::new("omma.v1.SearchService", "BatchSearch"));
             self.inner.unary(req, path, codec).await
         }
-        /// Finds images for somebody who has liked these and disliked those. The likes are clustered into interests, and each
-        /// interest gets its share of the hits.
+        /// Recommends images based on liked and disliked examples. The likes are clustered into interests, and each interest
+        /// contributes a proportional share of the hits.
         pub async fn recommend(
             &mut self,
             request: impl tonic::IntoRequest<super::RecommendRequest>,
@@ -1509,7 +1519,7 @@ pub mod search_service_client {
                 .insert(GrpcMethod::new("omma.v1.SearchService", "Recommend"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the embeddings of up to 64 pictures or texts, and stores nothing. Each has its own outcome.
+        /// Returns the embeddings of up to 64 images or strings, with a separate result for each. It stores nothing.
         pub async fn embed(
             &mut self,
             request: impl tonic::IntoRequest<super::EmbedRequest>,
@@ -1547,13 +1557,13 @@ pub mod search_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with SearchServiceServer.
     #[async_trait]
     pub trait SearchService: std::marker::Send + std::marker::Sync + 'static {
-        /// Answers one query with a page of hits.
+        /// Runs one query, and returns a page of hits.
         async fn search(
             &self,
             request: tonic::Request<super::SearchRequest>,
         ) -> std::result::Result<tonic::Response<super::SearchResponse>, tonic::Status>;
-        /// Answers up to 64 queries. Each has its own outcome. Those whose hits do not fit into the answer's 4 MiB get MESSAGE_TOO_LARGE:
-        /// send each of them to Search.
+        /// Runs up to 64 queries, with a separate result for each. A query whose hits do not fit into the 4 MiB response fails
+        /// with MESSAGE_TOO_LARGE, and should be sent to Search instead.
         async fn batch_search(
             &self,
             request: tonic::Request<super::BatchSearchRequest>,
@@ -1561,8 +1571,8 @@ pub mod search_service_server {
             tonic::Response<super::BatchSearchResponse>,
             tonic::Status,
         >;
-        /// Finds images for somebody who has liked these and disliked those. The likes are clustered into interests, and each
-        /// interest gets its share of the hits.
+        /// Recommends images based on liked and disliked examples. The likes are clustered into interests, and each interest
+        /// contributes a proportional share of the hits.
         async fn recommend(
             &self,
             request: tonic::Request<super::RecommendRequest>,
@@ -1570,13 +1580,13 @@ pub mod search_service_server {
             tonic::Response<super::RecommendResponse>,
             tonic::Status,
         >;
-        /// Returns the embeddings of up to 64 pictures or texts, and stores nothing. Each has its own outcome.
+        /// Returns the embeddings of up to 64 images or strings, with a separate result for each. It stores nothing.
         async fn embed(
             &self,
             request: tonic::Request<super::EmbedRequest>,
         ) -> std::result::Result<tonic::Response<super::EmbedResponse>, tonic::Status>;
     }
-    /// Finds the images that look most like a picture, or match words.
+    /// Searches images by image, text or embedding.
     #[derive(Debug)]
     pub struct SearchServiceServer<T> {
         inner: Arc<T>,
@@ -1877,21 +1887,22 @@ pub mod search_service_server {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Subscription {
-    /// As the name of a collection. Unique within its collection.
+    /// Follows the rules for collection names. Unique within its collection.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// The words or the id that it looks for; both are empty for a picture, an embedding, or a filter alone.
+    /// The query text, if the query is text.
     #[prost(string, tag = "2")]
     pub text: ::prost::alloc::string::String,
+    /// The ID of the query image, if the query is a stored image.
     #[prost(string, tag = "3")]
     pub image_id: ::prost::alloc::string::String,
-    /// Name of the field that is compared; empty for a filter alone.
+    /// The field that is searched. Empty if the subscription only has a filter.
     #[prost(string, tag = "4")]
     pub field: ::prost::alloc::string::String,
     /// Images with this score or a higher one match.
     #[prost(float, tag = "5")]
     pub min_score: f32,
-    /// As it was given. Absent: all images.
+    /// The filter, as it was sent. Absent: all images.
     #[prost(message, optional, tag = "6")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filter: ::core::option::Option<Filter>,
@@ -1922,31 +1933,33 @@ impl ::prost::Name for Subscription {
 pub struct Event {
     #[prost(string, tag = "1")]
     pub image_id: ::prost::alloc::string::String,
-    /// See Hit.score and Hit.box. For a filter alone, the score is 1.
+    /// See Hit.score. It is 1 if the subscription only has a filter.
     #[prost(float, tag = "2")]
     pub score: f32,
+    /// See Hit.box.
     #[prost(message, optional, tag = "3")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub r#box: ::core::option::Option<BoundingBox>,
-    /// When it was stored or updated, by the clock of a server.
+    /// When the image was written, according to the server's clock.
     #[prost(message, optional, tag = "4")]
     #[serde(with = "crate::json::Time")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: ::core::option::Option<::prost_types::Timestamp>,
-    /// For reading on after this event.
+    /// Resumes reading after this event.
     #[prost(string, tag = "5")]
     pub cursor: ::prost::alloc::string::String,
-    /// See Hit.relevance. Absent for a filter alone.
+    /// See Hit.relevance. Absent if the subscription only has a filter.
     #[prost(float, optional, tag = "6")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relevance: ::core::option::Option<f32>,
-    /// With include_attributes: those that the image has when the event is read, or that it is deleted or has expired by then.
+    /// With include_attributes: the image's current attributes.
     #[prost(btree_map = "string, message", tag = "7")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub attributes: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         AttributeValue,
     >,
+    /// With include_attributes: the image has since been deleted or has expired.
     #[prost(bool, tag = "8")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub image_deleted: bool,
@@ -1968,10 +1981,12 @@ impl ::prost::Name for Event {
 pub struct CreateSubscriptionRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// See Subscription.name. A collection has up to 1000, of 6 MiB with their embeddings; a cluster has up to 12 MiB.
+    /// See Subscription.name. A collection can have up to 1000 subscriptions, which may take 6 MiB including their
+    /// embeddings. The limit for the cluster is 12 MiB.
     #[prost(string, tag = "2")]
     pub subscription: ::prost::alloc::string::String,
-    /// What to look for: one of these four, or none if the filter alone decides. See Query. Colors among the words are a condition.
+    /// The query: set one of image, text, image_id and embedding, or none to match by filter only. See Query. Color words
+    /// in the text become a filter.
     #[prost(bytes = "bytes", tag = "3")]
     #[serde(with = "crate::json::Base64")]
     pub image: ::prost::bytes::Bytes,
@@ -1984,18 +1999,18 @@ pub struct CreateSubscriptionRequest {
     /// See Query.box.
     #[prost(message, optional, tag = "7")]
     pub r#box: ::core::option::Option<BoundingBox>,
-    /// The field to compare; not one in the background. Empty: as for a search.
+    /// The field to search, which must not be a background field. The default is the same as for a search.
     #[prost(string, tag = "8")]
     pub field: ::prost::alloc::string::String,
     /// Up to 4 KiB.
     #[prost(message, optional, tag = "9")]
     pub filter: ::core::option::Option<Filter>,
-    /// See Query.min_score and Query.min_relevance. Without both, the least relevance is 0.5: images that really match.
+    /// See Query.min_score and Query.min_relevance. If neither is set, min_relevance is 0.5.
     #[prost(float, optional, tag = "10")]
     pub min_score: ::core::option::Option<f32>,
     #[prost(float, optional, tag = "11")]
     pub min_relevance: ::core::option::Option<f32>,
-    /// 1 second to 90 days. Absent: 7 days.
+    /// 1 second to 90 days. Default: 7 days.
     #[prost(message, optional, tag = "12")]
     #[serde(with = "crate::json::Seconds")]
     pub retention: ::core::option::Option<::prost_types::Duration>,
@@ -2039,7 +2054,7 @@ impl ::prost::Name for CreateSubscriptionResponse {
 pub struct ListSubscriptionsRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// next_page_token of the previous page.
+    /// The next_page_token of the previous page.
     #[prost(string, tag = "2")]
     pub page_token: ::prost::alloc::string::String,
 }
@@ -2059,7 +2074,7 @@ impl ::prost::Name for ListSubscriptionsRequest {
 pub struct ListSubscriptionsResponse {
     #[prost(message, repeated, tag = "1")]
     pub subscriptions: ::prost::alloc::vec::Vec<Subscription>,
-    /// Empty after the last page. A page has as many as fit into 4 MiB, which mostly are all.
+    /// Empty after the last page. A page holds up to 4 MiB, which is usually enough for all subscriptions.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
 }
@@ -2117,19 +2132,19 @@ impl ::prost::Name for DeleteSubscriptionResponse {
 pub struct ListEventsRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// Its name.
+    /// The subscription's name.
     #[prost(string, tag = "2")]
     pub subscription: ::prost::alloc::string::String,
-    /// From an earlier answer or event of this subscription. Empty: from the oldest event that is kept.
+    /// A cursor from an earlier response or event of this subscription. Default: the oldest retained event.
     #[prost(string, tag = "3")]
     pub cursor: ::prost::alloc::string::String,
-    /// Without a cursor: leave out the events until now.
+    /// If there is no cursor, skips all existing events.
     #[prost(bool, tag = "4")]
     pub only_new: bool,
     /// 1 to 1000; 0 means 100.
     #[prost(int32, tag = "5")]
     pub page_size: i32,
-    /// If there is no event, wait so long for one: up to 20 seconds.
+    /// Long polling: how long to wait if there is no event yet. At most 20 seconds.
     #[prost(message, optional, tag = "6")]
     #[serde(with = "crate::json::Seconds")]
     pub wait: ::core::option::Option<::prost_types::Duration>,
@@ -2151,13 +2166,13 @@ impl ::prost::Name for ListEventsRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListEventsResponse {
-    /// Nearly in the order of their times. Empty if there are no more for now.
+    /// In approximate chronological order. Empty if the reader has caught up.
     #[prost(message, repeated, tag = "1")]
     pub events: ::prost::alloc::vec::Vec<Event>,
-    /// For reading on after them.
+    /// Resumes reading after these events.
     #[prost(string, tag = "2")]
     pub cursor: ::prost::alloc::string::String,
-    /// Some events after the request's cursor are not kept any more.
+    /// Some events after the request's cursor have already expired.
     #[prost(bool, tag = "3")]
     pub missed: bool,
 }
@@ -2232,7 +2247,7 @@ pub mod subscription_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Stored queries, and the images that have matched them when they were stored.
+    /// Manages stored queries that produce an event whenever a matching image is written, like Elasticsearch's percolator.
     #[derive(Debug, Clone)]
     pub struct SubscriptionServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -2313,8 +2328,8 @@ pub mod subscription_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Creates a subscription. After it returns, each put or update that creates or changes a matching image makes exactly one
-        /// event. Restores make none. SUBSCRIPTION_EXISTS if the name is taken.
+        /// Creates a subscription. After it returns, each upsert or update that creates or changes a matching image produces
+        /// exactly one event. Restores produce none. Fails with SUBSCRIPTION_EXISTS if the name is taken.
         pub async fn create_subscription(
             &mut self,
             request: impl tonic::IntoRequest<super::CreateSubscriptionRequest>,
@@ -2395,7 +2410,7 @@ pub mod subscription_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the next events after a cursor. Those of all acknowledged writes are there.
+        /// Returns the events after a cursor. The events of all acknowledged writes are visible.
         pub async fn list_events(
             &mut self,
             request: impl tonic::IntoRequest<super::ListEventsRequest>,
@@ -2420,8 +2435,8 @@ pub mod subscription_service_client {
                 .insert(GrpcMethod::new("omma.v1.SubscriptionService", "ListEvents"));
             self.inner.unary(req, path, codec).await
         }
-        /// Sends the events after a cursor, and then each new one. The first message comes at once, and one at least every 15
-        /// seconds. If the stream ends, call again with the last cursor.
+        /// Streams the events after a cursor, and then each new event. The first message is sent immediately, and another at
+        /// least every 15 seconds. If the stream ends, reconnect with the last cursor.
         pub async fn follow_events(
             &mut self,
             request: impl tonic::IntoRequest<super::FollowEventsRequest>,
@@ -2462,8 +2477,8 @@ pub mod subscription_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with SubscriptionServiceServer.
     #[async_trait]
     pub trait SubscriptionService: std::marker::Send + std::marker::Sync + 'static {
-        /// Creates a subscription. After it returns, each put or update that creates or changes a matching image makes exactly one
-        /// event. Restores make none. SUBSCRIPTION_EXISTS if the name is taken.
+        /// Creates a subscription. After it returns, each upsert or update that creates or changes a matching image produces
+        /// exactly one event. Restores produce none. Fails with SUBSCRIPTION_EXISTS if the name is taken.
         async fn create_subscription(
             &self,
             request: tonic::Request<super::CreateSubscriptionRequest>,
@@ -2487,7 +2502,7 @@ pub mod subscription_service_server {
             tonic::Response<super::DeleteSubscriptionResponse>,
             tonic::Status,
         >;
-        /// Returns the next events after a cursor. Those of all acknowledged writes are there.
+        /// Returns the events after a cursor. The events of all acknowledged writes are visible.
         async fn list_events(
             &self,
             request: tonic::Request<super::ListEventsRequest>,
@@ -2501,8 +2516,8 @@ pub mod subscription_service_server {
             >
             + std::marker::Send
             + 'static;
-        /// Sends the events after a cursor, and then each new one. The first message comes at once, and one at least every 15
-        /// seconds. If the stream ends, call again with the last cursor.
+        /// Streams the events after a cursor, and then each new event. The first message is sent immediately, and another at
+        /// least every 15 seconds. If the stream ends, reconnect with the last cursor.
         async fn follow_events(
             &self,
             request: tonic::Request<super::FollowEventsRequest>,
@@ -2511,7 +2526,7 @@ pub mod subscription_service_server {
             tonic::Status,
         >;
     }
-    /// Stored queries, and the images that have matched them when they were stored.
+    /// Manages stored queries that produce an event whenever a matching image is written, like Elasticsearch's percolator.
     #[derive(Debug)]
     pub struct SubscriptionServiceServer<T> {
         inner: Arc<T>,
@@ -2868,88 +2883,100 @@ pub mod subscription_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-/// One kind of value that a collection keeps of each image. Its kind decides its index, and its source who computes it.
+/// A value that a collection stores for each image. Its kind determines how it is indexed, and its source how it is
+/// computed.
 ///
-/// Each collection also has built-in fields, whose names begin with "omma.": the attributes, what the file knows, the
-/// thumbnail, the colors, and the duplicates. They are not listed, and cannot be added or dropped.
+/// Each collection also has built-in fields, whose names begin with "omma.": the attributes, file metadata, thumbnail,
+/// colors and duplicate information. They are not listed, and cannot be added or dropped.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Field {
-    /// As the name of a collection. Empty in a request: that of its model, for regions followed by "-regions"; for supplied
-    /// embeddings "default"; else that of its source. A projection needs one.
+    /// Follows the rules for collection names. The default is the model's name (followed by "-regions" for regions),
+    /// "default" for supplied embeddings, and otherwise the source. Required for a projection.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     /// Output only. Never reused within the collection.
     #[prost(uint32, tag = "2")]
     pub id: u32,
-    /// Output only: it follows from the source.
+    /// Output only. Determined by the source.
     #[prost(enumeration = "FieldKind", tag = "3")]
-    #[serde(with = "crate::json::Named::<FieldKind>")]
+    #[serde(with = "crate::json::EnumName::<FieldKind>")]
     pub kind: i32,
-    /// Who computes the values. Empty in a request: it follows from model, projection or vector_space.
-    ///   - "supplied": callers send embeddings of the vector_space.
-    ///   - "model": the model embeds the picture.
-    ///   - "regions": the model of the input embeds parts of the picture. Searches by the input also compare these, and the best
-    ///     one counts. They cannot be named in a query, and are dropped with their input.
-    ///   - "projection": it maps the embeddings of the input. Queries are those of the input, also embeddings, and pass through it.
-    ///   - "ocr": the model reads the text in the picture. That needs the picture itself: see Image.needs_content. A collection
-    ///     has at most one such field.
-    ///   - "tags": the one of the words that fits the input's embedding best, or none.
-    ///   - "map": a place on a map of the collection, where alike images lie together: NAME.x and NAME.y from 0 to 1, and
-    ///     NAME.cluster. The call lays out a sample of the images, which may take a minute; all others are put beside these.
-    ///   - "outlier": how far an image is from its nearest neighbors, from 0 to 2.
-    ///   - "mislabeled": NAME.label is the label that its neighbors suggest, and NAME.score how much they contradict its own, from
-    ///     0 to 1. This field and the previous one are as of the time when they were computed, and always in the background.
-    ///   - Another source of the shard nodes, which needs no further settings. The error for an unknown one lists them.
+    /// How the values are computed. If empty, it is inferred from model, projection or vector_space.
+    /// - "supplied": clients send embeddings in the given vector_space.
+    /// - "model": the model embeds the image.
+    /// - "regions": the input field's model embeds regions of the image. A search on the input field also compares the
+    ///    regions, and uses the best score. A query cannot name this field, and it is dropped together with its input.
+    /// - "projection": a linear projection of the input field. Queries are embedded as for the input, and then projected.
+    /// - "ocr": the model recognizes the text in the image. This requires the original file: see Image.needs_content. A
+    ///    collection has at most one such field.
+    /// - "tags": the tag that best matches the input embedding, if any.
+    /// - "map": the image's position on a map of the collection (NAME.x and NAME.y, from 0 to 1), and its cluster
+    ///    (NAME.cluster). AddField lays out a sample, which may take a minute. Other images are placed next to the most
+    ///    similar sampled images.
+    /// - "outlier": the distance to the image's nearest neighbors, from 0 to 2.
+    /// - "mislabeled": NAME.label is the label that the nearest neighbors suggest, and NAME.score is how strongly they
+    ///    contradict the image's label, from 0 to 1.
+    /// - Other sources, such as "sharpness", need no settings. The error for an unknown source lists them.
+    ///
+    /// "outlier" and "mislabeled" are always computed in the background, and are not updated when the neighbors change.
     #[prost(string, tag = "4")]
     pub source: ::prost::alloc::string::String,
-    /// Name of the field that this one belongs to: a ready VECTOR that is no projection. Empty in a request for regions: the
-    /// field with their model, or else the default field. For tags, a map, outliers and labels: the default field, or its input.
+    /// The field that this one is derived from: a ready VECTOR field that is not a projection. For regions, the default is
+    /// the field of the given model, or else the collection's default field. For "tags", "map", "outlier" and
+    /// "mislabeled", it is the default field, or its input if that is a projection.
     #[prost(string, tag = "5")]
     pub input: ::prost::alloc::string::String,
     /// One of the cluster's models: see ModelService.
     #[prost(string, tag = "6")]
     pub model: ::prost::alloc::string::String,
-    /// Of embeddings. With a model, absent in a request means that it sees all of each picture: the id is then the model's,
-    /// followed by "-whole". The model's own vector space means that pictures are prepared as by its publisher, who may crop them.
+    /// The vector space of the embeddings. For a model, the default is the model's space with the suffix "-whole", in
+    /// which images are embedded without cropping. Set the model's own space to use its publisher's preprocessing, which
+    /// may crop images.
     #[prost(message, optional, tag = "7")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vector_space: ::core::option::Option<VectorSpace>,
-    /// Its weights are only in requests, and in the answer to GetProjection. Tags and a map have one, too, which the server makes if a
-    /// request has none.
-    #[prost(message, optional, tag = "8")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub projection: ::core::option::Option<Projection>,
-    /// Writes do not wait for its values: a job follows them. The source must need no more than the thumbnail.
+    /// Computes the values in a job, so that writes do not wait for them. The source must not require the original file.
     #[prost(bool, tag = "9")]
     pub background: bool,
     /// Output only.
     #[prost(enumeration = "FieldState", tag = "10")]
-    #[serde(with = "crate::json::Named::<FieldState>")]
+    #[serde(with = "crate::json::EnumName::<FieldState>")]
     pub state: i32,
     /// Output only: the number of images that have a value. Present with Collection.image_count.
     #[prost(uint64, optional, tag = "11")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_count: ::core::option::Option<u64>,
-    /// For text that a model reads: pictures in whose thumbnail it sees none are not read. That is much quicker, and misses small text.
-    #[prost(bool, tag = "12")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub gated: bool,
-    /// Up to 256 of at most 64 bytes. For tags: the tags. For a map: the names of its clusters; in a request without a projection, the
-    /// words to choose them from. Empty there: everyday words.
-    #[prost(string, repeated, tag = "13")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// For "mislabeled": the attribute with the labels, as strings, numbers or bools. Of a list, the first string counts.
-    #[prost(string, tag = "14")]
-    pub label_attribute: ::prost::alloc::string::String,
-    /// Output only, of the kind ATTRIBUTES: the names by which filters, counts and orders know its values.
+    /// Output only. For the kind ATTRIBUTES: the attribute names under which the values can be filtered, counted and
+    /// sorted.
     #[prost(string, repeated, tag = "15")]
     #[serde(deserialize_with = "crate::json::list")]
     pub attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The settings of the source "projection". Each of the settings messages is only allowed with its own source.
+    #[prost(message, optional, boxed, tag = "16")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub projection: ::core::option::Option<
+        ::prost::alloc::boxed::Box<ProjectionSettings>,
+    >,
+    /// The settings of the source "ocr".
+    #[prost(message, optional, tag = "17")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ocr: ::core::option::Option<OcrSettings>,
+    /// The settings of the source "tags".
+    #[prost(message, optional, boxed, tag = "18")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tags: ::core::option::Option<::prost::alloc::boxed::Box<TagSettings>>,
+    /// The settings of the source "map".
+    #[prost(message, optional, boxed, tag = "19")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub map: ::core::option::Option<::prost::alloc::boxed::Box<MapSettings>>,
+    /// The settings of the source "mislabeled".
+    #[prost(message, optional, tag = "20")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mislabeled: ::core::option::Option<MislabeledSettings>,
 }
 impl ::prost::Name for Field {
     const NAME: &'static str = "Field";
@@ -2961,7 +2988,7 @@ impl ::prost::Name for Field {
         "/omma.v1.Field".into()
     }
 }
-/// What makes embeddings comparable: model, preprocessing and dimension.
+/// A model with its preprocessing and dimension. Only embeddings in the same vector space are comparable.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(serde::Deserialize)]
@@ -2986,52 +3013,179 @@ impl ::prost::Name for VectorSpace {
         "/omma.v1.VectorSpace".into()
     }
 }
-/// A linear map of embeddings: each one less a center, times a matrix, and scaled to unit length.
+/// A linear projection: subtracts a center from an embedding, multiplies by a matrix, and normalizes to unit length.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Projection {
-    /// Packed little-endian floats: the center, then a row for each dimension of the result. The input has at most 2048
-    /// dimensions, and there are at most as many rows. Tags have a row for each word, whose product is the word's score. A map has 64
-    /// rows, and then for each image of its sample the 64 products, x, y, and the position of its cluster among the words.
+pub struct ProjectionSettings {
+    /// A matrix of shape \[1 + output dimensions, input dimensions\], whose first row is the center. The input has at most
+    /// 2048 dimensions, and the output has no more than the input.
+    #[prost(message, optional, tag = "1")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub weights: ::core::option::Option<Weights>,
+    /// The typical score of unrelated images. If it equals match_threshold, hits have no relevance.
+    #[prost(float, tag = "2")]
+    pub unrelated_score: f32,
+    /// The lowest score of a matching image.
+    #[prost(float, tag = "3")]
+    pub match_threshold: f32,
+}
+impl ::prost::Name for ProjectionSettings {
+    const NAME: &'static str = "ProjectionSettings";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ProjectionSettings".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ProjectionSettings".into()
+    }
+}
+/// Optical character recognition.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OcrSettings {
+    /// Skips images in whose thumbnail no text is detected. This is much faster, but misses small text.
+    #[prost(bool, tag = "1")]
+    pub prefilter: bool,
+}
+impl ::prost::Name for OcrSettings {
+    const NAME: &'static str = "OcrSettings";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.OcrSettings".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.OcrSettings".into()
+    }
+}
+/// Zero-shot classification: each image gets the tag whose embedding is most similar to its own.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TagSettings {
+    /// The candidate tags: up to 256 distinct strings of at most 64 bytes.
+    #[prost(string, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// A matrix of shape \[1 + names, input dimensions\]: a center that is subtracted from the image's embedding, then one
+    /// embedding for each name. If AddField omits it, the server embeds the names with the model of the input field.
+    #[prost(message, optional, tag = "2")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub embeddings: ::core::option::Option<Weights>,
+    /// An image gets no tag if its best score is lower than this: -1 to 1. If the server embeds the names, the default
+    /// depends on the model. Otherwise it is 0.
+    #[prost(float, optional, tag = "3")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub min_score: ::core::option::Option<f32>,
+}
+impl ::prost::Name for TagSettings {
+    const NAME: &'static str = "TagSettings";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.TagSettings".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.TagSettings".into()
+    }
+}
+/// A two-dimensional map of the collection, on which similar images are close together.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MapSettings {
+    /// The names of the map's clusters: up to 256 distinct strings of at most 64 bytes. In a request without a layout,
+    /// these are the candidates from which the server chooses, and the default is a list of everyday words.
+    #[prost(string, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub cluster_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// A projection of shape \[1 + 64, input dimensions\], whose first row is the center, followed by the sampled images as
+    /// a matrix of shape \[images, 67\]: 64 projected values, x, y, and an index into cluster_names. If AddField omits it,
+    /// the server computes it with UMAP.
+    #[prost(message, optional, tag = "2")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub layout: ::core::option::Option<Weights>,
+}
+impl ::prost::Name for MapSettings {
+    const NAME: &'static str = "MapSettings";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.MapSettings".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.MapSettings".into()
+    }
+}
+/// Detection of wrong labels, by comparison with the labels of the nearest neighbors.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MislabeledSettings {
+    /// The attribute that holds the labels, as strings, numbers or booleans. For a list, the first string is used.
+    #[prost(string, tag = "1")]
+    pub label_attribute: ::prost::alloc::string::String,
+}
+impl ::prost::Name for MislabeledSettings {
+    const NAME: &'static str = "MislabeledSettings";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.MislabeledSettings".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.MislabeledSettings".into()
+    }
+}
+/// The numeric parameters of a field. They are stored outside the schema, which identifies them by digest.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Weights {
+    /// Packed little-endian 32-bit floats, in row-major order. Among responses, only GetFieldWeights returns them.
     #[prost(bytes = "bytes", tag = "1")]
     #[serde(with = "crate::json::Base64")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub weights: ::prost::bytes::Bytes,
-    /// The usual score of unrelated images, and the lowest one of images that match. If they are equal, hits have no relevance.
-    #[prost(float, tag = "2")]
-    pub unrelated_score: f32,
-    #[prost(float, tag = "3")]
-    pub match_threshold: f32,
-    /// Output only: BLAKE3-256 of the weights, and their size.
-    #[prost(bytes = "vec", tag = "4")]
+    pub data: ::prost::bytes::Bytes,
+    /// Output only. The BLAKE3-256 digest of the data.
+    #[prost(bytes = "vec", tag = "2")]
     #[serde(with = "crate::json::Hex")]
     pub digest: ::prost::alloc::vec::Vec<u8>,
-    #[prost(uint64, tag = "5")]
+    /// Output only. The size of the data.
+    #[prost(uint64, tag = "3")]
     pub size_bytes: u64,
 }
-impl ::prost::Name for Projection {
-    const NAME: &'static str = "Projection";
+impl ::prost::Name for Weights {
+    const NAME: &'static str = "Weights";
     const PACKAGE: &'static str = "omma.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.Projection".into()
+        "omma.v1.Weights".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.Projection".into()
+        "/omma.v1.Weights".into()
     }
 }
-/// A value of the kind VECTOR or MULTI_VECTOR, as it is stored. All its embeddings have unit length.
+/// The stored form of a VECTOR or MULTI_VECTOR value. All embeddings have unit length.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EmbeddingsValue {
-    /// That of the whole image; empty in a MULTI_VECTOR.
+    /// The embedding of the whole image. Empty in a MULTI_VECTOR.
     #[prost(bytes = "bytes", tag = "1")]
     pub whole: ::prost::bytes::Bytes,
     /// Up to 24.
     #[prost(message, repeated, tag = "2")]
     pub parts: ::prost::alloc::vec::Vec<PartEmbedding>,
-    /// The numbers are little-endian 16-bit integers, in steps of 1/32,767. Otherwise they are little-endian floats.
+    /// The embeddings are little-endian 16-bit integers in units of 1/32,767. Otherwise they are little-endian 32-bit
+    /// floats.
     #[prost(bool, tag = "3")]
     pub is_quantized: bool,
 }
@@ -3063,7 +3217,7 @@ impl ::prost::Name for PartEmbedding {
         "/omma.v1.PartEmbedding".into()
     }
 }
-/// A value of the kind ATTRIBUTES, as it is stored.
+/// The stored form of an ATTRIBUTES value.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AttributesValue {
     #[prost(btree_map = "string, message", tag = "1")]
@@ -3071,7 +3225,7 @@ pub struct AttributesValue {
         ::prost::alloc::string::String,
         AttributeValue,
     >,
-    /// What else the source keeps. It has no index.
+    /// Additional data of the source, which is not indexed.
     #[prost(bytes = "bytes", tag = "2")]
     pub payload: ::prost::bytes::Bytes,
 }
@@ -3085,10 +3239,10 @@ impl ::prost::Name for AttributesValue {
         "/omma.v1.AttributesValue".into()
     }
 }
-/// A value of the kind TEXT, as it is stored. It can be read as an AttributeValue.
+/// The stored form of a TEXT value. It is wire-compatible with AttributeValue.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TextValue {
-    /// The lines, with line feeds between them: up to 8 KiB. Never absent.
+    /// The lines, separated by line feeds: up to 8 KiB. Always present.
     #[prost(string, optional, tag = "1")]
     pub text: ::core::option::Option<::prost::alloc::string::String>,
     /// One for each line.
@@ -3105,26 +3259,28 @@ impl ::prost::Name for TextValue {
         "/omma.v1.TextValue".into()
     }
 }
-/// What the values of a field are, and how they can be searched.
+/// The type of a field's values, which determines how they can be searched.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum FieldKind {
     Unspecified = 0,
-    /// An embedding of the whole image; in a "-whole" vector space, a long picture has further ones along its length.
+    /// An embedding of the whole image. In a "-whole" vector space, a very wide or tall image also has embeddings of
+    /// several crops.
     Vector = 1,
-    /// Several embeddings, each of a part of the image.
+    /// One embedding for each of several regions of the image.
     MultiVector = 2,
-    /// A float. Filters, counts and orders know it by the field's name, like an attribute.
+    /// A float, which can be filtered, counted and sorted like an attribute with the field's name.
     Number = 3,
-    /// The same with a list of strings.
+    /// A list of strings, which can be filtered and counted like an attribute with the field's name.
     Keywords = 4,
-    /// Attributes with names of their own.
+    /// Several attributes: see Field.attributes.
     Attributes = 5,
     /// Bytes without an index.
     Bytes = 6,
-    /// Lines of text with their places. Filters know them as one string, by the field's name, and searches look for their words there.
+    /// Lines of text with bounding boxes. Keyword search covers them, and filters see them as one string with the field's
+    /// name.
     Text = 7,
 }
 impl FieldKind {
@@ -3159,14 +3315,14 @@ impl FieldKind {
         }
     }
 }
-/// Whether the images from before a field was added have got its values.
+/// Whether a field has been computed for the images that existed when it was added.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum FieldState {
     Unspecified = 0,
-    /// Not yet. Only searches that name the field use it.
+    /// The backfill is incomplete. Only searches that name the field use it.
     Backfilling = 1,
     Ready = 2,
 }
@@ -3197,7 +3353,7 @@ impl FieldState {
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DrainNodeRequest {
-    /// The node's id in decimal, or its address.
+    /// The node's ID in decimal, or its address.
     #[prost(string, tag = "1")]
     pub node: ::prost::alloc::string::String,
     /// See CreateCollectionRequest.request_id.
@@ -3237,7 +3393,7 @@ impl ::prost::Name for DrainNodeResponse {
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UndrainNodeRequest {
-    /// The node's id in decimal, or its address.
+    /// The node's ID in decimal, or its address.
     #[prost(string, tag = "1")]
     pub node: ::prost::alloc::string::String,
     /// See CreateCollectionRequest.request_id.
@@ -3277,7 +3433,7 @@ impl ::prost::Name for UndrainNodeResponse {
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveNodeRequest {
-    /// The node's id in decimal, or its address.
+    /// The node's ID in decimal, or its address.
     #[prost(string, tag = "1")]
     pub node: ::prost::alloc::string::String,
     /// See CreateCollectionRequest.request_id.
@@ -3419,10 +3575,10 @@ impl ::prost::Name for SetGroupCountResponse {
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListMovesRequest {
-    /// Most moves per page, up to 1000; 0 means 100.
+    /// The maximum number of moves per page, up to 1000; 0 means 100.
     #[prost(int32, tag = "1")]
     pub page_size: i32,
-    /// next_page_token of the previous page.
+    /// The next_page_token of the previous page.
     #[prost(string, tag = "2")]
     pub page_token: ::prost::alloc::string::String,
 }
@@ -3478,7 +3634,7 @@ pub struct SlotMove {
     #[prost(uint32, tag = "4")]
     pub slot_count: u32,
     #[prost(enumeration = "SlotMovePhase", tag = "5")]
-    #[serde(with = "crate::json::Named::<SlotMovePhase>")]
+    #[serde(with = "crate::json::EnumName::<SlotMovePhase>")]
     pub phase: i32,
     /// Number of images copied so far.
     #[prost(uint64, tag = "6")]
@@ -3520,10 +3676,10 @@ pub struct Move {
     #[serde(with = "crate::json::Decimal")]
     pub to_node_id: u64,
     #[prost(enumeration = "MoveReason", tag = "4")]
-    #[serde(with = "crate::json::Named::<MoveReason>")]
+    #[serde(with = "crate::json::EnumName::<MoveReason>")]
     pub reason: i32,
     #[prost(enumeration = "MovePhase", tag = "5")]
-    #[serde(with = "crate::json::Named::<MovePhase>")]
+    #[serde(with = "crate::json::EnumName::<MovePhase>")]
     pub phase: i32,
     /// Number of images that the receiving node has.
     #[prost(uint64, tag = "6")]
@@ -3577,14 +3733,14 @@ pub struct GetClusterStatusResponse {
     pub epoch: u64,
     #[prost(message, repeated, tag = "3")]
     pub nodes: ::prost::alloc::vec::Vec<NodeStatus>,
-    /// The metadata group (id 0) first, then the shard groups.
+    /// The metadata group (ID 0) first, then the shard groups.
     #[prost(message, repeated, tag = "4")]
     pub groups: ::prost::alloc::vec::Vec<GroupStatus>,
-    /// Vector space of the model that the cluster was formed with. A node whose encoder has another one is not ready.
+    /// The vector space of the cluster's default model. A node that is started with a different model is not ready.
     #[prost(message, optional, tag = "5")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vector_space: ::core::option::Option<VectorSpace>,
-    /// Version of the coordinator that answered.
+    /// The version of the coordinator that handled the request.
     #[prost(string, tag = "6")]
     pub version: ::prost::alloc::string::String,
     /// Moves are paused until ResumeMoves.
@@ -3593,7 +3749,7 @@ pub struct GetClusterStatusResponse {
     /// Requested number of shard groups.
     #[prost(uint32, tag = "8")]
     pub target_group_count: u32,
-    /// Those that are connected to a shard node that answered.
+    /// The encoder nodes that are connected to a reachable shard node.
     #[prost(message, repeated, tag = "9")]
     pub encoder_nodes: ::prost::alloc::vec::Vec<EncoderNodeStatus>,
 }
@@ -3607,16 +3763,16 @@ impl ::prost::Name for GetClusterStatusResponse {
         "/omma.v1.GetClusterStatusResponse".into()
     }
 }
-/// A node that only runs models. It has no data and no vote.
+/// A node that only runs models. It stores no data, and is not a member of any Raft group.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EncoderNodeStatus {
-    /// It gets a new one with each start.
+    /// Changes each time the node starts.
     #[prost(uint64, tag = "1")]
     #[serde(with = "crate::json::Decimal")]
     pub node_id: u64,
-    /// As its operator has named it.
+    /// The name that the operator assigned.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
@@ -3659,7 +3815,7 @@ pub struct NodeStatus {
     #[prost(string, tag = "7")]
     pub zone: ::prost::alloc::string::String,
     #[prost(enumeration = "NodeState", tag = "8")]
-    #[serde(with = "crate::json::Named::<NodeState>")]
+    #[serde(with = "crate::json::EnumName::<NodeState>")]
     pub state: i32,
     /// Replicas of shard groups that the cluster map places on the node, or that are moving to or from it.
     #[prost(uint32, tag = "9")]
@@ -3686,19 +3842,19 @@ pub struct ModelStatus {
     /// See Model.name.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// The node can run it. Until then, other nodes do that for it.
+    /// Whether the node can run the model. Until it can, it forwards its work to other nodes.
     #[prost(bool, tag = "2")]
     pub loaded: bool,
-    /// Why it is not loaded yet.
+    /// Why the model is not loaded yet.
     #[prost(string, tag = "3")]
     pub error: ::prost::alloc::string::String,
-    /// Pictures that this node has run through it since it was loaded, for requests and for jobs.
+    /// The number of images that this node has embedded since it loaded the model, for requests and for jobs.
     #[prost(uint64, tag = "4")]
     pub images_encoded: u64,
-    /// What runs it: "cpu", or a GPU such as "cuda:0". Empty unless it is loaded.
+    /// The device that runs the model: "cpu", or a GPU such as "cuda:0". Empty unless the model is loaded.
     #[prost(string, tag = "5")]
     pub device: ::prost::alloc::string::String,
-    /// The highest rate that it has kept up on this node, without decoding.
+    /// The highest sustained inference throughput on this node, excluding decoding.
     #[prost(double, tag = "6")]
     pub images_per_second: f64,
 }
@@ -3732,10 +3888,10 @@ pub struct EncoderStatus {
     pub images_encoded: u64,
     #[prost(uint64, tag = "6")]
     pub batches: u64,
-    /// "omma-text-…", a digest of the model's text tower; empty if it has none. The text tower is no part of the vector
-    /// space: collections stay valid when it changes.
+    /// "omma-text-…", a digest of the model's text encoder. Empty if it has none. The text encoder is not part of the
+    /// vector space, so collections stay valid when it changes.
     #[prost(string, tag = "7")]
-    pub text_tower: ::prost::alloc::string::String,
+    pub text_encoder: ::prost::alloc::string::String,
 }
 impl ::prost::Name for EncoderStatus {
     const NAME: &'static str = "EncoderStatus";
@@ -3765,7 +3921,7 @@ pub struct GroupStatus {
     #[prost(message, repeated, tag = "5")]
     pub replicas: ::prost::alloc::vec::Vec<ReplicaStatus>,
     #[prost(enumeration = "SyncState", tag = "6")]
-    #[serde(with = "crate::json::Named::<SyncState>")]
+    #[serde(with = "crate::json::EnumName::<SyncState>")]
     pub sync_state: i32,
 }
 impl ::prost::Name for GroupStatus {
@@ -3789,7 +3945,7 @@ pub struct ReplicaStatus {
     #[prost(bool, tag = "2")]
     pub reachable: bool,
     #[prost(enumeration = "ReplicaRole", tag = "3")]
-    #[serde(with = "crate::json::Named::<ReplicaRole>")]
+    #[serde(with = "crate::json::EnumName::<ReplicaRole>")]
     pub role: i32,
     #[prost(uint64, tag = "4")]
     pub last_log_index: u64,
@@ -3797,7 +3953,7 @@ pub struct ReplicaStatus {
     pub committed_index: u64,
     #[prost(uint64, tag = "6")]
     pub applied_index: u64,
-    /// In all collections.
+    /// The number of images in all collections.
     #[prost(uint64, tag = "7")]
     pub image_count: u64,
     /// Digest of all records, independent of their order.
@@ -3815,7 +3971,7 @@ pub struct ReplicaStatus {
     /// Applied index that the newest checkpoint covers.
     #[prost(uint64, tag = "12")]
     pub checkpoint_index: u64,
-    /// Images received so far of a snapshot that is being installed.
+    /// The number of images received so far, while a snapshot is being installed.
     #[prost(uint64, tag = "13")]
     pub received_count: u64,
     /// Size of all thumbnails.
@@ -3832,7 +3988,7 @@ impl ::prost::Name for ReplicaStatus {
         "/omma.v1.ReplicaStatus".into()
     }
 }
-/// Phase of a move of slots.
+/// The phase of a slot move.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -3843,7 +3999,7 @@ pub enum SlotMovePhase {
     Waiting = 1,
     /// Images are being copied. The old group serves the slots.
     Copying = 2,
-    /// Writes to the slots wait for a moment.
+    /// Writes to the slots are briefly delayed.
     Switching = 3,
     /// The new group serves the slots. The old one removes its copy.
     Clearing = 4,
@@ -3883,7 +4039,7 @@ pub enum MoveReason {
     Unspecified = 0,
     /// Its node is being drained.
     Drain = 1,
-    /// Its node has been away for too long.
+    /// Its node has been offline for too long.
     Offline = 2,
     /// Its node lost its data and came back as a new node.
     Replaced = 3,
@@ -3916,7 +4072,7 @@ impl MoveReason {
         }
     }
 }
-/// Phase of a replica's move.
+/// The phase of a replica move.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -4006,7 +4162,7 @@ pub enum ReplicaRole {
     Leader = 1,
     Follower = 2,
     Candidate = 3,
-    /// Replicates without a vote.
+    /// Replicates the log, but does not vote.
     Learner = 4,
 }
 impl ReplicaRole {
@@ -4035,14 +4191,14 @@ impl ReplicaRole {
         }
     }
 }
-/// Whether the replicas of a group are equal.
+/// Whether the replicas of a group hold the same data.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum SyncState {
     Unspecified = 0,
-    /// All replicas that answered have the same applied index and the same digest.
+    /// All reachable replicas have the same applied index and the same digest.
     InSync = 1,
     /// The applied indexes differ, so the digests cannot be compared yet.
     CatchingUp = 2,
@@ -4085,7 +4241,7 @@ pub mod cluster_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Shows the state of the cluster, and changes which nodes it uses.
+    /// Reports the status of the cluster, and manages its nodes and shard groups.
     #[derive(Debug, Clone)]
     pub struct ClusterServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -4166,7 +4322,7 @@ pub mod cluster_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Returns the state of the cluster. Asks every shard node; nodes that do not answer are listed as unreachable.
+        /// Returns the status of the cluster. Queries every shard node, and lists those that do not respond as unreachable.
         pub async fn get_cluster_status(
             &mut self,
             request: impl tonic::IntoRequest<super::GetClusterStatusRequest>,
@@ -4191,7 +4347,7 @@ pub mod cluster_service_client {
                 .insert(GrpcMethod::new("omma.v1.ClusterService", "GetClusterStatus"));
             self.inner.unary(req, path, codec).await
         }
-        /// Starts to move everything off a node. The state of the node shows when it is drained.
+        /// Starts moving all replicas off a node. NodeStatus.state shows when the node is drained.
         pub async fn drain_node(
             &mut self,
             request: impl tonic::IntoRequest<super::DrainNodeRequest>,
@@ -4241,7 +4397,7 @@ pub mod cluster_service_client {
                 .insert(GrpcMethod::new("omma.v1.ClusterService", "UndrainNode"));
             self.inner.unary(req, path, codec).await
         }
-        /// Removes a drained node from the cluster for good. It can only return as a new node with an empty data folder.
+        /// Permanently removes a drained node. It can only rejoin as a new node with an empty data directory.
         pub async fn remove_node(
             &mut self,
             request: impl tonic::IntoRequest<super::RemoveNodeRequest>,
@@ -4316,7 +4472,8 @@ pub mod cluster_service_client {
                 .insert(GrpcMethod::new("omma.v1.ClusterService", "ResumeMoves"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists replicas that are moving between nodes, at most one of each group, and slots that are moving between groups.
+        /// Lists the replicas that are moving between nodes (at most one per group), and the slots that are moving between
+        /// groups.
         pub async fn list_moves(
             &mut self,
             request: impl tonic::IntoRequest<super::ListMovesRequest>,
@@ -4383,7 +4540,7 @@ pub mod cluster_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with ClusterServiceServer.
     #[async_trait]
     pub trait ClusterService: std::marker::Send + std::marker::Sync + 'static {
-        /// Returns the state of the cluster. Asks every shard node; nodes that do not answer are listed as unreachable.
+        /// Returns the status of the cluster. Queries every shard node, and lists those that do not respond as unreachable.
         async fn get_cluster_status(
             &self,
             request: tonic::Request<super::GetClusterStatusRequest>,
@@ -4391,7 +4548,7 @@ pub mod cluster_service_server {
             tonic::Response<super::GetClusterStatusResponse>,
             tonic::Status,
         >;
-        /// Starts to move everything off a node. The state of the node shows when it is drained.
+        /// Starts moving all replicas off a node. NodeStatus.state shows when the node is drained.
         async fn drain_node(
             &self,
             request: tonic::Request<super::DrainNodeRequest>,
@@ -4407,7 +4564,7 @@ pub mod cluster_service_server {
             tonic::Response<super::UndrainNodeResponse>,
             tonic::Status,
         >;
-        /// Removes a drained node from the cluster for good. It can only return as a new node with an empty data folder.
+        /// Permanently removes a drained node. It can only rejoin as a new node with an empty data directory.
         async fn remove_node(
             &self,
             request: tonic::Request<super::RemoveNodeRequest>,
@@ -4431,7 +4588,8 @@ pub mod cluster_service_server {
             tonic::Response<super::ResumeMovesResponse>,
             tonic::Status,
         >;
-        /// Lists replicas that are moving between nodes, at most one of each group, and slots that are moving between groups.
+        /// Lists the replicas that are moving between nodes (at most one per group), and the slots that are moving between
+        /// groups.
         async fn list_moves(
             &self,
             request: tonic::Request<super::ListMovesRequest>,
@@ -4449,7 +4607,7 @@ pub mod cluster_service_server {
             tonic::Status,
         >;
     }
-    /// Shows the state of the cluster, and changes which nodes it uses.
+    /// Reports the status of the cluster, and manages its nodes and shard groups.
     #[derive(Debug)]
     pub struct ClusterServiceServer<T> {
         inner: Arc<T>,
@@ -4935,13 +5093,13 @@ pub mod cluster_service_server {
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Collection {
-    /// 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
+    /// 1 to 64 characters from a-z, 0-9, '-' and '_', beginning with a letter or digit.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// Never reused, not even after the collection is deleted.
+    /// A unique ID that is never reused, even after the collection is deleted.
     #[prost(uint64, tag = "2")]
     pub uid: u64,
-    /// That of the default field.
+    /// The vector space of the default field.
     #[prost(message, optional, tag = "3")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vector_space: ::core::option::Option<VectorSpace>,
@@ -4949,69 +5107,70 @@ pub struct Collection {
     #[serde(with = "crate::json::Time")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub create_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// Number of images in all shard groups. Only present if one collection is read.
+    /// The number of images. Not returned by ListCollections.
     #[prost(uint64, optional, tag = "5")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_count: ::core::option::Option<u64>,
-    /// Unspecified: the shard nodes' setting.
+    /// Default: the shard nodes' setting.
     #[prost(enumeration = "Quantization", tag = "6")]
-    #[serde(with = "crate::json::Named::<Quantization>")]
+    #[serde(with = "crate::json::EnumName::<Quantization>")]
     pub quantization: i32,
-    /// Its images have no thumbnails.
+    /// The collection stores no thumbnails.
     #[prost(bool, tag = "7")]
     pub without_thumbnails: bool,
-    /// URL of the original pictures, for people: "<https://…/{id}",> where {id} stands for the image's id. May be empty.
+    /// A URL template for links to the original images: "<https://…/{id}",> where {id} is replaced by the image's ID.
+    /// Optional.
     #[prost(string, tag = "8")]
     pub image_url: ::prost::alloc::string::String,
-    /// Images expire at the time in this attribute: they are no longer found from then on, and deleted soon after. Images
-    /// without the attribute do not expire. A write that sets it to anything but a timestamp is rejected.
-    /// At most 256 bytes. Empty: no image expires.
+    /// The name of a timestamp attribute that sets each image's expiry time (TTL). Expired images are no longer returned,
+    /// and are deleted soon after. Images without the attribute do not expire. A write that sets it to any other type is
+    /// rejected. At most 256 bytes. If empty, no image expires.
     #[prost(string, tag = "9")]
     pub expiry_attribute: ::prost::alloc::string::String,
-    /// Changes with every image that is added, changed or deleted: if it is the same as before, so are all images. Only
-    /// returned by GetCollection, and empty while a shard group has no leader.
+    /// A digest of all images, which changes whenever one is added, updated or deleted. Only returned by GetCollection,
+    /// and empty while a shard group has no leader.
     #[prost(bytes = "vec", tag = "10")]
     #[serde(with = "crate::json::Hex")]
     pub digest: ::prost::alloc::vec::Vec<u8>,
-    /// Size of all thumbnails; each replica stores as much. Present with image_count.
+    /// The size of all thumbnails, without replication. Returned together with image_count.
     #[prost(uint64, optional, tag = "11")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub thumbnail_bytes: ::core::option::Option<u64>,
-    /// Its schema: 1 to 16 fields, the oldest first. At most 8 of them have embeddings.
+    /// The schema: 1 to 16 fields, ordered by creation time. At most 8 of them have embeddings.
     #[prost(message, repeated, tag = "12")]
     #[serde(deserialize_with = "crate::json::list")]
     pub fields: ::prost::alloc::vec::Vec<Field>,
-    /// Name of the field that searches use unless they name others.
+    /// The field that a search uses if it names none.
     #[prost(string, tag = "13")]
     pub default_field: ::prost::alloc::string::String,
-    /// Images keep where their pictures were taken: see Image.file_attributes.
+    /// Stores the GPS coordinates from the image files: see Image.file_attributes.
     #[prost(bool, tag = "14")]
     pub keep_gps: bool,
-    /// Approximate memory of its indexes, ids and attributes in all shard groups; each replica takes as much. Present with
+    /// The approximate memory usage of the indexes, IDs and attributes, without replication. Returned together with
     /// image_count.
     #[prost(uint64, optional, tag = "15")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory_bytes: ::core::option::Option<u64>,
-    /// Name of the field of embeddings that name none: the first VECTOR that the collection was created with, whichever is the
-    /// default, so that those of two models never mix. Empty once that is dropped.
+    /// The field that an embedding belongs to if a request names none. It is always the collection's first VECTOR field,
+    /// even if the default field changes, so that the embeddings of two models never mix. Empty if that field was dropped.
     #[prost(string, tag = "16")]
     pub embedding_field: ::prost::alloc::string::String,
-    /// The tenant whose account is charged with all that the collection takes. Empty if it was created without credentials: then only
-    /// the limits of the whole cluster apply.
+    /// The tenant that is charged for the collection's resources. Empty if the collection was created without credentials,
+    /// in which case only the cluster-wide limits apply.
     #[prost(string, tag = "17")]
     pub tenant: ::prost::alloc::string::String,
-    /// Further attributes in which searches look for their words: up to 8 names of at most 64 bytes. See Hit.matches.
+    /// Additional attributes for keyword search: up to 8 names of at most 64 bytes. See Hit.matches.
     #[prost(string, repeated, tag = "18")]
     #[serde(deserialize_with = "crate::json::list")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub text_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The share of the ten nearest images that its searches should find: 0.5 to 0.999. Each index measures itself against exact
-    /// search, and chooses the least effort that reaches this. Absent: 0.97.
+    /// The target for recall@10: 0.5 to 0.999. Each index measures its recall against exact search, and chooses the
+    /// cheapest search parameters that reach the target. Default: 0.97.
     #[prost(double, optional, tag = "19")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_recall: ::core::option::Option<f64>,
-    /// The recall that the index of each field has measured, by the field's name. It lacks the fields that are not measured yet. Only
-    /// present if one collection is read.
+    /// The measured recall of each field's index, by field name. Omits fields that have not been measured yet. Not
+    /// returned by ListCollections.
     #[prost(btree_map = "string, double", tag = "20")]
     #[serde(deserialize_with = "crate::json::map")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
@@ -5037,20 +5196,20 @@ impl ::prost::Name for Collection {
 pub struct CreateCollectionRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// Short for one entry of fields with this vector space.
+    /// Shorthand for one entry in fields with this vector space.
     #[prost(message, optional, tag = "2")]
     pub vector_space: ::core::option::Option<VectorSpace>,
-    /// Up to 64 visible ASCII characters that are unique to this request, such as a UUID. If it is empty, a retry is a new request.
-    /// A retry with the same request id and the same credentials has no second effect, and gets the answer of the
-    /// first call. Another request with the same id is refused. The cluster remembers the latest 1000 such changes of
-    /// collections, aliases and nodes; those of the busiest caller are forgotten first.
+    /// An idempotency key of up to 64 visible ASCII characters, such as a UUID. A retry with the same request ID and
+    /// credentials has no further effect, and returns the original response. A different request with the same ID is
+    /// rejected. If empty, a retry counts as a new request. The cluster remembers the latest 1000 changes to collections,
+    /// aliases and nodes, and evicts those of the busiest caller first.
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
     /// Cannot be changed later.
     #[prost(enumeration = "Quantization", tag = "4")]
-    #[serde(with = "crate::json::Named::<Quantization>")]
+    #[serde(with = "crate::json::EnumName::<Quantization>")]
     pub quantization: i32,
-    /// By default a thumbnail of each picture is kept, of about 14 KB.
+    /// Stores no thumbnails. By default, each image has a thumbnail of about 14 KB.
     #[prost(bool, tag = "5")]
     pub without_thumbnails: bool,
     /// See Collection.image_url. At most 1024 bytes, beginning with http:// or <https://.>
@@ -5059,16 +5218,17 @@ pub struct CreateCollectionRequest {
     /// See Collection.expiry_attribute.
     #[prost(string, tag = "7")]
     pub expiry_attribute: ::prost::alloc::string::String,
-    /// See Collection.fields. The first VECTOR is the default. Without one and without vector_space, the collection gets one of
-    /// the cluster's default model.
+    /// See Collection.fields. The first VECTOR field is the default. If there is none and vector_space is absent, the
+    /// collection gets a field for the cluster's default model.
     #[prost(message, repeated, tag = "8")]
     #[serde(deserialize_with = "crate::json::list")]
     pub fields: ::prost::alloc::vec::Vec<Field>,
     /// See Collection.keep_gps.
     #[prost(bool, tag = "9")]
     pub keep_gps: bool,
-    /// See Collection.tenant; a name like that of a collection. Only an admin of all collections may choose it. The default is the
-    /// tenant of the credentials, or else the first collection that they name, or else this one's name.
+    /// See Collection.tenant. Follows the rules for collection names. Only an admin of all collections may set it. The
+    /// default is the tenant in the credentials, otherwise the first collection that they name, and otherwise this
+    /// collection's name.
     #[prost(string, tag = "10")]
     pub tenant: ::prost::alloc::string::String,
     /// See Collection.text_attributes.
@@ -5238,23 +5398,24 @@ pub struct UpdateCollectionRequest {
     /// See CreateCollectionRequest.request_id.
     #[prost(string, tag = "4")]
     pub request_id: ::prost::alloc::string::String,
-    /// See Collection.default_field. The field may still be backfilling: searches then miss images. Absent: unchanged.
+    /// See Collection.default_field. If the field is still backfilling, searches miss some images. Absent: unchanged.
     #[prost(string, optional, tag = "5")]
     pub default_field: ::core::option::Option<::prost::alloc::string::String>,
-    /// Turns Collection.keep_gps on, for good. Stored images get their places when they are put with NewImage.reencode.
+    /// Permanently enables Collection.keep_gps. Existing images get their coordinates when they are upserted with
+    /// NewImage.reencode.
     #[prost(bool, tag = "6")]
     pub keep_gps: bool,
-    /// Hands the collection to another tenant, which only an admin of all collections may do. Absent: unchanged.
+    /// Transfers the collection to another tenant. Only an admin of all collections may do this. Absent: unchanged.
     #[prost(string, optional, tag = "7")]
     pub tenant: ::core::option::Option<::prost::alloc::string::String>,
-    /// Replaces Collection.text_attributes; that holds for all images at once. Empty: unchanged.
+    /// Replaces Collection.text_attributes, with immediate effect on all images. Empty: unchanged.
     #[prost(string, repeated, tag = "8")]
     #[serde(deserialize_with = "crate::json::list")]
     pub text_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Empties Collection.text_attributes first.
+    /// Clears Collection.text_attributes before text_attributes is applied.
     #[prost(bool, tag = "9")]
     pub clear_text_attributes: bool,
-    /// See Collection.target_recall. The indexes follow within seconds for each million images. Absent: unchanged.
+    /// See Collection.target_recall. Recalibration takes a few seconds per million images. Absent: unchanged.
     #[prost(double, optional, tag = "10")]
     pub target_recall: ::core::option::Option<f64>,
 }
@@ -5292,7 +5453,7 @@ impl ::prost::Name for UpdateCollectionResponse {
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AddFieldRequest {
-    /// The collection's own name.
+    /// The name of the collection, not an alias.
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "2")]
@@ -5319,7 +5480,7 @@ pub struct AddFieldResponse {
     #[serde(flatten)]
     #[schemars(required)]
     pub collection: ::core::option::Option<Collection>,
-    /// The job that backfills the field; 0 if callers supply it.
+    /// The job that backfills the field, or 0 if clients supply its values.
     #[prost(uint64, tag = "2")]
     pub job_id: u64,
 }
@@ -5338,7 +5499,7 @@ impl ::prost::Name for AddFieldResponse {
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DropFieldRequest {
-    /// The collection's own name.
+    /// The name of the collection, not an alias.
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
     /// The field's name.
@@ -5382,29 +5543,30 @@ impl ::prost::Name for DropFieldResponse {
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LearnProjectionRequest {
-    /// The collection's own name.
+    /// The name of the collection, not an alias.
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// The label of each image, by its id: up to 50,000 of at most 256 bytes. Either this or label_attribute.
+    /// Labels by image ID: up to 50,000 of at most 256 bytes. Set either this or label_attribute.
     #[prost(btree_map = "string, string", tag = "2")]
     #[serde(deserialize_with = "crate::json::labels")]
     pub labels: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    /// The attribute that has the labels, as strings, integers or bools.
+    /// The attribute that holds the labels, as strings, integers or booleans.
     #[prost(string, tag = "3")]
     pub label_attribute: ::prost::alloc::string::String,
-    /// The field to learn from. Empty: the default field, or the input of that.
+    /// The field to learn from. Default: the collection's default field, or its input if that is a projection.
     #[prost(string, tag = "4")]
     pub input: ::prost::alloc::string::String,
     /// Name of the new field. Empty: "learned", with a number if that name is taken.
     #[prost(string, tag = "5")]
     pub name: ::prost::alloc::string::String,
-    /// The collection will never have images of other classes than the labels name. A projection may then be worse for these.
+    /// Declares that the labels cover every class that the collection will ever contain. The projection may then perform
+    /// worse on unseen classes.
     #[prost(bool, tag = "6")]
     pub all_classes: bool,
-    /// Only try the methods, and add nothing.
+    /// Evaluates the methods without adding a field.
     #[prost(bool, tag = "7")]
     pub dry_run: bool,
     /// See CreateCollectionRequest.request_id.
@@ -5425,12 +5587,12 @@ impl ::prost::Name for LearnProjectionRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LearnProjectionResponse {
-    /// The first one is that of the input as it is.
+    /// One entry for each method. The first is the baseline without a projection.
     #[prost(message, repeated, tag = "1")]
     pub evaluations: ::prost::alloc::vec::Vec<Evaluation>,
     /// The best method, or NONE if none is better than the input.
     #[prost(enumeration = "LearningMethod", tag = "2")]
-    #[serde(with = "crate::json::Named::<LearningMethod>")]
+    #[serde(with = "crate::json::EnumName::<LearningMethod>")]
     pub method: i32,
     /// Name of the field that was learned from.
     #[prost(string, tag = "3")]
@@ -5438,20 +5600,21 @@ pub struct LearnProjectionResponse {
     /// Name of the field that was added; empty if none was.
     #[prost(string, tag = "4")]
     pub field: ::prost::alloc::string::String,
-    /// The job that backfills it.
+    /// The job that backfills the new field.
     #[prost(uint64, tag = "5")]
     pub job_id: u64,
-    /// What it has learned from: at most 20,000 images.
+    /// The number of training images: at most 20,000.
     #[prost(uint32, tag = "6")]
     pub image_count: u32,
     #[prost(uint32, tag = "7")]
     pub class_count: u32,
-    /// Labels that were left out: of images that do not exist or lack the input, and of classes with one image.
+    /// The number of labels that were ignored because the image does not exist or has no input embedding.
     #[prost(uint32, tag = "8")]
     pub unknown_count: u32,
+    /// The number of labels that were ignored because their class has only one image.
     #[prost(uint32, tag = "9")]
     pub single_count: u32,
-    /// Up to 10 of the former.
+    /// Up to 10 of the IDs that unknown_count counts.
     #[prost(string, repeated, tag = "10")]
     pub unknown_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -5465,19 +5628,19 @@ impl ::prost::Name for LearnProjectionResponse {
         "/omma.v1.LearnProjectionResponse".into()
     }
 }
-/// How well a method did on what it had not learned from.
+/// The retrieval quality of a method on held-out data.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct Evaluation {
     #[prost(enumeration = "LearningMethod", tag = "1")]
-    #[serde(with = "crate::json::Named::<LearningMethod>")]
+    #[serde(with = "crate::json::EnumName::<LearningMethod>")]
     pub method: i32,
-    /// On other images of the classes that it has learned from. Absent if there are too few.
+    /// The quality on held-out images of the training classes. Absent if there are too few.
     #[prost(message, optional, tag = "2")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub known_classes: ::core::option::Option<Quality>,
-    /// On classes that it has never seen. Absent if there are too few.
+    /// The quality on held-out classes. Absent if there are too few.
     #[prost(message, optional, tag = "3")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub new_classes: ::core::option::Option<Quality>,
@@ -5492,12 +5655,12 @@ impl ::prost::Name for Evaluation {
         "/omma.v1.Evaluation".into()
     }
 }
-/// How well searches by an image find the others of its class: 0 to 1.
+/// How well a search by image retrieves other images of the same class. Both metrics range from 0 to 1.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct Quality {
-    /// The share of searches whose first hit is right.
+    /// The fraction of searches whose first hit has the query's class.
     #[prost(float, tag = "1")]
     pub precision_at_1: f32,
     #[prost(float, tag = "2")]
@@ -5517,50 +5680,50 @@ impl ::prost::Name for Quality {
 #[derive(serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetProjectionRequest {
+pub struct GetFieldWeightsRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
     /// The field's name.
     #[prost(string, tag = "2")]
     pub field: ::prost::alloc::string::String,
 }
-impl ::prost::Name for GetProjectionRequest {
-    const NAME: &'static str = "GetProjectionRequest";
+impl ::prost::Name for GetFieldWeightsRequest {
+    const NAME: &'static str = "GetFieldWeightsRequest";
     const PACKAGE: &'static str = "omma.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.GetProjectionRequest".into()
+        "omma.v1.GetFieldWeightsRequest".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.GetProjectionRequest".into()
+        "/omma.v1.GetFieldWeightsRequest".into()
     }
 }
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GetProjectionResponse {
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetFieldWeightsResponse {
     #[prost(message, optional, tag = "1")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub projection: ::core::option::Option<Projection>,
+    pub weights: ::core::option::Option<Weights>,
 }
-impl ::prost::Name for GetProjectionResponse {
-    const NAME: &'static str = "GetProjectionResponse";
+impl ::prost::Name for GetFieldWeightsResponse {
+    const NAME: &'static str = "GetFieldWeightsResponse";
     const PACKAGE: &'static str = "omma.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.GetProjectionResponse".into()
+        "omma.v1.GetFieldWeightsResponse".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.GetProjectionResponse".into()
+        "/omma.v1.GetFieldWeightsResponse".into()
     }
 }
-/// Another name of a collection.
+/// An alternative name for a collection.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Alias {
-    /// As the name of a collection. No collection has it.
+    /// Follows the rules for collection names, and differs from all of them.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// The collection's own name.
+    /// The name of the collection, not an alias.
     #[prost(string, tag = "2")]
     pub collection: ::prost::alloc::string::String,
 }
@@ -5581,7 +5744,7 @@ impl ::prost::Name for Alias {
 pub struct SetAliasRequest {
     #[prost(string, tag = "1")]
     pub alias: ::prost::alloc::string::String,
-    /// The collection's own name, not another alias.
+    /// The name of the collection, not an alias.
     #[prost(string, tag = "2")]
     pub collection: ::prost::alloc::string::String,
     /// See CreateCollectionRequest.request_id.
@@ -5676,7 +5839,7 @@ impl ::prost::Name for ListAliasesRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListAliasesResponse {
-    /// Those whose collections the caller may see: 1000 at most.
+    /// The aliases of the collections that the caller may access: at most 1000.
     #[prost(message, repeated, tag = "1")]
     pub aliases: ::prost::alloc::vec::Vec<Alias>,
 }
@@ -5725,8 +5888,8 @@ impl ::prost::Name for DeleteAliasResponse {
         "/omma.v1.DeleteAliasResponse".into()
     }
 }
-/// Precision of the vectors in the index. Hits are always ranked and scored by the original f32 embeddings, so a smaller
-/// index costs some recall but no precision.
+/// The precision of the vectors in the index. Candidates are always rescored with the stored embeddings, so quantization
+/// affects recall, but not scores.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -5736,8 +5899,8 @@ pub enum Quantization {
     Unspecified = 0,
     /// 2 bytes per dimension, as scaled 16-bit integers.
     I16 = 2,
-    /// 1 byte per dimension: the least memory, but a search reads more embeddings. If hundreds of images are nearly
-    /// equally near to a query, like frames of a video, it finds fewer of the very best than I16.
+    /// 1 byte per dimension. Uses less memory, but a search rescores more candidates. Recall is lower than with I16 if
+    /// hundreds of images have almost the same score, as the frames of a video do.
     I8 = 3,
 }
 impl Quantization {
@@ -5769,11 +5932,11 @@ impl Quantization {
 #[repr(i32)]
 pub enum LearningMethod {
     Unspecified = 0,
-    /// The embeddings as they are.
+    /// No projection.
     None = 1,
     /// Shrinks the directions in which images of the same class differ.
     Whitening = 2,
-    /// Linear discriminant analysis: then keeps only the directions in which the classes differ.
+    /// Linear discriminant analysis: whitens, and then keeps only the directions in which the classes differ.
     Lda = 3,
 }
 impl LearningMethod {
@@ -5812,7 +5975,7 @@ pub mod collection_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Creates, lists, changes and deletes collections, and gives them other names.
+    /// Manages collections, their fields and their aliases.
     #[derive(Debug, Clone)]
     pub struct CollectionServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -5893,7 +6056,8 @@ pub mod collection_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Creates a collection. ALREADY_EXISTS if the name is taken, unless it was taken by a call with the same request id.
+        /// Creates a collection. Fails with ALREADY_EXISTS if the name is taken, unless this is a retry with the same request
+        /// ID.
         pub async fn create_collection(
             &mut self,
             request: impl tonic::IntoRequest<super::CreateCollectionRequest>,
@@ -5970,8 +6134,8 @@ pub mod collection_service_client {
                 .insert(GrpcMethod::new("omma.v1.CollectionService", "ListCollections"));
             self.inner.unary(req, path, codec).await
         }
-        /// Deletes a collection and every image in it. After it returns, no write to the collection can succeed.
-        /// COLLECTION_IN_USE if it has an alias.
+        /// Deletes a collection and every image in it. After it returns, no write to the collection can succeed. Fails with
+        /// COLLECTION_IN_USE if the collection has an alias.
         pub async fn delete_collection(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteCollectionRequest>,
@@ -5998,7 +6162,7 @@ pub mod collection_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Changes the settings that the request has.
+        /// Updates the settings that are present in the request.
         pub async fn update_collection(
             &mut self,
             request: impl tonic::IntoRequest<super::UpdateCollectionRequest>,
@@ -6026,10 +6190,11 @@ pub mod collection_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Adds a field: another model (`omma collection add-model`), regions, or a computed value.
-        /// Unless callers supply it, a job backfills it from the thumbnails or from its input while the collection
-        /// answers. Once every image has a new VECTOR, that becomes the default, unless one was chosen meanwhile.
-        /// If the collection has the field already, this starts its job again, unless that is running. FIELD_EXISTS if the name is that
-        /// of another field.
+        ///
+        /// Unless clients supply the values, a job backfills them from the thumbnails or from the input field, without
+        /// downtime. A new VECTOR field becomes the default once it is backfilled, unless a default was chosen in the
+        /// meantime. Adding an existing field restarts its job, if that is not running. Fails with FIELD_EXISTS if a different
+        /// field has the same name.
         pub async fn add_field(
             &mut self,
             request: impl tonic::IntoRequest<super::AddFieldRequest>,
@@ -6054,9 +6219,9 @@ pub mod collection_service_client {
                 .insert(GrpcMethod::new("omma.v1.CollectionService", "AddField"));
             self.inner.unary(req, path, codec).await
         }
-        /// Drops a field. Its values are deleted within seconds, and so is its model if no other field uses that and the caller
-        /// may delete models. FIELD_IN_USE if a
-        /// projection or a subscription needs it, or if it is the default and no other field of a model is ready to take its place.
+        /// Drops a field. Its values are deleted within seconds. Its model is deleted too, if no other field uses it and the
+        /// caller may delete models. Fails with FIELD_IN_USE if a projection or a subscription depends on the field, or if it
+        /// is the default and no other model's field is ready to replace it.
         pub async fn drop_field(
             &mut self,
             request: impl tonic::IntoRequest<super::DropFieldRequest>,
@@ -6081,8 +6246,8 @@ pub mod collection_service_client {
                 .insert(GrpcMethod::new("omma.v1.CollectionService", "DropField"));
             self.inner.unary(req, path, codec).await
         }
-        /// Fits a linear projection that brings images with the same label together, and tries it on images and on classes that it
-        /// has held back. If it is better, it is added as by AddField. This takes some seconds.
+        /// Fits a linear projection that brings images with the same label closer together, and evaluates it on held-out
+        /// images and classes. If it improves on the input, it is added as by AddField. This takes several seconds.
         pub async fn learn_projection(
             &mut self,
             request: impl tonic::IntoRequest<super::LearnProjectionRequest>,
@@ -6107,12 +6272,12 @@ pub mod collection_service_client {
                 .insert(GrpcMethod::new("omma.v1.CollectionService", "LearnProjection"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the projection of a field, with its weights.
-        pub async fn get_projection(
+        /// Returns the weights of a field whose source is "projection", "tags" or "map".
+        pub async fn get_field_weights(
             &mut self,
-            request: impl tonic::IntoRequest<super::GetProjectionRequest>,
+            request: impl tonic::IntoRequest<super::GetFieldWeightsRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::GetProjectionResponse>,
+            tonic::Response<super::GetFieldWeightsResponse>,
             tonic::Status,
         > {
             self.inner
@@ -6125,16 +6290,16 @@ pub mod collection_service_client {
                 })?;
             let codec = crate::codec::CheckedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.CollectionService/GetProjection",
+                "/omma.v1.CollectionService/GetFieldWeights",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.CollectionService", "GetProjection"));
+                .insert(GrpcMethod::new("omma.v1.CollectionService", "GetFieldWeights"));
             self.inner.unary(req, path, codec).await
         }
-        /// Creates an alias, or switches it to another collection in one step. Every call accepts an alias in place of the
-        /// name of its collection, except those that create, change or delete collections. The rights to an alias are those to
-        /// its collection. This coordinator follows at once, others within about a second.
+        /// Creates an alias, or atomically switches it to another collection. Every RPC accepts an alias in place of a
+        /// collection name, except those that create, update or delete collections. An alias has the permissions of its
+        /// collection. This coordinator sees the change immediately, and others within about a second.
         pub async fn set_alias(
             &mut self,
             request: impl tonic::IntoRequest<super::SetAliasRequest>,
@@ -6159,7 +6324,7 @@ pub mod collection_service_client {
                 .insert(GrpcMethod::new("omma.v1.CollectionService", "SetAlias"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns one alias. ALIAS_NOT_FOUND if it does not exist.
+        /// Returns one alias. Fails with ALIAS_NOT_FOUND if it does not exist.
         pub async fn get_alias(
             &mut self,
             request: impl tonic::IntoRequest<super::GetAliasRequest>,
@@ -6209,7 +6374,7 @@ pub mod collection_service_client {
                 .insert(GrpcMethod::new("omma.v1.CollectionService", "ListAliases"));
             self.inner.unary(req, path, codec).await
         }
-        /// Deletes an alias. The collection stays.
+        /// Deletes an alias, but not its collection.
         pub async fn delete_alias(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteAliasRequest>,
@@ -6250,7 +6415,8 @@ pub mod collection_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with CollectionServiceServer.
     #[async_trait]
     pub trait CollectionService: std::marker::Send + std::marker::Sync + 'static {
-        /// Creates a collection. ALREADY_EXISTS if the name is taken, unless it was taken by a call with the same request id.
+        /// Creates a collection. Fails with ALREADY_EXISTS if the name is taken, unless this is a retry with the same request
+        /// ID.
         async fn create_collection(
             &self,
             request: tonic::Request<super::CreateCollectionRequest>,
@@ -6274,8 +6440,8 @@ pub mod collection_service_server {
             tonic::Response<super::ListCollectionsResponse>,
             tonic::Status,
         >;
-        /// Deletes a collection and every image in it. After it returns, no write to the collection can succeed.
-        /// COLLECTION_IN_USE if it has an alias.
+        /// Deletes a collection and every image in it. After it returns, no write to the collection can succeed. Fails with
+        /// COLLECTION_IN_USE if the collection has an alias.
         async fn delete_collection(
             &self,
             request: tonic::Request<super::DeleteCollectionRequest>,
@@ -6283,7 +6449,7 @@ pub mod collection_service_server {
             tonic::Response<super::DeleteCollectionResponse>,
             tonic::Status,
         >;
-        /// Changes the settings that the request has.
+        /// Updates the settings that are present in the request.
         async fn update_collection(
             &self,
             request: tonic::Request<super::UpdateCollectionRequest>,
@@ -6292,10 +6458,11 @@ pub mod collection_service_server {
             tonic::Status,
         >;
         /// Adds a field: another model (`omma collection add-model`), regions, or a computed value.
-        /// Unless callers supply it, a job backfills it from the thumbnails or from its input while the collection
-        /// answers. Once every image has a new VECTOR, that becomes the default, unless one was chosen meanwhile.
-        /// If the collection has the field already, this starts its job again, unless that is running. FIELD_EXISTS if the name is that
-        /// of another field.
+        ///
+        /// Unless clients supply the values, a job backfills them from the thumbnails or from the input field, without
+        /// downtime. A new VECTOR field becomes the default once it is backfilled, unless a default was chosen in the
+        /// meantime. Adding an existing field restarts its job, if that is not running. Fails with FIELD_EXISTS if a different
+        /// field has the same name.
         async fn add_field(
             &self,
             request: tonic::Request<super::AddFieldRequest>,
@@ -6303,9 +6470,9 @@ pub mod collection_service_server {
             tonic::Response<super::AddFieldResponse>,
             tonic::Status,
         >;
-        /// Drops a field. Its values are deleted within seconds, and so is its model if no other field uses that and the caller
-        /// may delete models. FIELD_IN_USE if a
-        /// projection or a subscription needs it, or if it is the default and no other field of a model is ready to take its place.
+        /// Drops a field. Its values are deleted within seconds. Its model is deleted too, if no other field uses it and the
+        /// caller may delete models. Fails with FIELD_IN_USE if a projection or a subscription depends on the field, or if it
+        /// is the default and no other model's field is ready to replace it.
         async fn drop_field(
             &self,
             request: tonic::Request<super::DropFieldRequest>,
@@ -6313,8 +6480,8 @@ pub mod collection_service_server {
             tonic::Response<super::DropFieldResponse>,
             tonic::Status,
         >;
-        /// Fits a linear projection that brings images with the same label together, and tries it on images and on classes that it
-        /// has held back. If it is better, it is added as by AddField. This takes some seconds.
+        /// Fits a linear projection that brings images with the same label closer together, and evaluates it on held-out
+        /// images and classes. If it improves on the input, it is added as by AddField. This takes several seconds.
         async fn learn_projection(
             &self,
             request: tonic::Request<super::LearnProjectionRequest>,
@@ -6322,17 +6489,17 @@ pub mod collection_service_server {
             tonic::Response<super::LearnProjectionResponse>,
             tonic::Status,
         >;
-        /// Returns the projection of a field, with its weights.
-        async fn get_projection(
+        /// Returns the weights of a field whose source is "projection", "tags" or "map".
+        async fn get_field_weights(
             &self,
-            request: tonic::Request<super::GetProjectionRequest>,
+            request: tonic::Request<super::GetFieldWeightsRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::GetProjectionResponse>,
+            tonic::Response<super::GetFieldWeightsResponse>,
             tonic::Status,
         >;
-        /// Creates an alias, or switches it to another collection in one step. Every call accepts an alias in place of the
-        /// name of its collection, except those that create, change or delete collections. The rights to an alias are those to
-        /// its collection. This coordinator follows at once, others within about a second.
+        /// Creates an alias, or atomically switches it to another collection. Every RPC accepts an alias in place of a
+        /// collection name, except those that create, update or delete collections. An alias has the permissions of its
+        /// collection. This coordinator sees the change immediately, and others within about a second.
         async fn set_alias(
             &self,
             request: tonic::Request<super::SetAliasRequest>,
@@ -6340,7 +6507,7 @@ pub mod collection_service_server {
             tonic::Response<super::SetAliasResponse>,
             tonic::Status,
         >;
-        /// Returns one alias. ALIAS_NOT_FOUND if it does not exist.
+        /// Returns one alias. Fails with ALIAS_NOT_FOUND if it does not exist.
         async fn get_alias(
             &self,
             request: tonic::Request<super::GetAliasRequest>,
@@ -6356,7 +6523,7 @@ pub mod collection_service_server {
             tonic::Response<super::ListAliasesResponse>,
             tonic::Status,
         >;
-        /// Deletes an alias. The collection stays.
+        /// Deletes an alias, but not its collection.
         async fn delete_alias(
             &self,
             request: tonic::Request<super::DeleteAliasRequest>,
@@ -6365,7 +6532,7 @@ pub mod collection_service_server {
             tonic::Status,
         >;
     }
-    /// Creates, lists, changes and deletes collections, and gives them other names.
+    /// Manages collections, their fields and their aliases.
     #[derive(Debug)]
     pub struct CollectionServiceServer<T> {
         inner: Arc<T>,
@@ -6808,25 +6975,25 @@ pub mod collection_service_server {
                     };
                     Box::pin(fut)
                 }
-                "/omma.v1.CollectionService/GetProjection" => {
+                "/omma.v1.CollectionService/GetFieldWeights" => {
                     #[allow(non_camel_case_types)]
-                    struct GetProjectionSvc<T: CollectionService>(pub Arc<T>);
+                    struct GetFieldWeightsSvc<T: CollectionService>(pub Arc<T>);
                     impl<
                         T: CollectionService,
-                    > tonic::server::UnaryService<super::GetProjectionRequest>
-                    for GetProjectionSvc<T> {
-                        type Response = super::GetProjectionResponse;
+                    > tonic::server::UnaryService<super::GetFieldWeightsRequest>
+                    for GetFieldWeightsSvc<T> {
+                        type Response = super::GetFieldWeightsResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::GetProjectionRequest>,
+                            request: tonic::Request<super::GetFieldWeightsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as CollectionService>::get_projection(&inner, request)
+                                <T as CollectionService>::get_field_weights(&inner, request)
                                     .await
                             };
                             Box::pin(fut)
@@ -6838,7 +7005,7 @@ pub mod collection_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = GetProjectionSvc(inner);
+                        let method = GetFieldWeightsSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -7076,14 +7243,14 @@ pub mod collection_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-/// A stored image that shows what another picture shows.
+/// A stored image that is a duplicate or a similar shot of a query image.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Duplicate {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// How the stored image relates to that picture.
+    /// How the stored image relates to the query image.
     #[prost(message, optional, tag = "2")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relation: ::core::option::Option<Relation>,
@@ -7101,32 +7268,33 @@ impl ::prost::Name for Duplicate {
         "/omma.v1.Duplicate".into()
     }
 }
-/// How an image relates to another picture. Places are fractions of a picture's width and height, from its top left corner.
+/// How an image relates to another image. Coordinates are fractions of the width and height, from the top left corner.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Relation {
     #[prost(enumeration = "DuplicateKind", tag = "1")]
-    #[serde(with = "crate::json::Named::<DuplicateKind>")]
+    #[serde(with = "crate::json::EnumName::<DuplicateKind>")]
     pub kind: i32,
-    /// With PART_OF: the image is the whole, and the other picture is the part.
+    /// For PART_OF: this image contains the other one. Otherwise the other one contains this image.
     #[prost(bool, tag = "2")]
     pub is_whole: bool,
-    /// With PART_OF: where the part lies in the whole.
+    /// For PART_OF: the position of the smaller image within the larger one.
     #[prost(message, optional, tag = "3")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub r#box: ::core::option::Option<BoundingBox>,
-    /// Six numbers a to f, as in matrix() of CSS: the place (x, y) of the image is (ax + cy + e, bx + dy + f) in the other.
+    /// An affine transform \[a, b, c, d, e, f\], as in CSS's matrix(): the point (x, y) in this image corresponds to (ax +
+    /// cy + e, bx + dy + f) in the other.
     #[prost(float, repeated, tag = "4")]
     pub transform: ::prost::alloc::vec::Vec<f32>,
     #[prost(enumeration = "Difference", repeated, tag = "5")]
-    #[serde(with = "crate::json::AllNamed::<Difference>")]
+    #[serde(with = "crate::json::EnumNames::<Difference>")]
     pub differences: ::prost::alloc::vec::Vec<i32>,
-    /// The image shows that it was made of the other picture: it has a caption or a border, or has lost colors, highlights or
-    /// sharpness.
+    /// This image appears to be derived from the other one: it has a caption or a border, or has lost colors, highlights
+    /// or sharpness.
     #[prost(bool, tag = "6")]
     pub is_edited: bool,
-    /// The same the other way round.
+    /// The other image appears to be derived from this one.
     #[prost(bool, tag = "7")]
     pub other_is_edited: bool,
 }
@@ -7140,22 +7308,22 @@ impl ::prost::Name for Relation {
         "/omma.v1.Relation".into()
     }
 }
-/// What two pictures are to each other.
+/// The relationship between two images.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum DuplicateKind {
     Unspecified = 0,
-    /// The same bytes; without pictures, the same embedding.
+    /// The files are byte-identical. For images without files, the embeddings are identical.
     Identical = 1,
-    /// Recompressed, resized, turned, mirrored, grey, or with a caption.
+    /// One is a recompressed, resized, rotated, mirrored, grayscale or captioned copy of the other.
     SameImage = 2,
     /// One is a crop of the other, or was pasted into it.
     PartOf = 3,
-    /// No copy: the same scene a moment later or a step aside, or the same layout with other content.
+    /// Not a duplicate: the same scene at a slightly different time or angle, or the same layout with different content.
     SimilarShot = 4,
-    /// No copy: a camera's raw file, and a picture that was made of it. They are never in one group.
+    /// Not a duplicate: a camera raw file and an image that was developed from it. They are never grouped together.
     RawPair = 5,
 }
 impl DuplicateKind {
@@ -7186,7 +7354,7 @@ impl DuplicateKind {
         }
     }
 }
-/// In what two pictures differ once they are aligned.
+/// How two images differ after alignment.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -7195,7 +7363,7 @@ pub enum Difference {
     Unspecified = 0,
     Rotated = 1,
     Mirrored = 2,
-    /// One of them is grey.
+    /// One of them is grayscale.
     Grayscale = 3,
     Brightness = 4,
     /// One is blurred, or more compressed.
@@ -7239,7 +7407,7 @@ impl Difference {
         }
     }
 }
-/// Long work on the images of a collection.
+/// A long-running operation on the images of a collection.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7247,29 +7415,29 @@ pub struct Job {
     /// Never reused.
     #[prost(uint64, tag = "1")]
     pub job_id: u64,
-    /// The collection's own name.
+    /// The name of the collection, not an alias.
     #[prost(string, tag = "2")]
     pub collection: ::prost::alloc::string::String,
     #[prost(enumeration = "JobKind", tag = "3")]
-    #[serde(with = "crate::json::Named::<JobKind>")]
+    #[serde(with = "crate::json::EnumName::<JobKind>")]
     pub kind: i32,
     /// Name of the field that the job backfills; empty for other kinds.
     #[prost(string, tag = "4")]
     pub field: ::prost::alloc::string::String,
     #[prost(enumeration = "JobState", tag = "5")]
-    #[serde(with = "crate::json::Named::<JobState>")]
+    #[serde(with = "crate::json::EnumName::<JobState>")]
     pub state: i32,
-    /// Images that the job has dealt with. May be too low if a shard node has failed meanwhile.
+    /// The number of processed images. It may be too low after a failover.
     #[prost(uint64, tag = "6")]
     pub done_count: u64,
-    /// Approximate number of images that it has yet to deal with.
+    /// The approximate number of images that remain to be processed.
     #[prost(uint64, tag = "7")]
     pub remaining_count: u64,
-    /// Images that it cannot deal with, or only in part: see ListSkippedImages. For duplicates, also those of earlier jobs.
-    /// Those of an update are only counted.
+    /// The number of images that could not be fully processed: see ListSkippedImages. For duplicate detection, it includes
+    /// the images that earlier jobs skipped. The images that an update skips cannot be listed.
     #[prost(uint64, tag = "8")]
     pub skipped_count: u64,
-    /// Recent rate; 0 unless the job is running.
+    /// The recent throughput, or 0 if the job is not running.
     #[prost(double, tag = "9")]
     pub images_per_second: f64,
     /// Absent if there is no estimate.
@@ -7281,16 +7449,16 @@ pub struct Job {
     #[serde(with = "crate::json::Time")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub create_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// Absent until the job is done or cancelled.
+    /// Absent until the job is done or canceled.
     #[prost(message, optional, tag = "12")]
     #[serde(with = "crate::json::Time")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again.
-    /// While it is queued: that the job it waits for is paused or has failed.
+    /// For a failed job, the cause. For a running job, the latest error that it is retrying, other than overload. For a
+    /// queued job, a note if the job ahead of it is paused or has failed.
     #[prost(string, tag = "13")]
     pub last_error: ::prost::alloc::string::String,
-    /// Covers all that the job has done so far.
+    /// Covers all of the job's writes so far.
     #[prost(message, optional, tag = "14")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_token: ::core::option::Option<SessionToken>,
@@ -7314,7 +7482,7 @@ impl ::prost::Name for Job {
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListJobsRequest {
-    /// Only the jobs of this collection or alias. Empty: of all collections that the caller may see.
+    /// Only lists the jobs of this collection or alias. Default: all collections that the caller may access.
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
 }
@@ -7389,10 +7557,10 @@ impl ::prost::Name for GetJobResponse {
 pub struct ListSkippedImagesRequest {
     #[prost(uint64, tag = "1")]
     pub job_id: u64,
-    /// Most images per page: 1 to 1000; 0 means 100. A page may have fewer or none, even if more pages follow.
+    /// The maximum number of images per page: 1 to 1000; 0 means 100. A page may have fewer or none, even if more pages follow.
     #[prost(int32, tag = "2")]
     pub page_size: i32,
-    /// next_page_token of the previous page.
+    /// The next_page_token of the previous page.
     #[prost(string, tag = "3")]
     pub page_token: ::prost::alloc::string::String,
 }
@@ -7426,7 +7594,7 @@ impl ::prost::Name for ListSkippedImagesResponse {
         "/omma.v1.ListSkippedImagesResponse".into()
     }
 }
-/// An image that a job cannot deal with.
+/// An image that a job could not process.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7434,7 +7602,7 @@ pub struct SkippedImage {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
     #[prost(enumeration = "SkipReason", tag = "2")]
-    #[serde(with = "crate::json::Named::<SkipReason>")]
+    #[serde(with = "crate::json::EnumName::<SkipReason>")]
     pub reason: i32,
 }
 impl ::prost::Name for SkippedImage {
@@ -7578,7 +7746,7 @@ pub enum JobKind {
     DeleteMatching = 1,
     /// Computes a field for the images that lack it.
     Backfill = 2,
-    /// Looks for the copies of each image. When none remains, it forms the groups.
+    /// Searches for the duplicates of each image, and then forms the groups.
     FindDuplicates = 3,
     /// Sets and removes attributes of the images that satisfy a filter.
     UpdateMatching = 4,
@@ -7609,7 +7777,7 @@ impl JobKind {
         }
     }
 }
-/// Where a job stands.
+/// The state of a job.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -7618,14 +7786,14 @@ pub enum JobState {
     Unspecified = 0,
     Running = 1,
     Paused = 2,
-    /// The job has done all that it can for now, and goes on by itself: it waits for the pictures of skipped images, or
-    /// follows the writes for a field in the background.
+    /// The job is idle, and continues automatically. It waits either for the files of skipped images, or for new writes to
+    /// a collection with a background field.
     Waiting = 3,
     Done = 4,
-    /// By CancelJob, or because its collection or its field is gone.
+    /// The job was stopped by CancelJob, or because its collection or field was deleted.
     Cancelled = 5,
-    /// It has made no progress for too long, and last_error says why. Like a paused job it has not ended: ResumeJob goes on
-    /// with it, and the call that started it replaces it, unless other updates or deletions are queued behind it.
+    /// The job made no progress for too long, and last_error gives the reason. ResumeJob continues it. Repeating the
+    /// original request replaces it, unless other updates or deletions are queued behind it.
     Failed = 6,
     /// The job starts automatically when the earlier jobs in its queue are done or canceled. Each collection has one queue for
     /// updates and deletions by filter, and one for finding duplicates.
@@ -7670,13 +7838,13 @@ impl JobState {
 #[repr(i32)]
 pub enum SkipReason {
     Unspecified = 0,
-    /// Put its picture again. Until then, only identical images are found as its duplicates.
+    /// The image has no thumbnail. Upsert its file again. Until then, only identical images are found as its duplicates.
     NoThumbnail = 1,
-    /// It lacks the field whose index names the candidates for duplicates.
+    /// The image has no embedding in the field that is searched for duplicate candidates.
     NoEmbedding = 2,
-    /// The field cannot be computed from what is stored. For duplicates: its thumbnail and that of a candidate cannot be compared.
+    /// The field cannot be computed from the stored data, or the thumbnail cannot be compared with a duplicate candidate.
     Unusable = 3,
-    /// The field needs more than a thumbnail: put its picture again.
+    /// The field requires the original file. Upsert it again.
     NeedsContent = 4,
 }
 impl SkipReason {
@@ -7717,10 +7885,10 @@ pub mod job_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Shows and controls long work. AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates start jobs. The cluster
-    /// runs them at a lower priority than requests, and goes on with them after the failure of a node or a move.
+    /// Monitors and controls background jobs, which AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates
+    /// start. Jobs run at a lower priority than requests, and continue after a failover or a resharding.
     ///
-    /// The updates and deletions by filter of a collection run one at a time, in the order in which they were accepted.
+    /// A collection's updates and deletions by filter run one at a time, in the order in which they were accepted.
     #[derive(Debug, Clone)]
     pub struct JobServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -7801,7 +7969,7 @@ pub mod job_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Lists the jobs that have not ended and the latest 100 that have, the newest first.
+        /// Lists all unfinished jobs and the latest 100 finished ones, newest first.
         pub async fn list_jobs(
             &mut self,
             request: impl tonic::IntoRequest<super::ListJobsRequest>,
@@ -7826,7 +7994,7 @@ pub mod job_service_client {
                 .insert(GrpcMethod::new("omma.v1.JobService", "ListJobs"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns one job. JOB_NOT_FOUND if it does not exist, or ended long ago.
+        /// Returns one job. Fails with JOB_NOT_FOUND if it does not exist, or is no longer retained.
         pub async fn get_job(
             &mut self,
             request: impl tonic::IntoRequest<super::GetJobRequest>,
@@ -7847,7 +8015,7 @@ pub mod job_service_client {
             req.extensions_mut().insert(GrpcMethod::new("omma.v1.JobService", "GetJob"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists the images that a job has skipped and that are still so, ordered by id. It needs the right to read them.
+        /// Lists the images that a job skipped and that are still unprocessed, ordered by ID. Requires read permission.
         pub async fn list_skipped_images(
             &mut self,
             request: impl tonic::IntoRequest<super::ListSkippedImagesRequest>,
@@ -7872,8 +8040,8 @@ pub mod job_service_client {
                 .insert(GrpcMethod::new("omma.v1.JobService", "ListSkippedImages"));
             self.inner.unary(req, path, codec).await
         }
-        /// Pauses a job until ResumeJob. Each shard group finishes its step first, which takes about two seconds. JOB_ENDED if
-        /// the job is done or cancelled. Only admins control backfills.
+        /// Pauses a job until ResumeJob. Each shard group first finishes its current step, which takes about two seconds.
+        /// Fails with JOB_ENDED if the job is done or canceled. Only admins can control backfills.
         pub async fn pause_job(
             &mut self,
             request: impl tonic::IntoRequest<super::PauseJobRequest>,
@@ -7898,8 +8066,8 @@ pub mod job_service_client {
                 .insert(GrpcMethod::new("omma.v1.JobService", "PauseJob"));
             self.inner.unary(req, path, codec).await
         }
-        /// Resumes a job where it was paused, or where it has failed. Here, as in PauseJob and CancelJob, a repeated request
-        /// returns the job as it is now.
+        /// Resumes a paused or failed job where it stopped. As with PauseJob and CancelJob, a retry returns the job's current
+        /// state.
         pub async fn resume_job(
             &mut self,
             request: impl tonic::IntoRequest<super::ResumeJobRequest>,
@@ -7924,7 +8092,7 @@ pub mod job_service_client {
                 .insert(GrpcMethod::new("omma.v1.JobService", "ResumeJob"));
             self.inner.unary(req, path, codec).await
         }
-        /// Ends a job for good, as PauseJob pauses it. What it has done stays done.
+        /// Permanently stops a job after its current step. Completed work is not rolled back.
         pub async fn cancel_job(
             &mut self,
             request: impl tonic::IntoRequest<super::CancelJobRequest>,
@@ -7965,7 +8133,7 @@ pub mod job_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with JobServiceServer.
     #[async_trait]
     pub trait JobService: std::marker::Send + std::marker::Sync + 'static {
-        /// Lists the jobs that have not ended and the latest 100 that have, the newest first.
+        /// Lists all unfinished jobs and the latest 100 finished ones, newest first.
         async fn list_jobs(
             &self,
             request: tonic::Request<super::ListJobsRequest>,
@@ -7973,12 +8141,12 @@ pub mod job_service_server {
             tonic::Response<super::ListJobsResponse>,
             tonic::Status,
         >;
-        /// Returns one job. JOB_NOT_FOUND if it does not exist, or ended long ago.
+        /// Returns one job. Fails with JOB_NOT_FOUND if it does not exist, or is no longer retained.
         async fn get_job(
             &self,
             request: tonic::Request<super::GetJobRequest>,
         ) -> std::result::Result<tonic::Response<super::GetJobResponse>, tonic::Status>;
-        /// Lists the images that a job has skipped and that are still so, ordered by id. It needs the right to read them.
+        /// Lists the images that a job skipped and that are still unprocessed, ordered by ID. Requires read permission.
         async fn list_skipped_images(
             &self,
             request: tonic::Request<super::ListSkippedImagesRequest>,
@@ -7986,8 +8154,8 @@ pub mod job_service_server {
             tonic::Response<super::ListSkippedImagesResponse>,
             tonic::Status,
         >;
-        /// Pauses a job until ResumeJob. Each shard group finishes its step first, which takes about two seconds. JOB_ENDED if
-        /// the job is done or cancelled. Only admins control backfills.
+        /// Pauses a job until ResumeJob. Each shard group first finishes its current step, which takes about two seconds.
+        /// Fails with JOB_ENDED if the job is done or canceled. Only admins can control backfills.
         async fn pause_job(
             &self,
             request: tonic::Request<super::PauseJobRequest>,
@@ -7995,8 +8163,8 @@ pub mod job_service_server {
             tonic::Response<super::PauseJobResponse>,
             tonic::Status,
         >;
-        /// Resumes a job where it was paused, or where it has failed. Here, as in PauseJob and CancelJob, a repeated request
-        /// returns the job as it is now.
+        /// Resumes a paused or failed job where it stopped. As with PauseJob and CancelJob, a retry returns the job's current
+        /// state.
         async fn resume_job(
             &self,
             request: tonic::Request<super::ResumeJobRequest>,
@@ -8004,7 +8172,7 @@ pub mod job_service_server {
             tonic::Response<super::ResumeJobResponse>,
             tonic::Status,
         >;
-        /// Ends a job for good, as PauseJob pauses it. What it has done stays done.
+        /// Permanently stops a job after its current step. Completed work is not rolled back.
         async fn cancel_job(
             &self,
             request: tonic::Request<super::CancelJobRequest>,
@@ -8013,10 +8181,10 @@ pub mod job_service_server {
             tonic::Status,
         >;
     }
-    /// Shows and controls long work. AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates start jobs. The cluster
-    /// runs them at a lower priority than requests, and goes on with them after the failure of a node or a move.
+    /// Monitors and controls background jobs, which AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates
+    /// start. Jobs run at a lower priority than requests, and continue after a failover or a resharding.
     ///
-    /// The updates and deletions by filter of a collection run one at a time, in the order in which they were accepted.
+    /// A collection's updates and deletions by filter run one at a time, in the order in which they were accepted.
     #[derive(Debug)]
     pub struct JobServiceServer<T> {
         inner: Arc<T>,
@@ -8408,57 +8576,58 @@ pub struct NewImage {
     /// See Image.id.
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// At most 64 attributes with names of up to 256 bytes, 64 KiB in total. They replace all previous ones. No
-    /// name may begin with "omma.", or be that of a field of the kind NUMBER or KEYWORDS.
+    /// Replaces all previous attributes. At most 64 attributes with names of up to 256 bytes, and 64 KiB in total. A name
+    /// must not begin with "omma.", or be the name of a NUMBER or KEYWORDS field.
     #[prost(btree_map = "string, message", tag = "4")]
     pub attributes: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         AttributeValue,
     >,
-    /// Encodes the picture even if the same one is stored under this id: its embedding and thumbnail may be of an older
-    /// version of Omma. Supplied embeddings, boxes and file attributes are kept. Without effect on an embedding.
+    /// Recomputes the embeddings and the thumbnail even if the same file is already stored under this ID, for example
+    /// after an upgrade. Supplied embeddings, boxes and file attributes are kept. Ignored without content.
     #[prost(bool, tag = "5")]
     pub reencode: bool,
-    /// Stores the image only if the stored one has this Image.etag, so that no change of another client is undone. Otherwise
-    /// its error is IMAGE_CHANGED: read the image again. Empty: no condition.
+    /// Optimistic concurrency control: only stores the image if its current Image.etag has this value. Otherwise it fails
+    /// with IMAGE_CHANGED. Optional.
     #[prost(string, tag = "6")]
     pub if_match: ::prost::alloc::string::String,
-    /// Like if_match, but there must be no image with this id. An image that has expired counts as absent.
+    /// Only stores the image if its ID does not exist or has expired. Otherwise it fails with IMAGE_CHANGED.
     #[prost(bool, tag = "7")]
     pub if_absent: bool,
-    /// Embeddings that were computed elsewhere, by the names of their fields. They may stand alone. Beside a picture, they
-    /// can only be for supplied fields. An image that gets its first picture, or the same one again, keeps those
-    /// that the put leaves out.
+    /// Precomputed embeddings, by field name. Together with content, they are only allowed for supplied fields. Stored
+    /// embeddings that are omitted here are kept if the content is unchanged, or if the image had no content before.
     #[prost(btree_map = "string, message", tag = "8")]
     pub embeddings: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         Embedding,
     >,
-    /// Changes only these supplied fields of the stored image, by their names. A field that this message lacks is removed. There
-    /// must be neither a picture nor attributes, which UpdateAttributes changes. IMAGE_NOT_FOUND if there is no such image.
+    /// Updates only these supplied fields of a stored image. A listed field that has no value in this message is removed.
+    /// The message must have neither content nor attributes (use UpdateAttributes). Fails with IMAGE_NOT_FOUND if the
+    /// image does not exist.
     #[prost(string, repeated, tag = "9")]
     pub update_mask: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// What the sender knows of the picture's file, such as its folder or the content of a sidecar: see
-    /// Image.file_attributes for the names. These win over what the server reads. They need a picture, and stay while it does.
+    /// File metadata that only the client knows, such as the folder or the contents of a sidecar file. See
+    /// Image.file_attributes for the names. These values override what the server extracts. They require content, and are
+    /// kept until it changes.
     #[prost(btree_map = "string, message", tag = "10")]
     pub file_attributes: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         AttributeValue,
     >,
-    /// Asks whether the picture is here already: see WriteResult.duplicates. It is stored either way. Needs the right to read.
+    /// Reports stored duplicates in WriteResult.duplicates. The image is stored either way. Requires read permission.
     #[prost(bool, tag = "11")]
     pub find_duplicates: bool,
-    /// Up to 16 things in the picture, such as a detector finds. They are its regions, in place of a grid, and stay while the
-    /// picture does. The collection must have regions: see Field.source.
+    /// Up to 16 bounding boxes, for example from an object detector. They replace the default grid of regions, and are
+    /// kept until the content changes. The collection must have a regions field: see Field.source.
     #[prost(message, repeated, tag = "12")]
     pub boxes: ::prost::alloc::vec::Vec<BoundingBox>,
-    /// Renames an image: the Image.rename_token that it had under its old id, in this collection. If the picture is the same, the
-    /// new image gets the old one's supplied embeddings, boxes and file attributes (except those that describe the old file, such as
-    /// folder and bytes), and what is known and decided about its duplicates.
+    /// For renaming an image within a collection: the Image.rename_token of its old ID. If the content is the same, the
+    /// new image inherits the supplied embeddings, boxes, duplicate information and file attributes, except those that
+    /// describe the old file, such as folder and bytes.
     #[prost(bytes = "vec", tag = "13")]
     pub rename_token: ::prost::alloc::vec::Vec<u8>,
-    /// Lets embeddings replace an image that was stored as a picture, which loses its thumbnail, its digest and all else that came
-    /// from the picture. Otherwise the error of such a put is IMAGE_HAS_CONTENT.
+    /// Allows embeddings to replace an image that was stored from a file. It loses its thumbnail, its digest and
+    /// everything else that was computed from the file. Without this flag, such an upsert fails with IMAGE_HAS_CONTENT.
     #[prost(bool, tag = "14")]
     pub drop_content: bool,
     #[prost(oneof = "new_image::Data", tags = "2, 3")]
@@ -8468,8 +8637,9 @@ pub struct NewImage {
 pub mod new_image {
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Data {
-        /// An encoded picture: JPEG, PNG, GIF, WebP, BMP, TIFF, HEIC, AVIF, JPEG XL, DICOM, or a camera's raw file, whose
-        /// preview is used. Of an animation, the first frame that shows something is used; of several pages, the first.
+        /// An image file: JPEG, PNG, GIF, WebP, BMP, TIFF, HEIC, AVIF, JPEG XL, DICOM, or a camera raw file, whose embedded
+        /// preview is used. For an animation, the first frame that is not blank is used. For a file with several pages, the
+        /// first page is used.
         #[prost(bytes, tag = "2")]
         Content(::prost::bytes::Bytes),
         /// An embedding that was computed elsewhere, for Collection.embedding_field.
@@ -8495,7 +8665,7 @@ pub struct WriteResult {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
     #[prost(enumeration = "WriteEffect", tag = "2")]
-    #[serde(with = "crate::json::Named::<WriteEffect>")]
+    #[serde(with = "crate::json::EnumName::<WriteEffect>")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub effect: i32,
     /// Absent or code 0 if the image is stored.
@@ -8507,8 +8677,8 @@ pub struct WriteResult {
     #[prost(message, repeated, tag = "4")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub duplicates: ::prost::alloc::vec::Vec<Duplicate>,
-    /// The fields in which the replaced image had a value, and in which this one neither has one nor will get one: such as supplied
-    /// embeddings of another picture, or omma.thumbnail.
+    /// The fields whose values this write removed, and which will not be recomputed. Examples are the supplied embeddings
+    /// of the previous content, and omma.thumbnail.
     #[prost(string, repeated, tag = "5")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub dropped_fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -8534,17 +8704,18 @@ impl ::prost::Name for WriteResult {
 pub struct UpsertImagesRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// 1 to 256 images with different ids.
+    /// 1 to 256 images with distinct IDs.
     #[prost(message, repeated, tag = "2")]
     #[serde(skip)]
     pub images: ::prost::alloc::vec::Vec<NewImage>,
-    /// Up to 64 visible ASCII characters that are unique to this request, such as a UUID. If it is empty, a retry is a new request.
-    /// A retry with the same request id and the same credentials has no second effect and gets the answer of the
-    /// first call, even if the alias has been switched since. Images that the first call did not store go to the collection
-    /// that has the alias then. A retry is refused if the collection or the alias was deleted, or if the alias now leads to
-    /// another vector space. Another request with the same id is refused by the shard groups that got the first one. The
-    /// cluster remembers a request for at least ten minutes (the shard nodes' `--retry-window`), whatever the load. A later
-    /// retry counts as a new request.
+    /// An idempotency key of up to 64 visible ASCII characters, such as a UUID. A retry with the same request ID and
+    /// credentials has no further effect, and returns the original response. If empty, a retry counts as a new request.
+    /// The cluster remembers a request for at least ten minutes (the shard nodes' `--retry-window`), regardless of load. A
+    /// different request with the same ID is rejected by the shard groups that received the first one.
+    ///
+    /// Retries are recognized even after an alias is switched. Images that the first attempt did not store then go to the
+    /// alias's new collection. The retry is rejected if the collection or the alias was deleted, or if the new collection
+    /// has a different vector space.
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
 }
@@ -8584,22 +8755,22 @@ impl ::prost::Name for UpsertImagesResponse {
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct IngestImagesRequest {
-    /// Required in the first message; later ones may leave it out. If it is an alias, the stream keeps the collection that
-    /// had the alias at the beginning.
+    /// Required in the first message only. An alias is resolved once, at the start of the stream.
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// Chosen by the caller. The answer has the same number.
+    /// A number chosen by the client, which the response echoes.
     #[prost(uint64, tag = "2")]
     pub sequence: u64,
     #[prost(message, optional, tag = "3")]
     #[serde(skip)]
     pub image: ::core::option::Option<NewImage>,
-    /// See UpsertImagesRequest.request_id. Covers this image only. A stream through an alias that begins with the same request
-    /// id as an earlier one writes to that one's collection.
+    /// See UpsertImagesRequest.request_id. It covers this image only. If a stream to an alias begins with the same request
+    /// ID as an earlier stream, it writes to the same collection as that stream.
     #[prost(string, tag = "4")]
     pub request_id: ::prost::alloc::string::String,
-    /// Keeps an operation of several calls in one collection: set it to the collection_uid of the first answer. The call is
-    /// then about that collection, whichever one has the name or alias by now; NOT_FOUND if it was deleted. 0: by name.
+    /// Pins a sequence of requests to one collection, even if its name or alias is reassigned. Set it to the
+    /// collection_uid of the first response. Fails with NOT_FOUND if that collection was deleted. If 0, the collection is
+    /// resolved by name.
     #[prost(uint64, tag = "5")]
     pub collection_uid: u64,
 }
@@ -8617,7 +8788,7 @@ impl ::prost::Name for IngestImagesRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct IngestImagesResponse {
-    /// Number of the request that this answers.
+    /// The sequence number of the request.
     #[prost(uint64, tag = "1")]
     pub sequence: u64,
     #[prost(message, optional, tag = "2")]
@@ -8640,23 +8811,24 @@ impl ::prost::Name for IngestImagesResponse {
         "/omma.v1.IngestImagesResponse".into()
     }
 }
-/// A change of the attributes of one stored image.
+/// A partial update of one stored image.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AttributeUpdate {
-    /// IMAGE_NOT_FOUND if there is no such image, or it has expired; with if_match, IMAGE_CHANGED.
+    /// If the image does not exist or has expired, the update fails with IMAGE_NOT_FOUND, or with IMAGE_CHANGED if
+    /// if_match is set.
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// Attributes to add or overwrite. The limits of NewImage.attributes hold for all that the image has afterwards.
+    /// The attributes to add or overwrite. The limits of NewImage.attributes apply to the result.
     #[prost(btree_map = "string, message", tag = "2")]
     #[serde(deserialize_with = "crate::json::map")]
     pub set: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         AttributeValue,
     >,
-    /// Names of up to 64 attributes to remove, none of them in set. The image need not have them.
+    /// Up to 64 attributes to remove, which must not appear in set. Missing attributes are ignored.
     #[prost(string, repeated, tag = "3")]
     #[serde(deserialize_with = "crate::json::list")]
     pub remove: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -8671,7 +8843,8 @@ pub struct AttributeUpdate {
     #[prost(message, optional, tag = "6")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub condition: ::core::option::Option<Filter>,
-    /// File attributes to add or overwrite, except boxes: see NewImage.file_attributes. The image must have been stored as a picture.
+    /// The file attributes to add or overwrite, except boxes: see NewImage.file_attributes. The image must have been
+    /// stored from a file.
     #[prost(btree_map = "string, message", tag = "7")]
     #[serde(deserialize_with = "crate::json::map")]
     pub file_attributes: ::prost::alloc::collections::BTreeMap<
@@ -8696,7 +8869,7 @@ impl ::prost::Name for AttributeUpdate {
 pub struct UpdateAttributesRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// 1 to 1000 updates with different ids. Their conditions may have 256 KiB in total.
+    /// 1 to 1000 updates with different IDs. Their conditions may have 256 KiB in total.
     #[prost(message, repeated, tag = "2")]
     #[serde(deserialize_with = "crate::json::list")]
     pub updates: ::prost::alloc::vec::Vec<AttributeUpdate>,
@@ -8721,7 +8894,7 @@ impl ::prost::Name for UpdateAttributesRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpdateAttributesResponse {
-    /// In the order of the request. Each has the effect REPLACED or UNCHANGED, or an error.
+    /// In the order of the request. Each has the effect UPDATED or UNCHANGED, or an error.
     #[prost(message, repeated, tag = "1")]
     pub results: ::prost::alloc::vec::Vec<WriteResult>,
     #[prost(message, optional, tag = "2")]
@@ -8768,7 +8941,7 @@ pub struct UpdateMatchingImagesRequest {
     /// See IngestImagesRequest.collection_uid.
     #[prost(uint64, tag = "7")]
     pub collection_uid: u64,
-    /// See CreateCollectionRequest.request_id. A retry gets the job of the first call.
+    /// See CreateCollectionRequest.request_id. A retry returns the original job.
     #[prost(string, tag = "8")]
     pub request_id: ::prost::alloc::string::String,
 }
@@ -8786,19 +8959,19 @@ impl ::prost::Name for UpdateMatchingImagesRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpdateMatchingImagesResponse {
-    /// Its done_count is the number of images that it has changed, and its skipped_count of those whose attributes would have
-    /// exceeded a limit. Unless it is done, follow it with GetJob.
+    /// Its done_count is the number of updated images. Its skipped_count is the number of images whose attributes would
+    /// have exceeded a limit. Poll GetJob until it is done.
     #[prost(message, optional, tag = "1")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job: ::core::option::Option<Job>,
-    /// Collection.uid of the collection that the call was about.
+    /// The Collection.uid that the request resolved to.
     #[prost(uint64, tag = "2")]
     pub collection_uid: u64,
     /// See ListImagesResponse.unknown_attributes.
     #[prost(string, repeated, tag = "3")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// For each field in the filter, the number of images that lacked it when the request arrived. The job may pass them over.
+    /// For each field in the filter, the number of images that lacked it when the request arrived. The job may miss them.
     #[prost(btree_map = "string, uint64", tag = "4")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub missing_counts: ::prost::alloc::collections::BTreeMap<
@@ -8828,7 +9001,7 @@ pub struct GetImageRequest {
     #[prost(bool, tag = "3")]
     pub include_embeddings: bool,
     #[prost(enumeration = "Consistency", tag = "4")]
-    #[serde(with = "crate::json::Named::<Consistency>")]
+    #[serde(with = "crate::json::EnumName::<Consistency>")]
     pub consistency: i32,
     #[prost(message, repeated, tag = "5")]
     #[serde(deserialize_with = "crate::json::list")]
@@ -8879,7 +9052,7 @@ pub struct BatchGetImagesRequest {
     #[prost(bool, tag = "3")]
     pub include_embeddings: bool,
     #[prost(enumeration = "Consistency", tag = "4")]
-    #[serde(with = "crate::json::Named::<Consistency>")]
+    #[serde(with = "crate::json::EnumName::<Consistency>")]
     pub consistency: i32,
     #[prost(message, repeated, tag = "5")]
     #[serde(deserialize_with = "crate::json::list")]
@@ -8906,7 +9079,7 @@ pub struct BatchGetImagesResponse {
     /// In the order of the request, without those that do not exist.
     #[prost(message, repeated, tag = "1")]
     pub images: ::prost::alloc::vec::Vec<Image>,
-    /// The last ids of the request, if the answer had no room for their images. They may well exist: ask for them again.
+    /// The trailing IDs of the request that did not fit into the response. Request them again.
     #[prost(string, repeated, tag = "2")]
     pub remaining_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -8937,7 +9110,7 @@ pub struct DeleteImagesRequest {
     /// See IngestImagesRequest.collection_uid.
     #[prost(uint64, tag = "4")]
     pub collection_uid: u64,
-    /// For some of the ids, the Image.etag that the image must still have. Otherwise it stays, and is not counted.
+    /// Optional expected values of Image.etag, by ID. An image with a different etag is neither deleted nor counted.
     #[prost(btree_map = "string, string", tag = "5")]
     #[serde(deserialize_with = "crate::json::map")]
     pub if_match: ::prost::alloc::collections::BTreeMap<
@@ -8965,7 +9138,7 @@ pub struct DeleteImagesResponse {
     #[prost(message, optional, tag = "2")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_token: ::core::option::Option<SessionToken>,
-    /// Collection.uid of the collection that the call was about.
+    /// The Collection.uid that the request resolved to.
     #[prost(uint64, tag = "3")]
     pub collection_uid: u64,
 }
@@ -8989,18 +9162,18 @@ pub struct ListImagesRequest {
     /// Absent: all images.
     #[prost(message, optional, tag = "2")]
     pub filter: ::core::option::Option<Filter>,
-    /// Only images whose id begins with this.
+    /// Only lists images whose ID has this prefix.
     #[prost(string, tag = "3")]
     pub id_prefix: ::prost::alloc::string::String,
-    /// Absent: ordered by id, byte by byte.
+    /// Absent: ordered by ID, byte by byte.
     #[prost(message, optional, tag = "4")]
     #[serde(skip)]
     pub order: ::core::option::Option<ImageOrder>,
-    /// Most images per page: 1 to 1000; 0 means 100. A page may have fewer, even if more pages follow.
+    /// The maximum number of images per page: 1 to 1000; 0 means 100. A page may have fewer, even if more pages follow.
     #[prost(int32, tag = "5")]
     pub page_size: i32,
-    /// next_page_token of the previous page. All other fields must be the same. If the collection's name is an alias, all
-    /// pages are of the collection that had it for the first one.
+    /// The next_page_token of the previous page. All other fields must be the same. An alias is resolved once, for the
+    /// first page.
     #[prost(string, tag = "6")]
     pub page_token: ::prost::alloc::string::String,
     #[prost(bool, tag = "7")]
@@ -9008,7 +9181,7 @@ pub struct ListImagesRequest {
     #[prost(bool, tag = "8")]
     pub include_thumbnail: bool,
     #[prost(enumeration = "Consistency", tag = "9")]
-    #[serde(with = "crate::json::Named::<Consistency>")]
+    #[serde(with = "crate::json::EnumName::<Consistency>")]
     pub consistency: i32,
     #[prost(message, repeated, tag = "10")]
     #[serde(deserialize_with = "crate::json::list")]
@@ -9024,7 +9197,7 @@ impl ::prost::Name for ListImagesRequest {
         "/omma.v1.ListImagesRequest".into()
     }
 }
-/// Orders by a number or a time. Images with equal values are ordered by id, ascending. Images without the attribute are not
+/// Sorts by a numeric or timestamp attribute. Ties are ordered by ascending ID. Images without the attribute are not
 /// listed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImageOrder {
@@ -9035,7 +9208,7 @@ pub struct ImageOrder {
     /// Order by Image.create_time instead of an attribute.
     #[prost(bool, tag = "3")]
     pub by_create_time: bool,
-    /// Order by a hash of the id instead, so that the first images are a random sample, and always the same one.
+    /// Sorts by a hash of the ID instead, so that the first images are a reproducible random sample.
     #[prost(bool, tag = "4")]
     pub shuffled: bool,
 }
@@ -9058,7 +9231,7 @@ pub struct ListImagesResponse {
     /// Empty after the last page.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
-    /// Attributes that the filter needs and that no image has: they are probably misspelled. Only set if no image satisfies it.
+    /// Filter attributes that no image has, and that are probably misspelled. Only set if no image matches the filter.
     #[prost(string, repeated, tag = "3")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -9098,18 +9271,18 @@ pub struct CountImagesRequest {
     #[prost(string, repeated, tag = "3")]
     #[serde(deserialize_with = "crate::json::list")]
     pub attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Most values per attribute, most frequent first: 1 to 1000; 0 means 100.
+    /// The maximum number of values per attribute, most frequent first: 1 to 1000; 0 means 100.
     #[prost(uint32, tag = "4")]
     pub max_values: u32,
     #[prost(enumeration = "Consistency", tag = "5")]
-    #[serde(with = "crate::json::Named::<Consistency>")]
+    #[serde(with = "crate::json::EnumName::<Consistency>")]
     pub consistency: i32,
     #[prost(message, repeated, tag = "6")]
     #[serde(deserialize_with = "crate::json::list")]
     pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
-    /// Counts each time as the beginning of its day, month or year in UTC. Unspecified: as it is.
+    /// Truncates timestamps to the day, month or year in UTC, which gives a date histogram. Default: no truncation.
     #[prost(enumeration = "Period", tag = "7")]
-    #[serde(with = "crate::json::Named::<Period>")]
+    #[serde(with = "crate::json::EnumName::<Period>")]
     pub period: i32,
 }
 impl ::prost::Name for CountImagesRequest {
@@ -9132,7 +9305,7 @@ pub struct CountImagesResponse {
     #[prost(message, repeated, tag = "2")]
     #[serde(with = "crate::json::CountsByName")]
     pub attributes: ::prost::alloc::vec::Vec<AttributeCounts>,
-    /// Attributes that the filter needs and that no image has: they are probably misspelled. Only set if no image satisfies it.
+    /// Filter attributes that no image has, and that are probably misspelled. Only set if no image matches the filter.
     #[prost(string, repeated, tag = "3")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -9165,11 +9338,11 @@ impl ::prost::Name for CountImagesResponse {
 pub struct AttributeCounts {
     #[prost(string, tag = "1")]
     pub attribute: ::prost::alloc::string::String,
-    /// Most frequent first.
+    /// The maximum number of frequent first.
     #[prost(message, repeated, tag = "2")]
     pub values: ::prost::alloc::vec::Vec<ValueCount>,
-    /// There are more values than were asked for, or than fit into the answer.
-    /// If a shard group has more than 1000, or more than 512 KiB of them, the counts may be too low.
+    /// Some values were omitted because of max_values or the size of the response. If a shard group has more than 1000
+    /// distinct values, or more than 512 KiB of them, the counts may be too low.
     #[prost(bool, tag = "3")]
     pub truncated: bool,
 }
@@ -9210,17 +9383,17 @@ impl ::prost::Name for ValueCount {
 pub struct DeleteMatchingImagesRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// Required. Images that change during the call and no longer satisfy the filter are kept.
+    /// Required. An image is kept if it changes during the job and no longer matches.
     #[prost(message, optional, tag = "2")]
     pub filter: ::core::option::Option<Filter>,
-    /// Also delete if the filter negates a condition on an attribute that no image has. Otherwise this is an error:
-    /// "color != 'red'" holds for all images if the attribute's name is misspelled.
+    /// Allows the filter to negate a condition on an attribute that no image has. By default this is an error, because
+    /// "color != 'red'" would match every image if the attribute's name were misspelled.
     #[prost(bool, tag = "3")]
     pub allow_unknown_attributes: bool,
     /// See IngestImagesRequest.collection_uid.
     #[prost(uint64, tag = "4")]
     pub collection_uid: u64,
-    /// See CreateCollectionRequest.request_id. A retry gets the job of the first call.
+    /// See CreateCollectionRequest.request_id. A retry returns the original job.
     #[prost(string, tag = "5")]
     pub request_id: ::prost::alloc::string::String,
 }
@@ -9238,18 +9411,18 @@ impl ::prost::Name for DeleteMatchingImagesRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DeleteMatchingImagesResponse {
-    /// Its done_count is the number of deleted images. Unless it is done, follow it with GetJob.
+    /// Its done_count is the number of deleted images. Poll GetJob until it is done.
     #[prost(message, optional, tag = "1")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job: ::core::option::Option<Job>,
-    /// Collection.uid of the collection that the call was about.
+    /// The Collection.uid that the request resolved to.
     #[prost(uint64, tag = "2")]
     pub collection_uid: u64,
     /// See ListImagesResponse.unknown_attributes.
     #[prost(string, repeated, tag = "3")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// For each field in the filter, the number of images that lacked it when the request arrived. The job may pass them over.
+    /// For each field in the filter, the number of images that lacked it when the request arrived. The job may miss them.
     #[prost(btree_map = "string, uint64", tag = "4")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub missing_counts: ::prost::alloc::collections::BTreeMap<
@@ -9267,18 +9440,18 @@ impl ::prost::Name for DeleteMatchingImagesResponse {
         "/omma.v1.DeleteMatchingImagesResponse".into()
     }
 }
-/// Effect of a put or an update.
+/// The effect of an upsert or an update.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum WriteEffect {
     Unspecified = 0,
-    /// There was no image with this id.
+    /// There was no image with this ID.
     Created = 1,
-    /// The image with this id was replaced, or updated.
+    /// The image with this ID was replaced, or updated.
     Updated = 2,
-    /// The same picture and attributes were already stored.
+    /// The same content and attributes were already stored.
     Unchanged = 3,
 }
 impl WriteEffect {
@@ -9305,7 +9478,7 @@ impl WriteEffect {
         }
     }
 }
-/// A unit of the calendar.
+/// A calendar interval.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -9434,9 +9607,9 @@ pub mod image_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Stores a few images and answers once for all of them. Each image has its own outcome. Shortly before the deadline (30 s if
-        /// the call has none), the pictures that are done are stored, and the others get OVERLOADED: send those again, or repeat the
-        /// request, which goes on with them. If none is done, the call fails with that error.
+        /// Inserts or replaces a batch of images, with a separate result for each. Shortly before the deadline (30 s by
+        /// default), the images that have been processed are stored, and the others fail with OVERLOADED. Resend those, or
+        /// retry the request to resume it. If no image has been processed, the whole request fails with OVERLOADED.
         pub async fn upsert_images(
             &mut self,
             request: impl tonic::IntoRequest<super::UpsertImagesRequest>,
@@ -9461,10 +9634,10 @@ pub mod image_service_client {
                 .insert(GrpcMethod::new("omma.v1.ImageService", "UpsertImages"));
             self.inner.unary(req, path, codec).await
         }
-        /// Stores a stream of images. Each is answered when it is durable, in any order. Images with the same id are written
-        /// in the order in which they were sent. A bad image gets an error and does not end the stream. The server stops
-        /// reading while too many images are unanswered. It may end the stream early with UNAVAILABLE, if it shuts down or the
-        /// connection is too old: send the unanswered images again on a new stream.
+        /// Upserts a stream of images. Each is acknowledged when it is durable, in any order. Images with the same ID are
+        /// written in the order in which they were sent. An invalid image gets an error, but does not end the stream. The
+        /// server applies backpressure while too many images are in flight. It ends the stream with UNAVAILABLE if it shuts
+        /// down or the connection is too old. In that case, resend the unacknowledged images on a new stream.
         pub async fn ingest_images(
             &mut self,
             request: impl tonic::IntoStreamingRequest<
@@ -9491,8 +9664,8 @@ pub mod image_service_client {
                 .insert(GrpcMethod::new("omma.v1.ImageService", "IngestImages"));
             self.inner.streaming(req, path, codec).await
         }
-        /// Sets and removes attributes of stored images, and leaves all else as it is. Each update is atomic and has its own outcome,
-        /// so concurrent updates of different attributes all take effect.
+        /// Sets and removes attributes of stored images (a partial update). Each update is atomic and has its own result, so
+        /// concurrent updates of different attributes all take effect.
         pub async fn update_attributes(
             &mut self,
             request: impl tonic::IntoRequest<super::UpdateAttributesRequest>,
@@ -9543,7 +9716,7 @@ pub mod image_service_client {
                 .insert(GrpcMethod::new("omma.v1.ImageService", "UpdateMatchingImages"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns one image. NOT_FOUND if it does not exist.
+        /// Returns one image. Fails with NOT_FOUND if it does not exist.
         pub async fn get_image(
             &mut self,
             request: impl tonic::IntoRequest<super::GetImageRequest>,
@@ -9568,7 +9741,7 @@ pub mod image_service_client {
                 .insert(GrpcMethod::new("omma.v1.ImageService", "GetImage"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns up to 1000 images. Omits those that do not exist, and names those that do not fit into the answer's 4 MiB.
+        /// Returns up to 1000 images, omitting those that do not exist. The response is limited to 4 MiB: see remaining_ids.
         pub async fn batch_get_images(
             &mut self,
             request: impl tonic::IntoRequest<super::BatchGetImagesRequest>,
@@ -9593,7 +9766,7 @@ pub mod image_service_client {
                 .insert(GrpcMethod::new("omma.v1.ImageService", "BatchGetImages"));
             self.inner.unary(req, path, codec).await
         }
-        /// Deletes images by id. Ignores ids that do not exist.
+        /// Deletes images by ID. Ignores IDs that do not exist.
         pub async fn delete_images(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteImagesRequest>,
@@ -9618,8 +9791,8 @@ pub mod image_service_client {
                 .insert(GrpcMethod::new("omma.v1.ImageService", "DeleteImages"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists images in pages, ordered by id, by the time when they were first stored, or by an attribute. The pages
-        /// contain every image exactly once that exists the whole time, and whose attribute of the order keeps its value.
+        /// Lists images with pagination, ordered by ID, creation time or an attribute. An image is returned exactly once if it
+        /// exists during the whole listing and its sort key does not change.
         pub async fn list_images(
             &mut self,
             request: impl tonic::IntoRequest<super::ListImagesRequest>,
@@ -9644,7 +9817,7 @@ pub mod image_service_client {
                 .insert(GrpcMethod::new("omma.v1.ImageService", "ListImages"));
             self.inner.unary(req, path, codec).await
         }
-        /// Counts the images that satisfy a filter, in total and for each value of some attributes.
+        /// Counts the images that match a filter, in total and for each value of some attributes (facets).
         pub async fn count_images(
             &mut self,
             request: impl tonic::IntoRequest<super::CountImagesRequest>,
@@ -9711,9 +9884,9 @@ pub mod image_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with ImageServiceServer.
     #[async_trait]
     pub trait ImageService: std::marker::Send + std::marker::Sync + 'static {
-        /// Stores a few images and answers once for all of them. Each image has its own outcome. Shortly before the deadline (30 s if
-        /// the call has none), the pictures that are done are stored, and the others get OVERLOADED: send those again, or repeat the
-        /// request, which goes on with them. If none is done, the call fails with that error.
+        /// Inserts or replaces a batch of images, with a separate result for each. Shortly before the deadline (30 s by
+        /// default), the images that have been processed are stored, and the others fail with OVERLOADED. Resend those, or
+        /// retry the request to resume it. If no image has been processed, the whole request fails with OVERLOADED.
         async fn upsert_images(
             &self,
             request: tonic::Request<super::UpsertImagesRequest>,
@@ -9727,10 +9900,10 @@ pub mod image_service_server {
             >
             + std::marker::Send
             + 'static;
-        /// Stores a stream of images. Each is answered when it is durable, in any order. Images with the same id are written
-        /// in the order in which they were sent. A bad image gets an error and does not end the stream. The server stops
-        /// reading while too many images are unanswered. It may end the stream early with UNAVAILABLE, if it shuts down or the
-        /// connection is too old: send the unanswered images again on a new stream.
+        /// Upserts a stream of images. Each is acknowledged when it is durable, in any order. Images with the same ID are
+        /// written in the order in which they were sent. An invalid image gets an error, but does not end the stream. The
+        /// server applies backpressure while too many images are in flight. It ends the stream with UNAVAILABLE if it shuts
+        /// down or the connection is too old. In that case, resend the unacknowledged images on a new stream.
         async fn ingest_images(
             &self,
             request: tonic::Request<tonic::Streaming<super::IngestImagesRequest>>,
@@ -9738,8 +9911,8 @@ pub mod image_service_server {
             tonic::Response<Self::IngestImagesStream>,
             tonic::Status,
         >;
-        /// Sets and removes attributes of stored images, and leaves all else as it is. Each update is atomic and has its own outcome,
-        /// so concurrent updates of different attributes all take effect.
+        /// Sets and removes attributes of stored images (a partial update). Each update is atomic and has its own result, so
+        /// concurrent updates of different attributes all take effect.
         async fn update_attributes(
             &self,
             request: tonic::Request<super::UpdateAttributesRequest>,
@@ -9756,7 +9929,7 @@ pub mod image_service_server {
             tonic::Response<super::UpdateMatchingImagesResponse>,
             tonic::Status,
         >;
-        /// Returns one image. NOT_FOUND if it does not exist.
+        /// Returns one image. Fails with NOT_FOUND if it does not exist.
         async fn get_image(
             &self,
             request: tonic::Request<super::GetImageRequest>,
@@ -9764,7 +9937,7 @@ pub mod image_service_server {
             tonic::Response<super::GetImageResponse>,
             tonic::Status,
         >;
-        /// Returns up to 1000 images. Omits those that do not exist, and names those that do not fit into the answer's 4 MiB.
+        /// Returns up to 1000 images, omitting those that do not exist. The response is limited to 4 MiB: see remaining_ids.
         async fn batch_get_images(
             &self,
             request: tonic::Request<super::BatchGetImagesRequest>,
@@ -9772,7 +9945,7 @@ pub mod image_service_server {
             tonic::Response<super::BatchGetImagesResponse>,
             tonic::Status,
         >;
-        /// Deletes images by id. Ignores ids that do not exist.
+        /// Deletes images by ID. Ignores IDs that do not exist.
         async fn delete_images(
             &self,
             request: tonic::Request<super::DeleteImagesRequest>,
@@ -9780,8 +9953,8 @@ pub mod image_service_server {
             tonic::Response<super::DeleteImagesResponse>,
             tonic::Status,
         >;
-        /// Lists images in pages, ordered by id, by the time when they were first stored, or by an attribute. The pages
-        /// contain every image exactly once that exists the whole time, and whose attribute of the order keeps its value.
+        /// Lists images with pagination, ordered by ID, creation time or an attribute. An image is returned exactly once if it
+        /// exists during the whole listing and its sort key does not change.
         async fn list_images(
             &self,
             request: tonic::Request<super::ListImagesRequest>,
@@ -9789,7 +9962,7 @@ pub mod image_service_server {
             tonic::Response<super::ListImagesResponse>,
             tonic::Status,
         >;
-        /// Counts the images that satisfy a filter, in total and for each value of some attributes.
+        /// Counts the images that match a filter, in total and for each value of some attributes (facets).
         async fn count_images(
             &self,
             request: tonic::Request<super::CountImagesRequest>,
@@ -10381,15 +10554,15 @@ pub mod image_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-/// A model that turns pictures, and perhaps words, into embeddings; or one that reads the text in pictures.
+/// An embedding model for images and optionally text, or an OCR model.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Model {
-    /// 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
+    /// 1 to 64 characters from a-z, 0-9, '-' and '_', beginning with a letter or digit.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// For a model that reads text, only an id that begins with "omma-text-".
+    /// For an OCR model, only the ID is set, and it begins with "omma-text-".
     #[prost(message, optional, tag = "2")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vector_space: ::core::option::Option<VectorSpace>,
@@ -10414,7 +10587,7 @@ impl ::prost::Name for Model {
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ModelFile {
-    /// Within the folder, with '/' between its parts: up to 256 bytes.
+    /// The path relative to the model's folder, with '/' as the separator: up to 256 bytes.
     #[prost(string, tag = "1")]
     pub path: ::prost::alloc::string::String,
     /// Up to 16 GiB.
@@ -10457,7 +10630,7 @@ pub struct ListModelsResponse {
     /// 32 at most.
     #[prost(message, repeated, tag = "1")]
     pub models: ::prost::alloc::vec::Vec<Model>,
-    /// Name of the model that the shard nodes were started with. Collections get it unless they name another one.
+    /// The model that the shard nodes were started with. New collections use it by default.
     #[prost(string, tag = "2")]
     pub default_model: ::prost::alloc::string::String,
 }
@@ -10480,10 +10653,10 @@ pub struct UploadModelFileRequest {
     #[prost(bytes = "vec", tag = "1")]
     #[serde(with = "crate::json::Hex")]
     pub digest: ::prost::alloc::vec::Vec<u8>,
-    /// Of the whole file.
+    /// The size of the whole file.
     #[prost(uint64, tag = "2")]
     pub size_bytes: u64,
-    /// Position of the data in the file. They are ignored unless this is the latest received_bytes.
+    /// The position of the chunk in the file. The chunk is ignored unless this equals the latest received_bytes.
     #[prost(uint64, tag = "3")]
     pub offset: u64,
     /// Up to 4 MiB.
@@ -10505,7 +10678,8 @@ impl ::prost::Name for UploadModelFileRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UploadModelFileResponse {
-    /// Where to go on. It is the file's size once the file is complete and has its digest. It may fall after a failure.
+    /// The offset of the next chunk. It equals the file's size once the file is complete and its digest is verified. It
+    /// may decrease after a failure.
     #[prost(uint64, tag = "1")]
     pub received_bytes: u64,
 }
@@ -10546,14 +10720,14 @@ impl ::prost::Name for LoadModelRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LoadModelResponse {
-    /// Absent until all shard nodes that answer have loaded it, and these are a majority.
+    /// Set once all reachable shard nodes have loaded the model, provided that they are a majority.
     #[prost(message, optional, tag = "1")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model: ::core::option::Option<Model>,
-    /// Shard nodes that have loaded it.
+    /// The number of shard nodes that have loaded the model.
     #[prost(uint32, tag = "2")]
     pub loaded_count: u32,
-    /// Shard nodes that answered.
+    /// The number of reachable shard nodes.
     #[prost(uint32, tag = "3")]
     pub node_count: u32,
 }
@@ -10614,8 +10788,8 @@ pub mod model_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Hands models to the cluster, for the fields of its collections. Servers never fetch a model from elsewhere: a
-    /// client uploads its files once, and the shard nodes get them from one another by their digests.
+    /// Manages the cluster's models. Servers never download a model: a client uploads its files once, and the shard nodes
+    /// copy them from each other by digest.
     #[derive(Debug, Clone)]
     pub struct ModelServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -10721,8 +10895,8 @@ pub mod model_service_client {
                 .insert(GrpcMethod::new("omma.v1.ModelService", "ListModels"));
             self.inner.unary(req, path, codec).await
         }
-        /// Uploads a part of a model's file. A call without data only asks how much of the file the cluster has. Files that no
-        /// model has are deleted after an hour.
+        /// Uploads a chunk of a model file. A request without data returns how many bytes the cluster already has. Files that
+        /// belong to no model are deleted after an hour.
         pub async fn upload_model_file(
             &mut self,
             request: impl tonic::IntoRequest<super::UploadModelFileRequest>,
@@ -10747,8 +10921,9 @@ pub mod model_service_client {
                 .insert(GrpcMethod::new("omma.v1.ModelService", "UploadModelFile"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lets the shard nodes get, check and load a model. Call it again until the answer has the model: it then belongs to the
-        /// cluster. UNUSABLE_MODEL if a node cannot run it or has too little memory; MODEL_EXISTS if another one has its name.
+        /// Makes the shard nodes fetch, verify and load a model. Poll until the response contains the model, which is then
+        /// registered in the cluster. Fails with UNUSABLE_MODEL if a node cannot run it or has too little memory, and with
+        /// MODEL_EXISTS if a different model has the same name.
         pub async fn load_model(
             &mut self,
             request: impl tonic::IntoRequest<super::LoadModelRequest>,
@@ -10773,7 +10948,7 @@ pub mod model_service_client {
                 .insert(GrpcMethod::new("omma.v1.ModelService", "LoadModel"));
             self.inner.unary(req, path, codec).await
         }
-        /// Deletes a model that no field uses. A model also goes when an admin of all collections drops its last field.
+        /// Deletes a model that no field uses. A model is also deleted when an admin of all collections drops its last field.
         pub async fn delete_model(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteModelRequest>,
@@ -10822,8 +10997,8 @@ pub mod model_service_server {
             tonic::Response<super::ListModelsResponse>,
             tonic::Status,
         >;
-        /// Uploads a part of a model's file. A call without data only asks how much of the file the cluster has. Files that no
-        /// model has are deleted after an hour.
+        /// Uploads a chunk of a model file. A request without data returns how many bytes the cluster already has. Files that
+        /// belong to no model are deleted after an hour.
         async fn upload_model_file(
             &self,
             request: tonic::Request<super::UploadModelFileRequest>,
@@ -10831,8 +11006,9 @@ pub mod model_service_server {
             tonic::Response<super::UploadModelFileResponse>,
             tonic::Status,
         >;
-        /// Lets the shard nodes get, check and load a model. Call it again until the answer has the model: it then belongs to the
-        /// cluster. UNUSABLE_MODEL if a node cannot run it or has too little memory; MODEL_EXISTS if another one has its name.
+        /// Makes the shard nodes fetch, verify and load a model. Poll until the response contains the model, which is then
+        /// registered in the cluster. Fails with UNUSABLE_MODEL if a node cannot run it or has too little memory, and with
+        /// MODEL_EXISTS if a different model has the same name.
         async fn load_model(
             &self,
             request: tonic::Request<super::LoadModelRequest>,
@@ -10840,7 +11016,7 @@ pub mod model_service_server {
             tonic::Response<super::LoadModelResponse>,
             tonic::Status,
         >;
-        /// Deletes a model that no field uses. A model also goes when an admin of all collections drops its last field.
+        /// Deletes a model that no field uses. A model is also deleted when an admin of all collections drops its last field.
         async fn delete_model(
             &self,
             request: tonic::Request<super::DeleteModelRequest>,
@@ -10849,8 +11025,8 @@ pub mod model_service_server {
             tonic::Status,
         >;
     }
-    /// Hands models to the cluster, for the fields of its collections. Servers never fetch a model from elsewhere: a
-    /// client uploads its files once, and the shard nodes get them from one another by their digests.
+    /// Manages the cluster's models. Servers never download a model: a client uploads its files once, and the shard nodes
+    /// copy them from each other by digest.
     #[derive(Debug)]
     pub struct ModelServiceServer<T> {
         inner: Arc<T>,
@@ -11148,15 +11324,15 @@ pub mod model_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-/// Images that are copies or other shots of one of them, the representative. An image is in one group at most.
+/// A representative image with its duplicates and similar shots. An image belongs to at most one group.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DuplicateGroup {
-    /// The id of the representative.
+    /// The ID of the representative.
     #[prost(string, tag = "1")]
     pub group_id: ::prost::alloc::string::String,
-    /// 2 to 1000. The representative comes first, then the others by kind and id.
+    /// 2 to 1000. The representative comes first, then the others by kind and ID.
     #[prost(message, repeated, tag = "2")]
     pub images: ::prost::alloc::vec::Vec<DuplicateImage>,
 }
@@ -11170,51 +11346,52 @@ impl ::prost::Name for DuplicateGroup {
         "/omma.v1.DuplicateGroup".into()
     }
 }
-/// An image of a group.
+/// A member of a duplicate group.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DuplicateImage {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// How it relates to the representative. Absent for the representative.
+    /// How the image relates to the representative. Absent for the representative.
     #[prost(message, optional, tag = "2")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relation: ::core::option::Option<Relation>,
-    /// False if it is spare, or if somebody has hidden it.
+    /// False if the image is redundant, or if a user has hidden it.
     #[prost(bool, tag = "3")]
     pub keep: bool,
-    /// Why the image kept_id is preferred, if the evidence says so.
+    /// Why the image preferred_id is the better copy, if there is evidence for that.
     #[prost(enumeration = "KeepReason", tag = "4")]
-    #[serde(with = "crate::json::Named::<KeepReason>")]
+    #[serde(with = "crate::json::EnumName::<KeepReason>")]
     pub reason: i32,
     #[prost(enumeration = "Decision", tag = "5")]
-    #[serde(with = "crate::json::Named::<Decision>")]
+    #[serde(with = "crate::json::EnumName::<Decision>")]
     pub decision: i32,
-    /// Those of width, height, bytes, format, page, pages, taken, camera, folder and missing that its file knows.
+    /// A subset of Image.file_attributes: width, height, bytes, format, page, pages, taken, camera, folder and missing.
     #[prost(btree_map = "string, message", tag = "6")]
     pub file_attributes: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         AttributeValue,
     >,
-    /// Another image of the group, but not the representative, that has the same bytes. The kind of the relation is then IDENTICAL,
-    /// and only its transform concerns the representative.
+    /// The ID of a byte-identical member other than the representative. If it is set, relation.kind is IDENTICAL, and only
+    /// relation.transform refers to the representative.
     #[prost(string, tag = "7")]
     pub identical_to: ::prost::alloc::string::String,
     #[prost(enumeration = "Verdict", tag = "8")]
-    #[serde(with = "crate::json::Named::<Verdict>")]
+    #[serde(with = "crate::json::EnumName::<Verdict>")]
     pub verdict: i32,
-    /// The image that the verdict compares it with, which stays. Empty with KEEP.
+    /// The copy that Omma recommends keeping instead of this image. Empty if the verdict is KEEP.
     #[prost(string, tag = "9")]
     pub preferred_id: ::prost::alloc::string::String,
-    /// With LOOK: why it is not spare.
+    /// Why the image needs review. Only set if the verdict is REVIEW.
     #[prost(enumeration = "ReviewReason", tag = "10")]
-    #[serde(with = "crate::json::Named::<ReviewReason>")]
+    #[serde(with = "crate::json::EnumName::<ReviewReason>")]
     pub review_reason: i32,
-    /// With REVIEW_REASON_HAS_MORE: what the kept image lacks, such as pixels, pages, taken, keywords, name, lifetime, or an attribute's name.
+    /// For REVIEW_REASON_EXTRA_DATA: what the preferred copy lacks, such as pixels, pages, taken, keywords, name,
+    /// lifetime, or the name of an attribute.
     #[prost(string, repeated, tag = "11")]
     pub extras: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// If it is hidden: the image that stands in for it.
+    /// For a hidden image: the copy that searches return in its place.
     #[prost(string, tag = "12")]
     pub kept_copy_id: ::prost::alloc::string::String,
 }
@@ -11275,17 +11452,18 @@ impl ::prost::Name for FindDuplicatesResponse {
 pub struct ListDuplicatesRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// Only groups with an image of this kind. Unspecified: all but those that only have other shots.
+    /// Only lists groups that contain a duplicate of this kind. Default: all groups, except those that only contain
+    /// similar shots.
     #[prost(enumeration = "DuplicateKind", tag = "2")]
-    #[serde(with = "crate::json::Named::<DuplicateKind>")]
+    #[serde(with = "crate::json::EnumName::<DuplicateKind>")]
     pub kind: i32,
-    /// Most groups per page: 1 to 200; 0 means 100. A page may have fewer or none, even if more pages follow.
+    /// The maximum number of groups per page: 1 to 200; 0 means 100. A page may have fewer or none, even if more pages follow.
     #[prost(int32, tag = "3")]
     pub page_size: i32,
-    /// next_page_token of the previous page. All other fields must be the same.
+    /// The next_page_token of the previous page. All other fields must be the same.
     #[prost(string, tag = "4")]
     pub page_token: ::prost::alloc::string::String,
-    /// Also the further frames and pages of identical files. Without it, the first one stands for its whole file.
+    /// Lists every frame and page of identical videos and documents. By default, the first one represents the whole file.
     #[prost(bool, tag = "5")]
     pub include_parts: bool,
 }
@@ -11308,7 +11486,7 @@ pub struct ListDuplicatesResponse {
     /// Empty after the last page.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
-    /// Only on the first page: the images of all groups by their kinds, without the representatives.
+    /// The number of duplicates of each kind in all groups, excluding representatives. Only set on the first page.
     #[prost(message, repeated, tag = "3")]
     pub counts: ::prost::alloc::vec::Vec<DuplicateKindCount>,
 }
@@ -11327,7 +11505,7 @@ impl ::prost::Name for ListDuplicatesResponse {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DuplicateKindCount {
     #[prost(enumeration = "DuplicateKind", tag = "1")]
-    #[serde(with = "crate::json::Named::<DuplicateKind>")]
+    #[serde(with = "crate::json::EnumName::<DuplicateKind>")]
     pub kind: i32,
     #[prost(uint64, tag = "2")]
     pub image_count: u64,
@@ -11345,7 +11523,8 @@ impl ::prost::Name for DuplicateKindCount {
         "/omma.v1.DuplicateKindCount".into()
     }
 }
-/// Names 1 to 1000 images in all, each once. IMAGE_NOT_FOUND if one does not exist, and then nothing is stored.
+/// Names 1 to 1000 distinct images in total. If one of them does not exist, the request fails with IMAGE_NOT_FOUND and
+/// has no effect.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -11353,28 +11532,29 @@ impl ::prost::Name for DuplicateKindCount {
 pub struct DecideDuplicatesRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// Keep these rather than what Omma proposes. They must be in groups.
+    /// The images to keep, overriding Omma's verdict. They must belong to groups.
     #[prost(string, repeated, tag = "2")]
     #[serde(deserialize_with = "crate::json::list")]
     pub keep: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Leave these out of searches; they are still listed and counted. They must be in groups, and another image of each group
-    /// must be left to stand in for them. An image is only hidden while that one can be found. A search by folder, keywords,
-    /// rating, title or caption finds a hidden image if that one does not satisfy the filter.
+    /// The images to exclude from searches. They are still listed and counted. They must belong to groups, and each group
+    /// must retain a visible image as the kept copy. A search only hides an image if it can find the kept copy, so a
+    /// filter that excludes the kept copy reveals the hidden image.
     #[prost(string, repeated, tag = "3")]
     #[serde(deserialize_with = "crate::json::list")]
     pub hide: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The images of each list are never in one group again. All but a representative leave their groups at once, and none is hidden.
+    /// Sets of images that must never be grouped together again. They are unhidden, and all except a representative leave
+    /// their groups immediately.
     #[prost(message, repeated, tag = "4")]
     #[serde(deserialize_with = "crate::json::list")]
     pub not_duplicates: ::prost::alloc::vec::Vec<ImageIds>,
-    /// Forget all decisions about these. Those that had left a group come back with the next job.
+    /// Clears all decisions about these images. Images that had left a group rejoin it during the next job.
     #[prost(string, repeated, tag = "5")]
     #[serde(deserialize_with = "crate::json::list")]
     pub reset: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// See UpsertImagesRequest.request_id.
     #[prost(string, tag = "6")]
     pub request_id: ::prost::alloc::string::String,
-    /// Only forget that these are kept or hidden.
+    /// Clears only the decisions to keep or hide these images.
     #[prost(string, repeated, tag = "7")]
     #[serde(deserialize_with = "crate::json::list")]
     pub unhide: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -11434,11 +11614,11 @@ impl ::prost::Name for DecideDuplicatesResponse {
 pub struct SearchDuplicatesRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// An encoded picture. See NewImage.picture.
+    /// An image file. See NewImage.content.
     #[prost(bytes = "bytes", tag = "2")]
     #[serde(with = "crate::json::Base64")]
     pub image: ::prost::bytes::Bytes,
-    /// Instead of a picture: a stored image, which is not among the copies.
+    /// The ID of a stored image, as an alternative to image. It is excluded from the results.
     #[prost(string, tag = "3")]
     pub image_id: ::prost::alloc::string::String,
 }
@@ -11456,7 +11636,7 @@ impl ::prost::Name for SearchDuplicatesRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SearchDuplicatesResponse {
-    /// Up to 16, the closest first. Hidden images are among them.
+    /// Up to 16 duplicates, the closest first. Hidden images are included.
     #[prost(message, repeated, tag = "1")]
     pub duplicates: ::prost::alloc::vec::Vec<Duplicate>,
     /// True if duplicates may be missing, because the image could not be compared with all similar images. This happens if it or
@@ -11481,16 +11661,16 @@ impl ::prost::Name for SearchDuplicatesResponse {
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CompareCollectionsRequest {
-    /// The collection whose images are looked for, such as a test set.
+    /// The collection whose images are the queries, such as a test set.
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// The collection in which they are looked for, such as a training set. It may have other models.
+    /// The collection to search, such as a training set. It may use different models.
     #[prost(string, tag = "2")]
     pub reference: ::prost::alloc::string::String,
-    /// Most images that are looked for: 1 to 64; 0 means 32.
+    /// The maximum number of images to check: 1 to 64; 0 means 32.
     #[prost(int32, tag = "3")]
     pub page_size: i32,
-    /// next_page_token of the previous page.
+    /// The next_page_token of the previous page.
     #[prost(string, tag = "4")]
     pub page_token: ::prost::alloc::string::String,
 }
@@ -11508,13 +11688,13 @@ impl ::prost::Name for CompareCollectionsRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CompareCollectionsResponse {
-    /// Only those images of the page that have copies or other shots, ordered by id.
+    /// The checked images that have duplicates or similar shots, ordered by ID.
     #[prost(message, repeated, tag = "1")]
     pub images: ::prost::alloc::vec::Vec<DuplicatesOfImage>,
     /// Empty after the last page.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
-    /// Images that this page has looked for.
+    /// The number of images that were checked for this page.
     #[prost(uint32, tag = "3")]
     pub checked_count: u32,
     /// How many of them could not be compared fully, so that their duplicates may be missing. The cause can be in either
@@ -11556,18 +11736,18 @@ impl ::prost::Name for DuplicatesOfImage {
         "/omma.v1.DuplicatesOfImage".into()
     }
 }
-/// What Omma says of an image's file.
+/// Omma's recommendation for an image file.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Verdict {
     Unspecified = 0,
-    /// It is the best of its copies, it is no copy, or somebody has decided to keep it.
+    /// The image is the best copy, or is not a duplicate, or a user has decided to keep it.
     Keep = 1,
-    /// Nothing is lost with it: the kept image has all that it has.
+    /// The preferred copy has all of this file's content and metadata.
     Redundant = 2,
-    /// Look for yourself. It is a copy, but something may be lost with it.
+    /// The image is a duplicate, but deleting it might lose something. A user should review it.
     Review = 3,
 }
 impl Verdict {
@@ -11594,22 +11774,22 @@ impl Verdict {
         }
     }
 }
-/// Why a copy is not spare.
+/// Why a duplicate needs review.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum ReviewReason {
     Unspecified = 0,
-    /// One of the two is cropped, turned or otherwise changed, or has been through an editor.
+    /// One of the two copies is cropped, rotated or otherwise modified, or was saved by an image editor.
     Edited = 1,
-    /// See DuplicateImage.extras.
+    /// The image has something that the preferred copy lacks: see DuplicateImage.extras.
     ExtraData = 2,
     /// Either file may be the original: they are different encodings of one size, or neither is clearly downscaled from the other.
     Ambiguous = 3,
-    /// It is a page of text or a medical picture, whose small differences thumbnails do not show.
+    /// The image is a document page or a medical image, in which differences can be too small for thumbnails to show.
     FineDetail = 4,
-    /// It is a link, or one of several names of one file.
+    /// The file is a symbolic link or a hard link.
     SameFile = 5,
     /// The files of the better copies are missing or damaged, or their images are hidden.
     LastCopy = 6,
@@ -11651,14 +11831,14 @@ impl ReviewReason {
 #[repr(i32)]
 pub enum KeepReason {
     Unspecified = 0,
-    /// Somebody has decided so.
+    /// A user chose it.
     Decided = 1,
     NotCropped = 2,
     /// See Relation.is_edited.
     NotEdited = 3,
     /// The other one is a downscaled copy.
     MorePixels = 4,
-    /// They are equally good, and its id is shorter or comes first.
+    /// They are equally good, and its ID is shorter or comes first.
     FirstId = 5,
     /// The other one has more pixels, but seems to be upscaled.
     NotUpscaled = 6,
@@ -11704,13 +11884,13 @@ impl KeepReason {
         }
     }
 }
-/// What somebody has decided about an image.
+/// A user's decision about a duplicate.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Decision {
-    /// Nothing.
+    /// No decision.
     Unspecified = 0,
     Kept = 1,
     Hidden = 2,
@@ -11749,8 +11929,8 @@ pub mod duplicate_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Finds copies of pictures. The index names candidates, and geometric verification of their thumbnails decides. Of images without
-    /// thumbnails, only identical ones are found. Omma deletes nothing.
+    /// Finds duplicates and near-duplicates. The vector index proposes candidates, and geometric verification of their
+    /// thumbnails confirms them. Without thumbnails, only identical images are found. This service never deletes an image.
     #[derive(Debug, Clone)]
     pub struct DuplicateServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -11831,9 +12011,9 @@ pub mod duplicate_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Starts a job that puts the duplicates of a collection into groups. The result covers every write that was acknowledged
-        /// before this request, so the job is queued if another one is running; requests share a job that is still queued. The job
-        /// only looks at images that are new or changed since the previous job.
+        /// Starts a job that groups the duplicates in a collection. The result covers every write that was acknowledged before
+        /// this request, so the job is queued if another one is running. Requests share a job that is still queued. The job
+        /// only examines images that are new or changed since the previous job.
         pub async fn find_duplicates(
             &mut self,
             request: impl tonic::IntoRequest<super::FindDuplicatesRequest>,
@@ -11858,7 +12038,7 @@ pub mod duplicate_service_client {
                 .insert(GrpcMethod::new("omma.v1.DuplicateService", "FindDuplicates"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists the groups that the latest job has found, in the order of their ids.
+        /// Lists the groups that the latest job found, ordered by ID.
         pub async fn list_duplicates(
             &mut self,
             request: impl tonic::IntoRequest<super::ListDuplicatesRequest>,
@@ -11883,7 +12063,8 @@ pub mod duplicate_service_client {
                 .insert(GrpcMethod::new("omma.v1.DuplicateService", "ListDuplicates"));
             self.inner.unary(req, path, codec).await
         }
-        /// Stores decisions about images of groups. They last until they are reset, or the image gets another picture.
+        /// Stores a user's decisions about duplicates. A decision lasts until it is reset, or until the image's content is
+        /// replaced.
         pub async fn decide_duplicates(
             &mut self,
             request: impl tonic::IntoRequest<super::DecideDuplicatesRequest>,
@@ -11908,7 +12089,7 @@ pub mod duplicate_service_client {
                 .insert(GrpcMethod::new("omma.v1.DuplicateService", "DecideDuplicates"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the stored copies of one picture. Needs no job, and stores nothing.
+        /// Returns the stored duplicates of one image. It needs no job, and stores nothing.
         pub async fn search_duplicates(
             &mut self,
             request: impl tonic::IntoRequest<super::SearchDuplicatesRequest>,
@@ -11933,8 +12114,8 @@ pub mod duplicate_service_client {
                 .insert(GrpcMethod::new("omma.v1.DuplicateService", "SearchDuplicates"));
             self.inner.unary(req, path, codec).await
         }
-        /// Goes through a collection in pages, and lists the images that have copies in another one. Needs no job, and stores
-        /// nothing.
+        /// Lists the images of a collection that have duplicates in another collection, one page at a time. It needs no job,
+        /// and stores nothing.
         pub async fn compare_collections(
             &mut self,
             request: impl tonic::IntoRequest<super::CompareCollectionsRequest>,
@@ -11977,9 +12158,9 @@ pub mod duplicate_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with DuplicateServiceServer.
     #[async_trait]
     pub trait DuplicateService: std::marker::Send + std::marker::Sync + 'static {
-        /// Starts a job that puts the duplicates of a collection into groups. The result covers every write that was acknowledged
-        /// before this request, so the job is queued if another one is running; requests share a job that is still queued. The job
-        /// only looks at images that are new or changed since the previous job.
+        /// Starts a job that groups the duplicates in a collection. The result covers every write that was acknowledged before
+        /// this request, so the job is queued if another one is running. Requests share a job that is still queued. The job
+        /// only examines images that are new or changed since the previous job.
         async fn find_duplicates(
             &self,
             request: tonic::Request<super::FindDuplicatesRequest>,
@@ -11987,7 +12168,7 @@ pub mod duplicate_service_server {
             tonic::Response<super::FindDuplicatesResponse>,
             tonic::Status,
         >;
-        /// Lists the groups that the latest job has found, in the order of their ids.
+        /// Lists the groups that the latest job found, ordered by ID.
         async fn list_duplicates(
             &self,
             request: tonic::Request<super::ListDuplicatesRequest>,
@@ -11995,7 +12176,8 @@ pub mod duplicate_service_server {
             tonic::Response<super::ListDuplicatesResponse>,
             tonic::Status,
         >;
-        /// Stores decisions about images of groups. They last until they are reset, or the image gets another picture.
+        /// Stores a user's decisions about duplicates. A decision lasts until it is reset, or until the image's content is
+        /// replaced.
         async fn decide_duplicates(
             &self,
             request: tonic::Request<super::DecideDuplicatesRequest>,
@@ -12003,7 +12185,7 @@ pub mod duplicate_service_server {
             tonic::Response<super::DecideDuplicatesResponse>,
             tonic::Status,
         >;
-        /// Returns the stored copies of one picture. Needs no job, and stores nothing.
+        /// Returns the stored duplicates of one image. It needs no job, and stores nothing.
         async fn search_duplicates(
             &self,
             request: tonic::Request<super::SearchDuplicatesRequest>,
@@ -12011,8 +12193,8 @@ pub mod duplicate_service_server {
             tonic::Response<super::SearchDuplicatesResponse>,
             tonic::Status,
         >;
-        /// Goes through a collection in pages, and lists the images that have copies in another one. Needs no job, and stores
-        /// nothing.
+        /// Lists the images of a collection that have duplicates in another collection, one page at a time. It needs no job,
+        /// and stores nothing.
         async fn compare_collections(
             &self,
             request: tonic::Request<super::CompareCollectionsRequest>,
@@ -12021,8 +12203,8 @@ pub mod duplicate_service_server {
             tonic::Status,
         >;
     }
-    /// Finds copies of pictures. The index names candidates, and geometric verification of their thumbnails decides. Of images without
-    /// thumbnails, only identical ones are found. Omma deletes nothing.
+    /// Finds duplicates and near-duplicates. The vector index proposes candidates, and geometric verification of their
+    /// thumbnails confirms them. Without thumbnails, only identical images are found. This service never deletes an image.
     #[derive(Debug)]
     pub struct DuplicateServiceServer<T> {
         inner: Arc<T>,
@@ -12372,7 +12554,7 @@ pub mod duplicate_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-/// All that the cluster knows of a collection besides its images.
+/// Everything that belongs to a collection, except for its images.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(serde::Deserialize)]
@@ -12382,7 +12564,7 @@ pub struct BackupMetadata {
     #[prost(message, optional, tag = "1")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub collection: ::core::option::Option<Collection>,
-    /// The oldest first. Their events are not kept.
+    /// Ordered by creation time. Their events are not backed up.
     #[prost(message, repeated, tag = "2")]
     #[serde(deserialize_with = "crate::json::list")]
     pub subscriptions: ::prost::alloc::vec::Vec<BackupSubscription>,
@@ -12438,7 +12620,7 @@ pub struct BackupImage {
     #[serde(with = "crate::json::Time")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub create_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// Also those of the built-in fields.
+    /// The values of all fields, including the built-in ones.
     #[prost(message, repeated, tag = "4")]
     #[serde(deserialize_with = "crate::json::list")]
     pub values: ::prost::alloc::vec::Vec<BackupValue>,
@@ -12463,7 +12645,7 @@ pub struct BackupValue {
     /// See Field.name.
     #[prost(string, tag = "1")]
     pub field: ::prost::alloc::string::String,
-    /// By the field's kind: an encoded EmbeddingsValue, AttributeValue or AttributesValue, or plain bytes.
+    /// An encoded EmbeddingsValue, AttributeValue or AttributesValue, or plain bytes, depending on the field's kind.
     #[prost(bytes = "bytes", tag = "2")]
     #[serde(with = "crate::json::Base64")]
     pub value: ::prost::bytes::Bytes,
@@ -12485,7 +12667,7 @@ impl ::prost::Name for BackupValue {
 pub struct BeginBackupRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// Only these shard groups; empty: all.
+    /// The shard groups to back up. Default: all.
     #[prost(uint32, repeated, tag = "2")]
     #[serde(deserialize_with = "crate::json::list")]
     pub group_ids: ::prost::alloc::vec::Vec<u32>,
@@ -12504,7 +12686,7 @@ impl ::prost::Name for BeginBackupRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BeginBackupResponse {
-    /// The snapshots have the values of exactly these fields, whatever happens to the collection later.
+    /// The snapshots contain exactly the fields listed here, even if the schema changes later.
     #[prost(message, optional, tag = "1")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata: ::core::option::Option<BackupMetadata>,
@@ -12513,7 +12695,7 @@ pub struct BeginBackupResponse {
     pub map_epoch: u64,
     #[prost(message, repeated, tag = "3")]
     pub group_backups: ::prost::alloc::vec::Vec<GroupBackup>,
-    /// See GetClusterStatusResponse.cluster_id. Uids of collections and epochs are only unique within a cluster.
+    /// See GetClusterStatusResponse.cluster_id. Collection UIDs and epochs are only unique within a cluster.
     #[prost(string, tag = "4")]
     pub cluster_id: ::prost::alloc::string::String,
 }
@@ -12561,7 +12743,7 @@ pub struct ReadBackupRequest {
     pub collection: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub backup_token: ::prost::alloc::string::String,
-    /// next_page_token of the previous page. The latest page can be read again, but not earlier ones.
+    /// The next_page_token of the previous page. The latest page can be read again, but not earlier ones.
     #[prost(string, tag = "3")]
     pub page_token: ::prost::alloc::string::String,
 }
@@ -12600,10 +12782,10 @@ impl ::prost::Name for ReadBackupResponse {
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RestoreCollectionRequest {
-    /// The name that it is to have.
+    /// The name of the restored collection.
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// With the weights of its projections: see GetProjection. The cluster must have the models of its fields.
+    /// Its fields must include their weights (see GetFieldWeights), and their models must be loaded in the cluster.
     #[prost(message, optional, tag = "2")]
     pub metadata: ::core::option::Option<BackupMetadata>,
     /// See CreateCollectionRequest.request_id.
@@ -12646,7 +12828,7 @@ impl ::prost::Name for RestoreCollectionResponse {
 pub struct RestoreImagesRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// 1 to 256 images with different ids.
+    /// 1 to 256 images with distinct IDs.
     #[prost(message, repeated, tag = "2")]
     #[serde(deserialize_with = "crate::json::list")]
     pub images: ::prost::alloc::vec::Vec<BackupImage>,
@@ -12696,7 +12878,7 @@ pub mod backup_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Backs up and restores collections exactly. A backup consists of the metadata, and of the images of each shard group.
+    /// Backs up and restores collections. A backup consists of the collection's metadata and the images of each shard group.
     #[derive(Debug, Clone)]
     pub struct BackupServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -12777,7 +12959,7 @@ pub mod backup_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Starts a snapshot of a collection in each shard group. It can be read while writes continue.
+        /// Takes a snapshot of a collection in each shard group. The snapshots can be read while writes continue.
         pub async fn begin_backup(
             &mut self,
             request: impl tonic::IntoRequest<super::BeginBackupRequest>,
@@ -12802,8 +12984,8 @@ pub mod backup_service_client {
                 .insert(GrpcMethod::new("omma.v1.BackupService", "BeginBackup"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns some of the images of a snapshot. BACKUP_EXPIRED if it was not read for two minutes, or if its node was
-        /// restarted: the backup of the group must then begin again.
+        /// Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or
+        /// if its node restarted. In that case, begin the backup of that group again.
         pub async fn read_backup(
             &mut self,
             request: impl tonic::IntoRequest<super::ReadBackupRequest>,
@@ -12828,9 +13010,9 @@ pub mod backup_service_client {
                 .insert(GrpcMethod::new("omma.v1.BackupService", "ReadBackup"));
             self.inner.unary(req, path, codec).await
         }
-        /// Creates a collection with the settings, fields and subscriptions of a backup. If it exists with these settings and fields,
-        /// it gets the default field and the subscriptions that it lacks; with others, COLLECTION_EXISTS. After RestoreImages, call
-        /// AddField for each field that is backfilling.
+        /// Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists,
+        /// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
+        /// fields differ. After RestoreImages, call AddField for each field that was still backfilling.
         pub async fn restore_collection(
             &mut self,
             request: impl tonic::IntoRequest<super::RestoreCollectionRequest>,
@@ -12855,8 +13037,8 @@ pub mod backup_service_client {
                 .insert(GrpcMethod::new("omma.v1.BackupService", "RestoreCollection"));
             self.inner.unary(req, path, codec).await
         }
-        /// Stores images exactly as they were. They replace other images with the same ids. Limits of ids and attributes that
-        /// flags have lowered do not apply, because the images may be older than the flags.
+        /// Stores images exactly as they were backed up, replacing images with the same IDs. Limits on IDs and attributes that
+        /// were lowered by server flags do not apply, because the backup may predate the flags.
         pub async fn restore_images(
             &mut self,
             request: impl tonic::IntoRequest<super::RestoreImagesRequest>,
@@ -12897,7 +13079,7 @@ pub mod backup_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with BackupServiceServer.
     #[async_trait]
     pub trait BackupService: std::marker::Send + std::marker::Sync + 'static {
-        /// Starts a snapshot of a collection in each shard group. It can be read while writes continue.
+        /// Takes a snapshot of a collection in each shard group. The snapshots can be read while writes continue.
         async fn begin_backup(
             &self,
             request: tonic::Request<super::BeginBackupRequest>,
@@ -12905,8 +13087,8 @@ pub mod backup_service_server {
             tonic::Response<super::BeginBackupResponse>,
             tonic::Status,
         >;
-        /// Returns some of the images of a snapshot. BACKUP_EXPIRED if it was not read for two minutes, or if its node was
-        /// restarted: the backup of the group must then begin again.
+        /// Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or
+        /// if its node restarted. In that case, begin the backup of that group again.
         async fn read_backup(
             &self,
             request: tonic::Request<super::ReadBackupRequest>,
@@ -12914,9 +13096,9 @@ pub mod backup_service_server {
             tonic::Response<super::ReadBackupResponse>,
             tonic::Status,
         >;
-        /// Creates a collection with the settings, fields and subscriptions of a backup. If it exists with these settings and fields,
-        /// it gets the default field and the subscriptions that it lacks; with others, COLLECTION_EXISTS. After RestoreImages, call
-        /// AddField for each field that is backfilling.
+        /// Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists,
+        /// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
+        /// fields differ. After RestoreImages, call AddField for each field that was still backfilling.
         async fn restore_collection(
             &self,
             request: tonic::Request<super::RestoreCollectionRequest>,
@@ -12924,8 +13106,8 @@ pub mod backup_service_server {
             tonic::Response<super::RestoreCollectionResponse>,
             tonic::Status,
         >;
-        /// Stores images exactly as they were. They replace other images with the same ids. Limits of ids and attributes that
-        /// flags have lowered do not apply, because the images may be older than the flags.
+        /// Stores images exactly as they were backed up, replacing images with the same IDs. Limits on IDs and attributes that
+        /// were lowered by server flags do not apply, because the backup may predate the flags.
         async fn restore_images(
             &self,
             request: tonic::Request<super::RestoreImagesRequest>,
@@ -12934,7 +13116,7 @@ pub mod backup_service_server {
             tonic::Status,
         >;
     }
-    /// Backs up and restores collections exactly. A backup consists of the metadata, and of the images of each shard group.
+    /// Backs up and restores collections. A backup consists of the collection's metadata and the images of each shard group.
     #[derive(Debug)]
     pub struct BackupServiceServer<T> {
         inner: Arc<T>,

@@ -15,12 +15,12 @@ use crate::attributes::{boolean, float, integer, parse_timestamp, string, string
 use crate::v1::AttributeValue;
 use crate::v1::attribute_value::Kind;
 
-/// More than an image may have. The API says what the real limit is.
-const MOST_ATTRIBUTES: usize = 128;
+/// A parsing limit above the API's limit on attributes, so that validation can report the exact one.
+const MAX_ATTRIBUTES: usize = 128;
 
-/// For `deserialize_with`: the attributes of an image.
-pub fn attributes<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<String, AttributeValue>, D::Error> {
-    from.deserialize_map(BoundedMap::<_, MOST_ATTRIBUTES>(std::marker::PhantomData))
+/// Deserializes the attributes of an image, for serde's `deserialize_with`.
+pub fn attributes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, AttributeValue>, D::Error> {
+    deserializer.deserialize_map(BoundedMap::<_, MAX_ATTRIBUTES>(std::marker::PhantomData))
 }
 
 impl JsonSchema for AttributeValue {
@@ -29,7 +29,7 @@ impl JsonSchema for AttributeValue {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({ "description": "A text, a number, a boolean, a list of texts, or a time.", "anyOf": [
+        json_schema!({ "description": "A string, a number, a boolean, a list of strings, or a timestamp.", "anyOf": [
             { "type": "string" },
             { "type": "integer" },
             { "type": "number" },
@@ -41,22 +41,22 @@ impl JsonSchema for AttributeValue {
 }
 
 impl Serialize for AttributeValue {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match &self.kind {
-            None => to.serialize_none(),
-            Some(Kind::StringValue(text)) => text.serialize(to),
-            Some(Kind::IntegerValue(n)) => n.serialize(to),
-            Some(Kind::FloatValue(x)) => x.serialize(to),
-            Some(Kind::BoolValue(b)) => b.serialize(to),
-            Some(Kind::TimestampValue(moment)) => to.collect_map([("time", moment.to_string())]),
-            Some(Kind::StringListValue(list)) => list.values.serialize(to),
+            None => serializer.serialize_none(),
+            Some(Kind::StringValue(text)) => text.serialize(serializer),
+            Some(Kind::IntegerValue(n)) => n.serialize(serializer),
+            Some(Kind::FloatValue(x)) => x.serialize(serializer),
+            Some(Kind::BoolValue(b)) => b.serialize(serializer),
+            Some(Kind::TimestampValue(time)) => serializer.collect_map([("time", time.to_string())]),
+            Some(Kind::StringListValue(list)) => list.values.serialize(serializer),
         }
     }
 }
 
 impl<'de> Deserialize<'de> for AttributeValue {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        from.deserialize_any(AttributeVisitor)
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(AttributeVisitor)
     }
 }
 
@@ -67,7 +67,7 @@ impl<'de> Visitor<'de> for AttributeVisitor {
     type Value = AttributeValue;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(r#"a text, a number, true, false, a list of texts, or {"time": "2024-05-01T12:00:00Z"}"#)
+        f.write_str(r#"a string, a number, a boolean, a list of strings, or {"time": "2024-05-01T12:00:00Z"}"#)
     }
 
     fn visit_bool<E>(self, value: bool) -> Result<AttributeValue, E> {
@@ -98,12 +98,11 @@ impl<'de> Visitor<'de> for AttributeVisitor {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<AttributeValue, A::Error> {
         let (Some((key, text)), None) = (map.next_entry::<String, String>()?, map.next_key::<String>()?) else {
-            return Err(A::Error::custom("an object has one entry, time"));
+            return Err(A::Error::custom("an object must have exactly one key, \"time\""));
         };
-        let moment = parse_timestamp(&text).filter(|_| key == "time");
-        moment
-            .map(timestamp)
-            .ok_or_else(|| A::Error::custom("a time is written {\"time\": \"2024-05-01T12:00:00Z\"}"))
+        let time = parse_timestamp(&text).filter(|_| key == "time");
+        time.map(timestamp)
+            .ok_or_else(|| A::Error::custom("expected a timestamp such as {\"time\": \"2024-05-01T12:00:00Z\"}"))
     }
 }
 
@@ -112,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn attributes_come_back_as_they_went_in() {
+    fn attributes_round_trip() {
         for text in [
             r#""red""#,
             "5",

@@ -1,4 +1,5 @@
-//! JSON lists and maps with a maximum length. Many small parts would need far more memory than their text.
+//! Deserializers for JSON lists and maps with a maximum length, for serde's `deserialize_with`. Without the limit, many
+//! small items would take far more memory than the request body.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,43 +7,45 @@ use std::marker::PhantomData;
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
-/// More than any list or map of a request may have. The API says what the real limit is.
-const MOST_ENTRIES: usize = 1024;
+/// A parsing limit above the API's limits on lists and maps, so that validation can report the exact ones.
+const MAX_ENTRIES: usize = 1024;
 
-/// For `deserialize_with`: a list of a request.
-pub fn list<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Vec<T>, D::Error> {
-    list_of::<_, _, MOST_ENTRIES>(from)
+/// Deserializes a list with the default limit.
+pub fn list<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Vec<T>, D::Error> {
+    list_of::<_, _, MAX_ENTRIES>(deserializer)
 }
 
-/// For `deserialize_with`: at most `MOST` items.
-pub fn list_of<'de, D: Deserializer<'de>, T: Deserialize<'de>, const MOST: usize>(from: D) -> Result<Vec<T>, D::Error> {
-    from.deserialize_seq(BoundedList::<T, MOST>(PhantomData))
+/// Deserializes a list of at most `MAX_LEN` items.
+pub fn list_of<'de, D: Deserializer<'de>, T: Deserialize<'de>, const MAX_LEN: usize>(
+    deserializer: D,
+) -> Result<Vec<T>, D::Error> {
+    deserializer.deserialize_seq(BoundedList::<T, MAX_LEN>(PhantomData))
 }
 
-/// For `deserialize_with`: a map of a request.
-pub fn map<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<BTreeMap<String, T>, D::Error> {
-    from.deserialize_map(BoundedMap::<T, MOST_ENTRIES>(PhantomData))
+/// Deserializes a map with the default limit.
+pub fn map<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<BTreeMap<String, T>, D::Error> {
+    deserializer.deserialize_map(BoundedMap::<T, MAX_ENTRIES>(PhantomData))
 }
 
-/// For `deserialize_with`: the labels of images.
-pub fn labels<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<String, String>, D::Error> {
-    from.deserialize_map(BoundedMap::<String, { 64 * MOST_ENTRIES }>(PhantomData))
+/// Deserializes `LearnProjectionRequest.labels`, which may be larger than other maps.
+pub fn labels<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, String>, D::Error> {
+    deserializer.deserialize_map(BoundedMap::<String, { 64 * MAX_ENTRIES }>(PhantomData))
 }
 
-struct BoundedList<T, const MOST: usize>(PhantomData<T>);
+struct BoundedList<T, const MAX_LEN: usize>(PhantomData<T>);
 
-impl<'de, T: Deserialize<'de>, const MOST: usize> Visitor<'de> for BoundedList<T, MOST> {
+impl<'de, T: Deserialize<'de>, const MAX_LEN: usize> Visitor<'de> for BoundedList<T, MAX_LEN> {
     type Value = Vec<T>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "a list of at most {MOST}")
+        write!(f, "a list of at most {MAX_LEN}")
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Vec<T>, A::Error> {
         let mut items = Vec::new();
         while let Some(item) = list.next_element()? {
-            if items.len() == MOST {
-                return Err(A::Error::invalid_length(MOST + 1, &self));
+            if items.len() == MAX_LEN {
+                return Err(A::Error::invalid_length(MAX_LEN + 1, &self));
             }
             items.push(item);
         }
@@ -50,20 +53,20 @@ impl<'de, T: Deserialize<'de>, const MOST: usize> Visitor<'de> for BoundedList<T
     }
 }
 
-pub(super) struct BoundedMap<T, const MOST: usize>(pub(super) PhantomData<T>);
+pub(super) struct BoundedMap<T, const MAX_LEN: usize>(pub(super) PhantomData<T>);
 
-impl<'de, T: Deserialize<'de>, const MOST: usize> Visitor<'de> for BoundedMap<T, MOST> {
+impl<'de, T: Deserialize<'de>, const MAX_LEN: usize> Visitor<'de> for BoundedMap<T, MAX_LEN> {
     type Value = BTreeMap<String, T>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "an object of at most {MOST} entries")
+        write!(f, "an object of at most {MAX_LEN} entries")
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
         let mut entries = BTreeMap::new();
         while let Some((name, value)) = map.next_entry()? {
             entries.insert(name, value);
-            if entries.len() > MOST {
+            if entries.len() > MAX_LEN {
                 return Err(A::Error::invalid_length(entries.len(), &self));
             }
         }

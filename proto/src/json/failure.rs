@@ -1,4 +1,4 @@
-//! The form of errors. They name fields as JSON does.
+//! The JSON representation of errors. Field paths are translated from their protobuf names to their JSON names.
 
 use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
@@ -12,12 +12,12 @@ pub struct Failure {
     pub code: String,
     /// A stable name for programs, such as `IMAGE_NOT_FOUND`. May be empty.
     pub reason: String,
-    /// What has happened and what to do, for people.
+    /// A human-readable description of what happened and what to do.
     pub message: String,
     pub fields: Vec<FieldFailure>,
 }
 
-/// A field of the request that is wrong.
+/// An invalid field of the request.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct FieldFailure {
     /// Its path, such as `images[2].id`.
@@ -30,13 +30,15 @@ impl From<&Status> for Failure {
         let details = status.get_error_details();
         let mut code = String::new();
         for letter in format!("{:?}", Code::from(status.code)).chars() {
-            code.extend((letter.is_uppercase() && !code.is_empty()).then_some('_'));
+            if letter.is_uppercase() && !code.is_empty() {
+                code.push('_');
+            }
             code.push(letter.to_ascii_uppercase());
         }
         let fields = details.bad_request().into_iter().flat_map(|bad| &bad.field_violations);
-        let fields = fields.map(|bad| FieldFailure {
-            field: bad.field.clone(),
-            description: bad.description.clone(),
+        let fields = fields.map(|violation| FieldFailure {
+            field: violation.field.clone(),
+            description: violation.description.clone(),
         });
         let reason = details.error_info().map(|info| info.reason.clone()).unwrap_or_default();
         Self {
@@ -49,40 +51,41 @@ impl From<&Status> for Failure {
 }
 
 impl Failure {
-    /// Gives the fields that an RPC has refused their names in JSON.
+    /// Translates the paths of the invalid fields to their JSON names.
     pub fn with_json_names(self) -> Self {
-        self.renamed(json_path)
+        self.map_paths(json_path)
     }
 
-    /// Names fields from within the part at `prefix`, such as `images[0].`, for a request that is only this part.
+    /// Removes a `prefix` such as `images[0].` from the field paths, for a REST request whose body is only that item.
+    // RENAME: without_path_prefix
     pub fn within(self, prefix: &str) -> Self {
-        self.renamed(|path| path.strip_prefix(prefix).unwrap_or(path).to_owned())
+        self.map_paths(|path| path.strip_prefix(prefix).unwrap_or(path).to_owned())
     }
 
-    fn renamed(mut self, rename: impl Fn(&str) -> String) -> Self {
-        // The message of an error about fields is a sentence whose subject is the first one.
+    fn map_paths(mut self, rename: impl Fn(&str) -> String) -> Self {
+        // The message of a validation error begins with the path of the first invalid field.
         if let Some(FieldFailure { field, .. }) = self.fields.first()
             && let Some(rest) = self.message.strip_prefix(field)
         {
             self.message = rename(field) + rest;
         }
-        self.fields
-            .iter_mut()
-            .for_each(|failure| failure.field = rename(&failure.field));
+        for failure in &mut self.fields {
+            failure.field = rename(&failure.field);
+        }
         self
     }
 
-    pub fn serialize<S: Serializer>(status: &Option<Status>, to: S) -> Result<S::Ok, S::Error> {
+    pub fn serialize<S: Serializer>(status: &Option<Status>, serializer: S) -> Result<S::Ok, S::Error> {
         status
             .as_ref()
             .map(|status| Self::from(status).with_json_names())
-            .serialize(to)
+            .serialize(serializer)
     }
 }
 
-/// The path in JSON of a field of the protocol.
+/// Translates a protobuf field path to the corresponding JSON path.
 fn json_path(path: &str) -> String {
-    // Keys of maps are the user's, and stay as they are.
+    // Map keys are user data, and are not translated.
     let (path, key) = path.split_at(path.find("[\"").unwrap_or(path.len()));
     let mut names = Vec::new();
     let mut parent = "";
@@ -95,7 +98,9 @@ fn json_path(path: &str) -> String {
             ("order", "attribute") => ("order_by", true),
             _ => (name, false),
         };
-        names.truncate(names.len() - usize::from(replaces_parent));
+        if replaces_parent {
+            names.pop();
+        }
         names.push(format!("{renamed}{index}"));
         parent = name;
     }
@@ -107,9 +112,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_are_those_of_json() {
+    fn paths_are_translated_to_json_names() {
         for (grpc, json) in [
-            ("query.terms[0].image_id", "query.terms[0].image_id"),
+            ("query.targets[0].image_id", "query.targets[0].image_id"),
             ("id_prefix", "id_prefix"),
             ("queries[1].group_by.max_hits", "queries[1].group_size"),
             ("attributes[2]", "attributes[2]"),

@@ -1,4 +1,5 @@
-//! A filter is a text, or an object: `{"text", "parameters"}`, `{"ids"}`, `{"all_of"}`, `{"any_of"}` or `{"not"}`.
+//! The JSON representation of filters: an expression string, or one of the objects `{"text", "parameters"}`, `{"ids"}`,
+//! `{"all_of"}`, `{"any_of"}` and `{"not"}`.
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -13,9 +14,10 @@ use super::attribute::AttributeVisitor;
 use crate::v1::filter::Condition;
 use crate::v1::{AttributeValue, Filter, FilterList, IdCondition, ValueList};
 
-/// More parts and values than a filter may have. The API says what the real limits are.
-const MOST_PARTS: usize = 1 << 14;
-const FORM: &str = "a filter: a text, or an object with one of text (and parameters), ids, all_of, any_of and not";
+/// A parsing limit on conditions and values. It is above the API's limits, so that validation can report those.
+const MAX_PARTS: usize = 1 << 14;
+const EXPECTED_SYNTAX: &str =
+    "a filter: a string, or an object with one of text (and parameters), ids, all_of, any_of and not";
 
 impl JsonSchema for Filter {
     fn schema_name() -> Cow<'static, str> {
@@ -26,7 +28,8 @@ impl JsonSchema for Filter {
         let filters = generator.subschema_for::<Vec<Self>>();
         let value = generator.subschema_for::<AttributeValue>();
         json_schema!({
-            "description": "A text, or an object with one of text, ids, all_of, any_of and not. Parameters are for each $name of its text.",
+            "description": "A filter expression, or an object with one of text, ids, all_of, any_of and not. \
+                            parameters holds the value of each $name in text.",
             "anyOf": [
                 { "type": "string", "examples": ["color = 'red' and price < 10"] },
                 { "type": "object", "additionalProperties": false, "properties": {
@@ -50,10 +53,10 @@ enum Parameter {
 }
 
 impl Serialize for Filter {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match &self.condition {
             Some(Condition::Text(text)) if self.parameters.is_empty() && self.list_parameters.is_empty() => {
-                to.serialize_str(text)
+                serializer.serialize_str(text)
             }
             Some(Condition::Text(text)) => {
                 let single = self
@@ -64,7 +67,7 @@ impl Serialize for Filter {
                     .list_parameters
                     .iter()
                     .map(|(name, list)| (name, Parameter::List(list.values.clone())));
-                let mut object = to.serialize_map(Some(2))?;
+                let mut object = serializer.serialize_map(Some(2))?;
                 object.serialize_entry("text", text)?;
                 object.serialize_entry(
                     "parameters",
@@ -72,38 +75,40 @@ impl Serialize for Filter {
                 )?;
                 object.end()
             }
-            Some(Condition::Ids(list)) => to.collect_map([("ids", &list.ids)]),
-            Some(Condition::AllOf(list)) => to.collect_map([("all_of", &list.filters)]),
-            Some(Condition::AnyOf(list)) => to.collect_map([("any_of", &list.filters)]),
-            Some(Condition::Not(part)) => to.collect_map([("not", part)]),
-            _ => to.serialize_str("(not given as a text)"),
+            Some(Condition::Ids(list)) => serializer.collect_map([("ids", &list.ids)]),
+            Some(Condition::AllOf(list)) => serializer.collect_map([("all_of", &list.filters)]),
+            Some(Condition::AnyOf(list)) => serializer.collect_map([("any_of", &list.filters)]),
+            Some(Condition::Not(part)) => serializer.collect_map([("not", part)]),
+            _ => serializer.serialize_str("(structured filter)"),
         }
     }
 }
 
 impl<'de> Deserialize<'de> for Filter {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        from.deserialize_any(FilterVisitor(&Cell::new(0)))
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(FilterVisitor(&Cell::new(0)))
     }
 }
 
-/// The number of parts of one filter so far. Each takes many times its bytes in memory.
-type Parts<'a> = &'a Cell<usize>;
+/// The number of conditions and values parsed so far. Each takes far more memory than its JSON.
+type PartCounter<'a> = &'a Cell<usize>;
 
-/// Counts a part, and lets a visitor read it.
+/// Wraps a visitor, and counts its value toward [`MAX_PARTS`].
 #[derive(Clone, Copy)]
-struct Counted<'a, V>(Parts<'a>, V);
+struct Counted<'a, V>(PartCounter<'a>, V);
 
 impl<'de, V: Visitor<'de>> DeserializeSeed<'de> for Counted<'_, V> {
     type Value = V::Value;
 
-    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<V::Value, D::Error> {
-        if self.0.replace(self.0.get() + 1) >= MOST_PARTS {
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<V::Value, D::Error> {
+        let count = self.0.get() + 1;
+        self.0.set(count);
+        if count > MAX_PARTS {
             return Err(D::Error::custom(format!(
-                "a filter has more than {MOST_PARTS} parts and values"
+                "a filter has more than {MAX_PARTS} parts and values"
             )));
         }
-        from.deserialize_any(self.1)
+        deserializer.deserialize_any(self.1)
     }
 }
 
@@ -122,16 +127,16 @@ impl<'de, S: DeserializeSeed<'de> + Copy> Visitor<'de> for ListVisitor<S> {
 }
 
 #[derive(Deserialize)]
-struct Ids(#[serde(deserialize_with = "super::list_of::<_, _, MOST_PARTS>")] Vec<String>);
+struct Ids(#[serde(deserialize_with = "super::list_of::<_, _, MAX_PARTS>")] Vec<String>);
 
 #[derive(Clone, Copy)]
-struct FilterVisitor<'a>(Parts<'a>);
+struct FilterVisitor<'a>(PartCounter<'a>);
 
 impl<'de> Visitor<'de> for FilterVisitor<'_> {
     type Value = Filter;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(FORM)
+        f.write_str(EXPECTED_SYNTAX)
     }
 
     fn visit_str<E>(self, text: &str) -> Result<Filter, E> {
@@ -161,7 +166,7 @@ impl<'de> Visitor<'de> for FilterVisitor<'_> {
                 ("not", None) => Condition::Not(Box::new(object.next_value_seed(part)?)),
                 _ => {
                     return Err(A::Error::custom(format!(
-                        "\"{name:.40}\" does not belong here; expected {FORM}"
+                        "\"{name:.40}\" does not belong here; expected {EXPECTED_SYNTAX}"
                     )));
                 }
             });
@@ -171,7 +176,7 @@ impl<'de> Visitor<'de> for FilterVisitor<'_> {
 }
 
 /// Adds parameters to a filter.
-struct ParametersVisitor<'a>(Parts<'a>, &'a mut Filter);
+struct ParametersVisitor<'a>(PartCounter<'a>, &'a mut Filter);
 
 impl<'de> Visitor<'de> for ParametersVisitor<'_> {
     type Value = ();
@@ -183,17 +188,21 @@ impl<'de> Visitor<'de> for ParametersVisitor<'_> {
     fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<(), A::Error> {
         while let Some(name) = object.next_key()? {
             match object.next_value_seed(Counted(self.0, ParameterVisitor(self.0)))? {
-                Parameter::One(value) => drop(self.1.parameters.insert(name, value)),
-                Parameter::List(values) => drop(self.1.list_parameters.insert(name, ValueList { values })),
+                Parameter::One(value) => {
+                    self.1.parameters.insert(name, value);
+                }
+                Parameter::List(values) => {
+                    self.1.list_parameters.insert(name, ValueList { values });
+                }
             }
         }
         Ok(())
     }
 }
 
-struct ParameterVisitor<'a>(Parts<'a>);
+struct ParameterVisitor<'a>(PartCounter<'a>);
 
-macro_rules! as_an_attribute {
+macro_rules! forward_to_attribute_visitor {
     ($($visit:ident($type:ty)),*) => {$(
         fn $visit<E: Error>(self, value: $type) -> Result<Parameter, E> {
             AttributeVisitor.$visit(value).map(Parameter::One)
@@ -208,7 +217,7 @@ impl<'de> Visitor<'de> for ParameterVisitor<'_> {
         f.write_str("a value like an attribute's, or a list of such values")
     }
 
-    as_an_attribute!(
+    forward_to_attribute_visitor!(
         visit_bool(bool),
         visit_i64(i64),
         visit_u64(u64),
@@ -234,12 +243,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_filter_is_written_as_it_was_read_and_nothing_of_it_is_ignored() {
+    fn filters_round_trip_and_invalid_ones_are_rejected() {
         let text =
             json!({ "text": "a", "parameters": { "n": 1, "l": [1.5, "x"], "t": { "time": "2024-05-01T12:00:00Z" } } });
-        let given = json!({ "all_of": [text, { "not": { "ids": ["a"] } }, { "any_of": ["b = 1"] }] });
-        assert_eq!(json!(Filter::deserialize(&given).unwrap()), given);
-        let half = json!({ "text": "a", "parameters": { "l": vec![1; MOST_PARTS / 2] } });
+        let original = json!({ "all_of": [text, { "not": { "ids": ["a"] } }, { "any_of": ["b = 1"] }] });
+        assert_eq!(json!(Filter::deserialize(&original).unwrap()), original);
+        let half = json!({ "text": "a", "parameters": { "l": vec![1; MAX_PARTS / 2] } });
         for bad in [
             json!({ "text": "a", "ids": [] }),
             json!({ "allOf": [] }),

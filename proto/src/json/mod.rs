@@ -1,7 +1,8 @@
-//! The JSON form of the public API, which the REST API and `omma --json` share. The generated messages derive it.
+//! The JSON representation of the public API, which the REST API and `omma --json` share.
 //!
-//! Fields have their names in the protocol, without `include_`. Absent fields are left out, and an answer that is one
-//! collection, alias or image has its fields directly. The types here are the forms of single fields, for serde's `with`.
+//! The generated messages derive it with serde. Fields keep their protobuf names, and absent fields are omitted. A
+//! response that wraps one collection, alias or image is flattened. The types in this module are adapters for
+//! individual fields, for serde's `with` attribute.
 
 mod attribute;
 mod bounded;
@@ -14,14 +15,14 @@ use std::collections::BTreeMap;
 pub use attribute::attributes;
 pub use bounded::{labels, list, list_of, map};
 pub use failure::{Failure, FieldFailure};
-pub use scalars::{AllNamed, Base64, Decimal, Hex, Named, Seconds, Time};
+pub use scalars::{Base64, Decimal, EnumName, EnumNames, Hex, Seconds, Time};
 use schemars::JsonSchema;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::v1::{AttributeCounts, Embedding, SessionToken};
 
-/// Gives a type a schema, which documents have in place.
+/// Implements `JsonSchema` with an inlined schema.
 macro_rules! schema {
     ($type:ty, $schema:tt) => {
         impl schemars::JsonSchema for $type {
@@ -48,15 +49,15 @@ pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 schema!(Embedding, { "type": "array", "items": { "type": "number" } });
 
 impl Serialize for Embedding {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        self.values.serialize(to)
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.values.serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for Embedding {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         Ok(Self {
-            values: Vec::deserialize(from)?,
+            values: Vec::deserialize(deserializer)?,
         })
     }
 }
@@ -64,33 +65,37 @@ impl<'de> Deserialize<'de> for Embedding {
 schema!(SessionToken, { "type": "string", "contentEncoding": "base64" });
 
 impl Serialize for SessionToken {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        Base64::serialize(&self.value, to)
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Base64::serialize(&self.value, serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for SessionToken {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         Ok(Self {
-            value: Base64::deserialize(from)?,
+            value: Base64::deserialize(deserializer)?,
         })
     }
 }
 
-/// The counts of attributes, by their names.
+/// Facet counts, by attribute name.
 #[derive(JsonSchema)]
 #[schemars(inline)]
 pub struct CountsByName(pub BTreeMap<String, AttributeCounts>);
 
 impl CountsByName {
-    pub fn serialize<S: Serializer>(all: &[AttributeCounts], to: S) -> Result<S::Ok, S::Error> {
-        to.collect_map(all.iter().map(|counts| (&counts.attribute, counts)))
+    pub fn serialize<S: Serializer>(all: &[AttributeCounts], serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(all.iter().map(|counts| (&counts.attribute, counts)))
     }
 }
 
-/// Reads a text, and makes a value of it.
-fn parsed<'de, D: Deserializer<'de>, T>(from: D, what: &str, parse: impl Fn(&str) -> Option<T>) -> Result<T, D::Error> {
-    parse(&String::deserialize(from)?).ok_or_else(|| D::Error::custom(format!("expected {what}")))
+/// Deserializes a string and parses it. `expected` describes the format for the error message.
+fn parse_string<'de, D: Deserializer<'de>, T>(
+    deserializer: D,
+    expected: &str,
+    parse: impl Fn(&str) -> Option<T>,
+) -> Result<T, D::Error> {
+    parse(&String::deserialize(deserializer)?).ok_or_else(|| D::Error::custom(format!("expected {expected}")))
 }
 
 #[cfg(test)]
@@ -100,7 +105,7 @@ mod tests {
     use crate::v1::*;
 
     #[test]
-    fn answers_have_names_for_enums_and_texts_for_what_numbers_cannot_hold() {
+    fn enums_and_large_ids_are_serialized_as_strings() {
         let replica = ReplicaStatus {
             node_id: u64::MAX,
             digest: vec![1, 255],
@@ -112,18 +117,18 @@ mod tests {
             ..Default::default()
         };
         let group = json!(group);
-        let took = Some(prost_types::Duration {
+        let duration = Some(prost_types::Duration {
             seconds: 1,
             nanos: 500_000_000,
         });
-        assert_eq!(group["agreement"], "catching_up");
+        assert_eq!(group["sync_state"], "catching_up");
         assert_eq!(
             [&group["replicas"][0]["node_id"], &group["replicas"][0]["digest"]],
             ["18446744073709551615", "01ff"]
         );
         assert_eq!(
             json!(SearchTimings {
-                total: took,
+                total: duration,
                 ..Default::default()
             }),
             json!({ "total": 1.5 })
@@ -139,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_backup_returns_can_be_restored() {
+    fn backup_images_round_trip() {
         let image = BackupImage {
             id: "a".into(),
             values: vec![BackupValue {

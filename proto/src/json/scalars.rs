@@ -1,4 +1,4 @@
-//! The forms of numbers, bytes, times and enums.
+//! JSON adapters for bytes, large integers, timestamps, durations and enums.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -6,7 +6,7 @@ use prost_types::{Duration, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{parsed, schema};
+use super::{parse_string, schema};
 use crate::attributes::parse_timestamp;
 
 /// Bytes in base64.
@@ -14,12 +14,12 @@ pub struct Base64;
 schema!(Base64, { "type": "string", "contentEncoding": "base64" });
 
 impl Base64 {
-    pub fn serialize<S: Serializer>(bytes: &[u8], to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_str(&STANDARD.encode(bytes))
+    pub fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&STANDARD.encode(bytes))
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>, T: From<Vec<u8>>>(from: D) -> Result<T, D::Error> {
-        parsed(from, "base64", |text| STANDARD.decode(text).ok().map(T::from))
+    pub fn deserialize<'de, D: Deserializer<'de>, T: From<Vec<u8>>>(deserializer: D) -> Result<T, D::Error> {
+        parse_string(deserializer, "base64", |text| STANDARD.decode(text).ok().map(T::from))
     }
 }
 
@@ -28,41 +28,41 @@ pub struct Hex;
 schema!(Hex, { "type": "string", "pattern": "^([0-9a-f]{2})*$" });
 
 impl Hex {
-    pub fn serialize<S: Serializer>(bytes: &[u8], to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_str(&bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
+    pub fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
-        parsed(from, "hexadecimal digits", |text| {
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
+        parse_string(deserializer, "hexadecimal digits", |text| {
             (0..text.len())
                 .step_by(2)
-                .map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok())
+                .map(|offset| u8::from_str_radix(text.get(offset..offset + 2)?, 16).ok())
                 .collect()
         })
     }
 }
 
-/// An id of 64 bits as a text, because many JSON parsers round large numbers.
+/// A 64-bit ID as a decimal string, because many JSON parsers round large numbers.
 pub struct Decimal;
 schema!(Decimal, { "type": "string", "pattern": "^[0-9]+$" });
 
 impl Decimal {
-    pub fn serialize<S: Serializer>(id: &u64, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_str(id)
+    pub fn serialize<S: Serializer>(id: &u64, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(id)
     }
 }
 
-/// A time as in RFC 3339.
+/// An RFC 3339 timestamp.
 pub struct Time;
 schema!(Time, { "type": "string", "format": "date-time" });
 
 impl Time {
-    pub fn serialize<S: Serializer>(time: &Option<Timestamp>, to: S) -> Result<S::Ok, S::Error> {
-        time.map(|time| time.to_string()).serialize(to)
+    pub fn serialize<S: Serializer>(time: &Option<Timestamp>, serializer: S) -> Result<S::Ok, S::Error> {
+        time.map(|time| time.to_string()).serialize(serializer)
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Timestamp>, D::Error> {
-        parsed(from, "a time such as 2024-05-01T12:00:00Z", parse_timestamp).map(Some)
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Timestamp>, D::Error> {
+        parse_string(deserializer, "a time such as 2024-05-01T12:00:00Z", parse_timestamp).map(Some)
     }
 }
 
@@ -71,14 +71,14 @@ pub struct Seconds;
 schema!(Seconds, { "type": "number", "format": "double" });
 
 impl Seconds {
-    pub fn serialize<S: Serializer>(duration: &Option<Duration>, to: S) -> Result<S::Ok, S::Error> {
+    pub fn serialize<S: Serializer>(duration: &Option<Duration>, serializer: S) -> Result<S::Ok, S::Error> {
         duration
             .map(|d| d.seconds as f64 + f64::from(d.nanos) / 1e9)
-            .serialize(to)
+            .serialize(serializer)
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
-        let duration = std::time::Duration::try_from_secs_f64(f64::deserialize(from)?).ok();
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
+        let duration = std::time::Duration::try_from_secs_f64(f64::deserialize(deserializer)?).ok();
         let duration = duration.and_then(|duration| duration.try_into().ok());
         duration
             .map(Some)
@@ -86,28 +86,28 @@ impl Seconds {
     }
 }
 
-/// A value of the enum `E` by its name, such as `"catching_up"`. Those of a newer server are `"unspecified"`.
+/// A value of the enum `E` as its name, such as `"catching_up"`. Unknown values become `"unspecified"`.
 #[derive(JsonSchema)]
 #[schemars(inline, description = "")]
-pub struct Named<E>(pub E);
+pub struct EnumName<E>(pub E);
 
-impl<E: Default + TryFrom<i32> + Into<i32> + Serialize + for<'de> Deserialize<'de>> Named<E> {
-    pub fn serialize<S: Serializer>(number: &i32, to: S) -> Result<S::Ok, S::Error> {
-        E::try_from(*number).unwrap_or_default().serialize(to)
+impl<E: Default + TryFrom<i32> + Into<i32> + Serialize + for<'de> Deserialize<'de>> EnumName<E> {
+    pub fn serialize<S: Serializer>(number: &i32, serializer: S) -> Result<S::Ok, S::Error> {
+        E::try_from(*number).unwrap_or_default().serialize(serializer)
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<i32, D::Error> {
-        E::deserialize(from).map(Into::into)
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i32, D::Error> {
+        E::deserialize(deserializer).map(Into::into)
     }
 }
 
-/// A list of values, each as in [`Named`].
+/// A list of values, each as in [`EnumName`].
 #[derive(JsonSchema)]
 #[schemars(inline, description = "")]
-pub struct AllNamed<E>(pub Vec<E>);
+pub struct EnumNames<E>(pub Vec<E>);
 
-impl<E: Default + TryFrom<i32> + Serialize> AllNamed<E> {
-    pub fn serialize<S: Serializer>(numbers: &[i32], to: S) -> Result<S::Ok, S::Error> {
-        to.collect_seq(numbers.iter().map(|number| E::try_from(*number).unwrap_or_default()))
+impl<E: Default + TryFrom<i32> + Serialize> EnumNames<E> {
+    pub fn serialize<S: Serializer>(numbers: &[i32], serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(numbers.iter().map(|number| E::try_from(*number).unwrap_or_default()))
     }
 }

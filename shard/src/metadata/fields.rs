@@ -7,7 +7,7 @@ use omma_common::schema::built_in::LAST_RESERVED;
 use omma_common::schema::{FieldView, Schema};
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{AddField, CollectionEntry, DropField, JobEntry, Metadata, MetadataRejection, Origin};
-use omma_proto::v1::{Collection, Field, FieldState, JobState, Model, Projection};
+use omma_proto::v1::{Collection, Field, FieldState, JobState, Model, Weights};
 
 use super::effect::{CommandResult, Effect, live_entry};
 use super::{jobs, models, subscriptions};
@@ -77,10 +77,7 @@ fn validate(field: FieldView, models: &[Model], collection: &Collection) -> Resu
         && has_valid_output(field)
         && has_valid_input(field)
         && (!field.background || can_run_in_background(field, collection))
-        && field
-            .projection
-            .as_ref()
-            .is_none_or(|projection| is_valid_projection(field, projection));
+        && field.weights().is_none_or(|weights| has_valid_weights(field, weights));
     if !is_valid {
         return Err(MetadataRejection::Invalid);
     }
@@ -123,36 +120,36 @@ fn can_run_in_background(field: FieldView, collection: &Collection) -> bool {
         || (field.origin() == Origin::Content && !collection.without_thumbnails && !field.is_text())
 }
 
-/// Whether the size of a projection matches its field. The weights themselves must not be in the metadata.
-fn is_valid_projection(field: FieldView, projection: &Projection) -> bool {
-    let size_bytes = projection.size_bytes as usize;
+/// Whether the size of the weights matches their field. Their data must not be in the metadata.
+fn has_valid_weights(field: FieldView, weights: &Weights) -> bool {
+    let size_bytes = weights.size_bytes as usize;
     has_base_vector_input(field)
-        && projection.weights.is_empty()
+        && weights.data.is_empty()
         && size_bytes.is_multiple_of(size_of::<f32>())
         && field.may_have_weights(size_bytes / size_of::<f32>())
 }
 
-/// Returns the projections of all fields of all collections.
-pub(crate) fn projections(metadata: &Metadata) -> impl Iterator<Item = &Projection> {
+/// Returns the weights of all fields of all collections.
+// RENAME: all_weights
+pub(crate) fn projections(metadata: &Metadata) -> impl Iterator<Item = &Weights> {
     metadata
         .collections
         .iter()
         .flat_map(|entry| &entry.collection)
-        .flat_map(collection_projections)
+        .flat_map(collection_weights)
 }
 
-fn collection_projections(collection: &Collection) -> impl Iterator<Item = &Projection> {
-    collection.fields.iter().filter_map(|field| field.projection.as_ref())
+fn collection_weights(collection: &Collection) -> impl Iterator<Item = &Weights> {
+    collection.fields.iter().filter_map(Field::weights)
 }
 
-/// Checks that the projections of a collection fit into its backup.
+/// Checks that the weights of a collection fit into its backup.
 ///
 /// # Errors
 /// `TooManyProjections` if their total size exceeds [`MAX_PROJECTION_BYTES_OF_COLLECTION`].
+// RENAME: check_weights_size
 pub(super) fn check_projections(collection: &Collection) -> Result<(), MetadataRejection> {
-    let total_bytes: u64 = collection_projections(collection)
-        .map(|projection| projection.size_bytes)
-        .sum();
+    let total_bytes: u64 = collection_weights(collection).map(|weights| weights.size_bytes).sum();
     if total_bytes > MAX_PROJECTION_BYTES_OF_COLLECTION {
         return Err(MetadataRejection::TooManyProjections);
     }
@@ -162,7 +159,7 @@ pub(super) fn check_projections(collection: &Collection) -> Result<(), MetadataR
 /// Adds a field to an existing collection. If the field is computed rather than supplied by clients, starts its backfill.
 ///
 /// # Errors
-/// Fails if the collection does not exist or is being deleted, or if [`insert`] or [`check_projections`] fails.
+/// Fails if the collection does not exist or is being deleted, or if [`insert`] or [`check_weights_size`] fails.
 pub(super) fn add(metadata: &mut Metadata, add: AddField) -> CommandResult {
     let mut field = add.field.ok_or(MetadataRejection::Invalid)?;
     field.id = 0;

@@ -41,11 +41,8 @@ impl Holdings<'_> {
 
     fn projection_bytes(&self) -> usize {
         let field_bytes = |field: &Field| {
-            let weight_bytes = field
-                .projection
-                .as_ref()
-                .map_or(0, |weights| weights.size_bytes as usize);
-            weight_bytes.max(field.words.len() * MIN_BYTES_PER_WORD)
+            let weight_bytes = field.weights().map_or(0, |weights| weights.size_bytes as usize);
+            weight_bytes.max(field.class_names().len() * MIN_BYTES_PER_WORD)
         };
         self.collection.fields.iter().map(field_bytes).sum()
     }

@@ -1,4 +1,4 @@
-//! The weights of the cluster's projections on this node.
+//! This node's copy of the weights of projection, tags and map fields.
 //!
 //! They are stored and distributed like model files, and are cached in memory for as long as a field uses them.
 
@@ -9,7 +9,7 @@ use std::time::Duration;
 use omma_common::error::ApiError;
 use omma_common::model_files::{self, Digest};
 use omma_common::vector;
-use omma_proto::v1::{ModelFile, Projection};
+use omma_proto::v1::{ModelFile, Weights};
 use parking_lot::Mutex;
 
 use super::{Loader, ModelFiles};
@@ -19,7 +19,8 @@ use crate::runtime::blocking;
 /// How often missing weights are requested from other nodes.
 const SYNC_INTERVAL: Duration = Duration::from_secs(2);
 
-/// A cache of projection weights, by digest.
+/// A cache of field weights, by digest.
+// RENAME: WeightsCache
 pub(crate) struct Projections {
     loader: Arc<Loader>,
     loaded: Mutex<HashMap<Digest, Arc<[f32]>>>,
@@ -36,12 +37,12 @@ impl Projections {
         }
     }
 
-    /// Returns the weights of a projection from memory, from the disk, or from another node.
+    /// Returns the data of the weights that `reference` identifies: from memory, from the disk, or from another node.
     ///
     /// # Errors
     /// `MODEL_NOT_READY` if no reachable node has them.
-    pub(crate) async fn get(&self, projection: &Projection) -> Result<Arc<[f32]>, ApiError> {
-        let digest = model_files::digest("projection.digest", &projection.digest)?;
+    pub(crate) async fn get(&self, reference: &Weights) -> Result<Arc<[f32]>, ApiError> {
+        let digest = model_files::digest("weights.digest", &reference.digest)?;
         let cached = || self.loaded.lock().get(&digest).cloned();
         if let Some(weights) = cached() {
             return Ok(weights);
@@ -53,9 +54,9 @@ impl Projections {
         }
 
         let file = ModelFile {
-            path: "projection".into(),
+            path: "weights".into(),
             digest: digest.into(),
-            size_bytes: projection.size_bytes,
+            size_bytes: reference.size_bytes,
         };
         self.loader.ensure_local(&file).await?;
         let files = self.loader.files.clone();
@@ -64,16 +65,16 @@ impl Projections {
         Ok(weights)
     }
 
-    /// Runs forever. Loads the projections in the metadata, so that every node has a copy of each, and evicts all others.
+    /// Runs forever. Loads all weights in the metadata, so that every node has a copy of each, and evicts all others.
     pub(crate) async fn follow(&self) {
         loop {
-            let in_use: Vec<Projection> = projections(&self.loader.current_metadata()).cloned().collect();
-            let digests: HashSet<&[u8]> = in_use.iter().map(|projection| &projection.digest[..]).collect();
+            let in_use: Vec<Weights> = projections(&self.loader.current_metadata()).cloned().collect();
+            let digests: HashSet<&[u8]> = in_use.iter().map(|reference| &reference.digest[..]).collect();
             self.loaded.lock().retain(|digest, _| digests.contains(&digest[..]));
 
-            for projection in &in_use {
-                if let Err(reason) = self.get(projection).await {
-                    tracing::debug!(%reason, "a projection has to wait");
+            for reference in &in_use {
+                if let Err(reason) = self.get(reference).await {
+                    tracing::debug!(%reason, "a field's weights are not available yet");
                 }
             }
             tokio::time::sleep(SYNC_INTERVAL).await;
@@ -91,5 +92,5 @@ fn read_weights(files: &ModelFiles, digest: Digest) -> Result<Vec<f32>, ApiError
         }
         bytes.extend_from_slice(&part);
     }
-    vector::from_bytes(&bytes).map_err(|problem| ApiError::field("projection", problem))
+    vector::from_bytes(&bytes).map_err(|problem| ApiError::field("weights", problem))
 }

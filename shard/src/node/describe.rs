@@ -60,7 +60,7 @@ impl Node {
             runtime: info.runtime.clone(),
             images_encoded: counters.images,
             batches: counters.batches,
-            text_tower: info.text_tower.clone(),
+            text_encoder: info.text_tower.clone(),
         }
     }
 

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::collection;
 use crate::ids::FieldId;
 use crate::schema::built_in::LAST_RESERVED;
-use crate::schema::succession::{Fate, Predecessor, Successor, passes_on, successor};
+use crate::schema::succession::{Predecessor, Successor, Transition, passes_on, successor};
 use crate::schema::values::Values;
 use crate::schema::{header, stored};
 
@@ -16,20 +16,20 @@ use crate::schema::{header, stored};
 const MODEL: FieldId = LAST_RESERVED + 1;
 
 fn schema() -> StoredSchema {
-    stored::of(&header(&collection(), 30))
+    stored::choices(&header(&collection(), 30))
 }
 
-/// Values of some fields. There are few different ones, so that two images often share some.
-fn values(of: &'static [&'static str]) -> impl Strategy<Value = Values> {
-    let ids = Vec::from_iter(schema().fields.into_keys());
+/// Generates field values from a few `choices`, so that two images often have some in common.
+fn values(choices: &'static [&'static str]) -> impl Strategy<Value = Values> {
+    let ids: Vec<FieldId> = schema().fields.into_keys().collect();
     prop::collection::btree_map(
         prop::sample::select(ids),
-        prop::sample::select(of).prop_map(Bytes::from),
+        prop::sample::select(choices).prop_map(Bytes::from),
         0..24,
     )
 }
 
-/// Those of a stored image: it has a projection only together with its input.
+/// Generates the values of a stored image, which has a projection only together with its input.
 fn stored_values() -> impl Strategy<Value = Values> {
     values(&["a", "b"]).prop_map(|mut values| {
         for (id, field) in schema().fields {
@@ -41,7 +41,7 @@ fn stored_values() -> impl Strategy<Value = Values> {
     })
 }
 
-fn next(digest: &'static str, old: &Values, write: &UpsertRecord) -> Successor {
+fn apply(digest: &'static str, old: &Values, write: &UpsertRecord) -> Successor {
     let record = StoredRecord {
         id: "a".into(),
         content_digest: digest.into(),
@@ -68,46 +68,47 @@ fn write(mode: UpsertMode, digest: &'static str, values: Values) -> UpsertRecord
     }
 }
 
-/// The old digest, the mode and the digest of a write that changes [`MODEL`], and the fate of the image.
-const CASES: [(&str, UpsertMode, &str, Fate); 9] = [
-    ("p", UpsertMode::Unspecified, "p", Fate::Stays),
-    ("p", UpsertMode::Update, "", Fate::Stays),
-    ("p", UpsertMode::Reencode, "p", Fate::Reencoded),
-    ("", UpsertMode::Unspecified, "p", Fate::Pictured),
-    ("", UpsertMode::Update, "", Fate::Altered),
-    ("", UpsertMode::Unspecified, "", Fate::Ends),
-    ("p", UpsertMode::Unspecified, "q", Fate::Ends),
-    ("p", UpsertMode::Reencode, "q", Fate::Ends),
-    ("p", UpsertMode::Unspecified, "", Fate::Ends),
+/// The stored digest, the mode and digest of a write that changes [`MODEL`], and the expected transition.
+const CASES: [(&str, UpsertMode, &str, Transition); 9] = [
+    ("p", UpsertMode::Unspecified, "p", Transition::SameContent),
+    ("p", UpsertMode::Update, "", Transition::SameContent),
+    ("p", UpsertMode::Reencode, "p", Transition::Reencoded),
+    ("", UpsertMode::Unspecified, "p", Transition::ContentAdded),
+    ("", UpsertMode::Update, "", Transition::EmbeddingUpdated),
+    ("", UpsertMode::Unspecified, "", Transition::Replaced),
+    ("p", UpsertMode::Unspecified, "q", Transition::Replaced),
+    ("p", UpsertMode::Reencode, "q", Transition::Replaced),
+    ("p", UpsertMode::Unspecified, "", Transition::Replaced),
 ];
 
 proptest! {
     #[test]
-    fn a_successor_has_what_is_written_and_what_is_passed_on(
+    fn a_successor_has_the_written_and_the_inherited_values(
         mut old in stored_values(),
         mut new in values(&["", "a", "b"]),
-        (had, mode, has, fate) in prop::sample::select(&CASES[..]),
+        (old_digest, mode, new_digest, transition) in prop::sample::select(&CASES[..]),
     ) {
         old.insert(MODEL, "old".into());
         new.insert(MODEL, "new".into());
-        let Successor { values, is_same_document, effect } = next(had, &old, &write(mode, has, new.clone()));
-        prop_assert_eq!(is_same_document, fate == Fate::Stays);
+        let Successor { values, is_same_document, effect } = apply(old_digest, &old, &write(mode, new_digest, new.clone()));
+        prop_assert_eq!(is_same_document, transition == Transition::SameContent);
         prop_assert!(effect == WriteEffect::Updated || (effect == WriteEffect::Unchanged && is_same_document));
         for (id, field) in schema().fields {
-            let (given, input) = (new.get(&id).filter(|value| !value.is_empty()), values.get(&field.input_id));
+            let written = new.get(&id).filter(|value| !value.is_empty());
+            let input = values.get(&field.input_id);
             let expected = match field.origin() {
                 Origin::Input if input.is_none() => None,
-                Origin::Input if input == old.get(&field.input_id) => old.get(&id).or(given),
-                Origin::Input => given,
-                _ if effect == WriteEffect::Unchanged => old.get(&id).or(given),
-                _ if new.contains_key(&id) => given,
-                origin => old.get(&id).filter(|_| passes_on(origin, fate)),
+                Origin::Input if input == old.get(&field.input_id) => old.get(&id).or(written),
+                Origin::Input => written,
+                _ if effect == WriteEffect::Unchanged => old.get(&id).or(written),
+                _ if new.contains_key(&id) => written,
+                origin => old.get(&id).filter(|_| passes_on(origin, transition)),
             };
             prop_assert_eq!(values.get(&id), expected, "field {}", id);
-            // A caller must learn of each change of what callers and jobs have said.
-            let is_said = matches!(field.origin(), Origin::Caller | Origin::Annotation);
-            let is_changed = new.contains_key(&id) && given != old.get(&id);
-            prop_assert!(!(is_said && is_changed) || effect == WriteEffect::Updated, "field {}", id);
+            // Every change to a supplied value or an annotation must be reported.
+            let is_reported = matches!(field.origin(), Origin::Caller | Origin::Annotation);
+            let is_changed = new.contains_key(&id) && written != old.get(&id);
+            prop_assert!(!(is_reported && is_changed) || effect == WriteEffect::Updated, "field {}", id);
         }
     }
 
@@ -115,18 +116,19 @@ proptest! {
     fn a_write_that_is_repeated_changes_nothing(
         old in stored_values(),
         new in stored_values(),
-        (had, mode, has, _) in prop::sample::select(&CASES[..]),
+        (old_digest, mode, new_digest, _) in prop::sample::select(&CASES[..]),
     ) {
-        let (write, digest) = (write(mode, has, new), if mode == UpsertMode::Update { had } else { has });
-        let first = next(had, &old, &write).values;
-        let second = next(digest, &first, &write);
+        let write = write(mode, new_digest, new);
+        let digest = if mode == UpsertMode::Update { old_digest } else { new_digest };
+        let first = apply(old_digest, &old, &write).values;
+        let second = apply(digest, &first, &write);
         prop_assert_eq!((second.values, second.is_same_document), (first, true));
     }
 
     #[test]
     fn a_restore_writes_exactly_its_values(old in stored_values(), new in stored_values()) {
         for new in [new, old.clone()] {
-            let restored = next("p", &old, &write(UpsertMode::Restore, "p", new.clone()));
+            let restored = apply("p", &old, &write(UpsertMode::Restore, "p", new.clone()));
             prop_assert_eq!([restored.is_same_document, restored.effect == WriteEffect::Unchanged], [new == old; 2]);
             prop_assert_eq!(restored.values, new);
         }
@@ -153,16 +155,20 @@ fn only_an_update_needs_an_image() {
 }
 
 #[test]
-fn decisions_follow_the_picture_and_computed_values_do_not() {
+fn annotations_follow_the_content_and_computed_values_do_not() {
     let origins = [Origin::Caller, Origin::Annotation, Origin::Content];
-    for (fate, expected) in [
-        (Fate::Stays, [true, true, true]),
-        (Fate::Reencoded, [true, true, false]),
-        (Fate::Renamed, [true, true, false]),
-        (Fate::Pictured, [true, false, false]),
-        (Fate::Altered, [true, false, true]),
-        (Fate::Ends, [false, false, false]),
+    for (transition, expected) in [
+        (Transition::SameContent, [true, true, true]),
+        (Transition::Reencoded, [true, true, false]),
+        (Transition::Renamed, [true, true, false]),
+        (Transition::ContentAdded, [true, false, false]),
+        (Transition::EmbeddingUpdated, [true, false, true]),
+        (Transition::Replaced, [false, false, false]),
     ] {
-        assert_eq!(origins.map(|origin| passes_on(origin, fate)), expected, "{fate:?}");
+        assert_eq!(
+            origins.map(|origin| passes_on(origin, transition)),
+            expected,
+            "{transition:?}"
+        );
     }
 }

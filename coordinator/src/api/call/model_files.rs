@@ -1,4 +1,4 @@
-//! Hands files to the shard nodes: those of models, and the weights of projections. The metadata only have their digests.
+//! Uploads model files and field weights to the shard nodes. The cluster metadata only has their digests.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,10 +15,10 @@ use crate::context::Context;
 use crate::error::CallError;
 use crate::node_client::NodeRequest;
 
-/// A node that takes longer to store a part, or to say how far it is with a model, counts as unreachable.
+/// A node that takes longer to store a chunk, or to report its progress in loading a model, counts as unreachable.
 const NODE_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// The addresses of the shard nodes, ordered and each once: a node may have replaced another one at its address.
+/// Returns the sorted, distinct addresses of the shard nodes. A replaced node shares its address with its successor.
 pub(crate) fn addresses(map: &ClusterMap) -> Vec<&str> {
     let all: BTreeSet<&str> = map.nodes.values().map(|node| node.address.as_str()).collect();
     all.into_iter().collect()
@@ -37,8 +37,8 @@ pub(crate) async fn call<R: NodeRequest>(
         .await
 }
 
-/// Takes the weights out of a command, and returns the projections with them.
-pub(super) fn take_projections(command: &mut Command) -> Vec<pb::Projection> {
+/// Moves the data of all field weights out of a command, so that it is not written to the Raft log.
+pub(super) fn take_projections(command: &mut Command) -> Vec<pb::Weights> {
     let fields = match command {
         Command::AddField(add) => add.field.as_mut_slice(),
         Command::CreateCollection(node::CreateCollection { collection: Some(new) })
@@ -47,61 +47,52 @@ pub(super) fn take_projections(command: &mut Command) -> Vec<pb::Projection> {
         }) => &mut new.fields,
         _ => &mut [],
     };
-    let take = |own: &mut pb::Projection| pb::Projection {
-        weights: std::mem::take(&mut own.weights),
-        ..own.clone()
-    };
+
     fields
         .iter_mut()
-        .filter_map(|field| field.projection.as_mut())
-        .map(take)
+        .filter_map(pb::Field::weights_mut)
+        .map(|weights| pb::Weights {
+            data: std::mem::take(&mut weights.data),
+            ..weights.clone()
+        })
         .collect()
 }
 
-/// Returns once a majority of the nodes have the weights of a projection.
-pub(super) async fn store(context: &Context, projection: &pb::Projection) -> Result<(), ApiError> {
+/// Uploads weights to all shard nodes. Fails unless a majority of them store the weights.
+pub(super) async fn store(context: &Context, weights: &pb::Weights) -> Result<(), ApiError> {
     let map = context.cluster().map().await?;
-    let weights = &projection.weights;
-    let digest = &projection.digest;
-    let size_bytes = projection.size_bytes;
-    let store = async |address: &str| {
-        for (offset, data) in (0..)
-            .step_by(MAX_MODEL_PART_BYTES)
-            .zip(weights.chunks(MAX_MODEL_PART_BYTES))
-        {
-            let part = Some(pb::UploadModelFileRequest {
-                digest: digest.clone(),
-                size_bytes,
-                offset,
-                data: data.to_vec(),
-            });
-            let stored = call(
-                context,
-                address,
-                node::StoreModelFileRequest {
-                    part,
-                    client: Some(context.client.0),
-                },
-            )
-            .await;
-            if stored.map_err(|failure| failure.error)?.received_bytes == size_bytes {
-                return Ok(());
-            }
-        }
-        Err(ApiError::new(
-            Reason::NodeUnreachable,
-            format!("the node {address} has not taken all of a projection"),
-        ))
-    };
     let addresses = addresses(&map);
-    let failures = Vec::from_iter(
-        join_all(addresses.iter().map(|address| store(address)).collect::<Vec<_>>())
-            .await
-            .into_iter()
-            .filter_map(Result::err),
-    );
-    match failures.first() {
-        Some(failure) if 2 * failures.len() >= addresses.len() => Err(failure.clone()),
+    let uploads: Vec<_> = addresses
+        .iter()
+        .map(|address| upload(context, address, weights))
+        .collect();
+
+    let errors: Vec<ApiError> = join_all(uploads).await.into_iter().filter_map(Result::err).collect();
+    match errors.first() {
+        Some(error) if 2 * errors.len() >= addresses.len() => Err(error.clone()),
         _ => Ok(()),
     }
+}
+
+async fn upload(context: &Context, address: &str, weights: &pb::Weights) -> Result<(), ApiError> {
+    for (index, chunk) in weights.data.chunks(MAX_MODEL_PART_BYTES).enumerate() {
+        let part = pb::UploadModelFileRequest {
+            digest: weights.digest.clone(),
+            size_bytes: weights.size_bytes,
+            offset: (index * MAX_MODEL_PART_BYTES) as u64,
+            data: chunk.to_vec(),
+        };
+        let request = node::StoreModelFileRequest {
+            part: Some(part),
+            client: Some(context.client.0),
+        };
+        let response = call(context, address, request).await.map_err(|failure| failure.error)?;
+        if response.received_bytes == weights.size_bytes {
+            return Ok(());
+        }
+    }
+    Err(ApiError::new(
+        Reason::NodeUnreachable,
+        format!("the node {address} did not store all of the field's weights"),
+    ))
 }

@@ -1,4 +1,4 @@
-//! Completes new collections and fields, by what the cluster has.
+//! Validates the definitions of new collections and fields, and resolves them against the cluster's models and sources.
 
 use std::sync::Arc;
 
@@ -13,32 +13,39 @@ use crate::cluster_map::ClusterMap;
 use crate::context::Context;
 use crate::validate::{self, Surroundings};
 
-/// What the cluster has that fields need.
+/// The cluster state that is needed to resolve field definitions.
+// RENAME: FieldResolver
 pub(crate) struct Means {
     pub(crate) map: Arc<ClusterMap>,
     sources: Vec<FieldSource>,
 }
 
 impl Means {
-    /// Reads them from the metadata leader, for these new `fields`.
+    /// Reads the state from the metadata leader. The source registry is only fetched if one of the `fields` needs it.
     pub(crate) async fn read(context: &Context, fields: &[pb::Field]) -> Result<Self, ApiError> {
         let map = context.cluster().fresh_map(context.deadline).await?;
         let mut sources = Vec::new();
         if fields
             .iter()
-            .any(|field| !field.source.is_empty() || reads_text(&map, field))
+            .any(|field| !field.source.is_empty() || uses_ocr_model(&map, field))
         {
-            let _turn = context.coordinator.transfers.acquire(context.client.0, 1).await;
+            let _permit = context.coordinator.transfers.acquire(context.client.0, 1).await;
             sources = context.cluster().read_metadata(0, context.deadline).await?.sources;
         }
         Ok(Self { map, sources })
     }
 
-    /// Checks a new field of `collection`, and completes it. `path` is the field's place in the request, with a dot.
-    pub(crate) fn field(&self, path: &str, new: pb::Field, collection: &pb::Collection) -> Result<pb::Field, ApiError> {
+    /// Validates and completes a new field of `collection`. `path` is the prefix for field paths in errors.
+    // RENAME: resolve
+    pub(crate) fn field(
+        &self,
+        path: &str,
+        definition: pb::Field,
+        collection: &pb::Collection,
+    ) -> Result<pb::Field, ApiError> {
         validate::new_field(
             path,
-            new,
+            definition,
             Surroundings {
                 collection,
                 models: &self.map.models,
@@ -48,91 +55,95 @@ impl Means {
     }
 }
 
-fn reads_text(map: &ClusterMap, field: &pb::Field) -> bool {
+fn uses_ocr_model(map: &ClusterMap, field: &pb::Field) -> bool {
     map.models
         .iter()
         .any(|model| model.name == field.model && omma_common::models::reads_text(model))
 }
 
-/// Checks that the caller may give a collection to `tenant`, who is then charged with it.
+/// Checks that the caller may assign a collection to `tenant`, who is then charged for it.
 pub(super) fn check_tenant(context: &Context, path: &str, tenant: &str) -> Result<(), ApiError> {
     validate::collection_name(path, tenant)?;
-    let denied = || {
-        ApiError::new(
+    if !context.caller.has_all_collections() {
+        return Err(ApiError::new(
             Reason::PermissionDenied,
-            "only an admin of all collections may choose the tenant of one",
-        )
-    };
-    context.caller.has_all_collections().then_some(()).ok_or_else(denied)
+            "only an admin of all collections may choose a collection's tenant",
+        ));
+    }
+    Ok(())
 }
 
-/// Checks a new collection, and completes it. Unless one of its fields is a vector, it gets one of its `vector_space`, or else of the
-/// cluster's default model. `path` is empty, or its place in the request with a dot.
+/// Validates and completes a new collection. If it has no vector field, one is added for its `vector_space`, or else
+/// for the cluster's default model. `path` is the prefix for field paths in errors.
 pub(crate) async fn collection(
     context: &Context,
     path: &str,
-    mut new: pb::Collection,
+    mut definition: pb::Collection,
 ) -> Result<pb::Collection, ApiError> {
-    validate::quantization(&format!("{path}quantization"), new.quantization)?;
-    validate::image_url(&format!("{path}image_url"), &new.image_url)?;
-    validate::expiry_attribute(&format!("{path}expiry_attribute"), &new.expiry_attribute)?;
-    validate::text_attributes(&format!("{path}text_attributes"), &new.text_attributes)?;
-    validate::target_recall(&format!("{path}target_recall"), new.target_recall)?;
+    validate::quantization(&format!("{path}quantization"), definition.quantization)?;
+    validate::image_url(&format!("{path}image_url"), &definition.image_url)?;
+    validate::expiry_attribute(&format!("{path}expiry_attribute"), &definition.expiry_attribute)?;
+    validate::text_attributes(&format!("{path}text_attributes"), &definition.text_attributes)?;
+    validate::target_recall(&format!("{path}target_recall"), definition.target_recall)?;
     validate::at_most(
         &format!("{path}fields"),
         ["has", "entries"],
-        new.fields.len(),
+        definition.fields.len(),
         "fields",
         MAX_FIELDS,
     )?;
-    match context.caller.tenant_for(&new.name) {
-        own if new.tenant.is_empty() || new.tenant == own => new.tenant = own.to_owned(),
-        _ => check_tenant(context, &format!("{path}tenant"), &new.tenant)?,
+
+    match context.caller.tenant_for(&definition.name) {
+        default_tenant if definition.tenant.is_empty() || definition.tenant == default_tenant => {
+            definition.tenant = default_tenant.to_owned()
+        }
+        _ => check_tenant(context, &format!("{path}tenant"), &definition.tenant)?,
     }
-    let means = Means::read(context, &new.fields).await?;
-    let given = std::mem::take(&mut new.fields).into_iter().enumerate();
-    let mut wanted = Vec::from_iter(given.map(|(i, field)| (format!("{path}fields[{i}]."), field)));
+
+    let resolver = Means::read(context, &definition.fields).await?;
+    let mut requested: Vec<_> = std::mem::take(&mut definition.fields)
+        .into_iter()
+        .enumerate()
+        .map(|(index, field)| (format!("{path}fields[{index}]."), field))
+        .collect();
     let is_vector = |field: &pb::Field| {
-        ["", source::MODEL, source::SUPPLIED].contains(&field.source.as_str()) && !reads_text(&means.map, field)
+        ["", source::MODEL, source::SUPPLIED].contains(&field.source.as_str()) && !uses_ocr_model(&resolver.map, field)
     };
-    if !wanted.iter().any(|(_, field)| is_vector(field)) {
+    if !requested.iter().any(|(_, field)| is_vector(field)) {
         let no_model = || {
             ApiError::new(
                 Reason::NoEncoder,
                 "the cluster has no model: give the collection a vector_space",
             )
         };
-        let space = new
+        let space = definition
             .vector_space
             .take()
-            .or_else(|| means.map.encoder_space.as_ref().map(whole_space))
+            .or_else(|| resolver.map.encoder_space.as_ref().map(whole_space))
             .ok_or_else(no_model)?;
-        wanted.insert(
-            0,
-            (
-                path.to_owned(),
-                pb::Field {
-                    vector_space: Some(space),
-                    ..Default::default()
-                },
-            ),
-        );
+        let field = pb::Field {
+            vector_space: Some(space),
+            ..Default::default()
+        };
+        requested.insert(0, (path.to_owned(), field));
     }
-    for (path, field) in wanted {
-        let field = means.field(&path, field, &new)?;
-        if Schema::from(&new)
+
+    for (path, field) in requested {
+        let field = resolver.field(&path, field, &definition)?;
+        if Schema::from(&definition)
             .added()
             .any(|earlier| earlier.name == field.name || earlier.is_twin_of(&field))
         {
             return Err(ApiError::field(
                 path.trim_end_matches('.'),
-                "has the name or the model of an earlier one",
+                "has the same name or model as an earlier field",
             ));
         }
-        if new.default_field.is_empty() && field.kind() == pb::FieldKind::Vector {
-            (new.default_field, new.embedding_field) = (field.name.clone(), field.name.clone());
+        if definition.default_field.is_empty() && field.kind() == pb::FieldKind::Vector {
+            definition.default_field.clone_from(&field.name);
+            definition.embedding_field.clone_from(&field.name);
         }
-        new.fields.push(field);
+        definition.fields.push(field);
     }
-    Ok(new)
+    Ok(definition)
 }

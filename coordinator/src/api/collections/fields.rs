@@ -5,6 +5,7 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use omma_common::error::ApiError;
 use omma_common::filter::{any_of, decode, exists};
+use omma_common::schema::FieldView;
 use omma_proto::internal::v1 as node;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::v1 as pb;
@@ -16,8 +17,8 @@ use crate::api::call::rejections::refused;
 use crate::api::call::request_id::identity;
 use crate::api::cluster::models;
 use crate::api::subscriptions::manage::announce;
-use crate::cluster_map::Collection;
 use crate::cluster_map::cache::unknown_collection;
+use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
 use crate::reads::count::count;
 use crate::router::GroupReader;
@@ -29,7 +30,7 @@ pub(crate) async fn add(context: Context, request: pb::AddFieldRequest) -> Resul
     add_once(&context, &identity, request).await
 }
 
-/// Adds a field for the request with this `identity`.
+/// Adds a field. A retry with the same request `identity` has no further effect.
 pub(super) async fn add_once(
     context: &Context,
     identity: &node::RequestIdentity,
@@ -37,28 +38,33 @@ pub(super) async fn add_once(
 ) -> Result<pb::AddFieldResponse, ApiError> {
     let name = request.collection;
     validate::collection_name("collection", &name)?;
-    let new = request.field.ok_or_else(|| ApiError::field("field", "must be set"))?;
-    let means = Means::read(context, std::slice::from_ref(&new)).await?;
-    let collection = means.map.collection(&name).ok_or_else(|| unknown_collection(&name))?;
-    let new = Box::pin(weights::complete(context, collection, new)).await?;
-    let new = means.field("field.", new, &collection.entry)?;
-    Box::pin(check_attributes(context, collection, &new)).await?;
+    let field = request.field.ok_or_else(|| ApiError::field("field", "must be set"))?;
+
+    let resolver = Means::read(context, std::slice::from_ref(&field)).await?;
+    let collection = resolver
+        .map
+        .collection(&name)
+        .ok_or_else(|| unknown_collection(&name))?;
+    let field = Box::pin(weights::complete(context, collection, field)).await?;
+    let field = resolver.field("field.", field, &collection.entry)?;
+    Box::pin(check_attributes(context, collection, &field)).await?;
+
     let add = node::AddField {
         collection: name.clone(),
-        field: Some(new),
+        field: Some(field),
         time: Some(SystemTime::now().into()),
     };
-    let done = change(context, identity, &name, Command::AddField(add)).await?;
+    let outcome = change(context, identity, &name, Command::AddField(add)).await?;
     Ok(pb::AddFieldResponse {
-        collection: Some(done.collection),
-        job_id: done.job_id,
+        collection: Some(outcome.collection),
+        job_id: outcome.job_id,
     })
 }
 
-/// Refuses a field that filters would know by the name of an attribute that images have, or whose labels no image has.
-async fn check_attributes(context: &Context, collection: &Collection, new: &pb::Field) -> Result<(), ApiError> {
-    let names = Vec::from_iter(collection.schema().view(new).attribute_names());
-    if names.is_empty() || collection.schema().named(&new.name).is_some() {
+/// Rejects a field whose name collides with an existing attribute, or whose label attribute no image has.
+async fn check_attributes(context: &Context, collection: &Collection, field: &pb::Field) -> Result<(), ApiError> {
+    let names: Vec<&String> = collection.schema().view(field).attribute_names().collect();
+    if names.is_empty() || collection.schema().named(&field.name).is_some() {
         return Ok(());
     }
     let reader = GroupReader {
@@ -66,18 +72,19 @@ async fn check_attributes(context: &Context, collection: &Collection, new: &pb::
         collection,
         freshness: &Freshness::linearizable(),
     };
-    let images = async |filter| Ok::<_, ApiError>(count(reader, Some(&filter), &[], 0).await?.image_count);
-    if !new.label_attribute.is_empty() && images(exists(&new.label_attribute)).await? == 0 {
+    let count_images = async |filter| Ok::<_, ApiError>(count(reader, Some(&filter), &[], 0).await?.image_count);
+    if !field.label_attribute().is_empty() && count_images(exists(field.label_attribute())).await? == 0 {
         return Err(ApiError::field(
-            "field.label_attribute",
-            format!("is {:?}, which no image has", new.label_attribute),
+            "field.mislabeled.label_attribute",
+            format!("is {:?}, which no image has", field.label_attribute()),
         ));
     }
-    match images(any_of(names.into_iter().map(exists))).await? {
+
+    match count_images(any_of(names.into_iter().map(exists))).await? {
         0 => Ok(()),
         images => Err(ApiError::field(
             "field.name",
-            format!("is that of an attribute, which {images} images have: choose another name"),
+            format!("is already an attribute of {images} images: choose another name"),
         )),
     }
 }
@@ -92,35 +99,53 @@ pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Res
     validate::collection_name("collection", &name)?;
     validate::collection_name("field", &field)?;
     let map = context.cluster().fresh_map(context.deadline).await?;
-    let known = map.collection(&name).and_then(|known| known.schema().named(&field));
-    let wanted = Vec::from_iter(known.into_iter().flat_map(|known| known.attribute_names().cloned()));
-    let filtered = map.collection(&name).filter(|_| !wanted.is_empty());
-    let watched = filtered
-        .into_iter()
-        .flat_map(|known| map.subscriptions(known.entry.uid));
-    let filters = Vec::from_iter(watched.map(|entry| entry.filter.clone()));
-    let names_it = move |own: &Bytes| {
-        decode(own)
-            .and_then(|own| filter::find_attribute(&own, |one| wanted.iter().any(|name| name == one)))
-            .is_some()
-    };
-    if context.compute(move || filters.iter().any(names_it)).await? {
+    let collection = map.collection(&name);
+    let existing = collection.and_then(|collection| collection.schema().named(&field));
+    if let (Some(collection), Some(existing)) = (collection, existing)
+        && is_used_by_subscription_filter(&context, &map, collection, existing).await?
+    {
         return Err(refused(node::MetadataRejection::FieldNeeded, &name));
     }
-    let dropped = known.map(|known| known.settings().clone());
+
+    let dropped = existing.map(|field| field.settings().clone());
     let drop = node::DropField {
         collection: name.clone(),
         field,
         time: Some(SystemTime::now().into()),
     };
-    let done = change(&context, &identity, &name, Command::DropField(drop)).await?;
+    let outcome = change(&context, &identity, &name, Command::DropField(drop)).await?;
     models::release(&context, dropped.as_slice()).await;
-    // Filters and etags see its values until the groups know. A group that is away finds out by itself.
-    if let Some(now) = context.cluster().map().await?.pinned_collection(done.collection.uid) {
-        let briefly = context.with_deadline(context.deadline.within(context.deadline.left() / 2));
-        let _ = announce(&briefly, now, 0).await;
+
+    // Filters and etags include the field until the shard groups learn of the new schema. This is best effort, because
+    // an unreachable group catches up from the metadata.
+    if let Some(collection) = context.cluster().map().await?.pinned_collection(outcome.collection.uid) {
+        let announce_context = context.with_deadline(context.deadline.within(context.deadline.left() / 2));
+        let _ = announce(&announce_context, collection, 0).await;
     }
     Ok(pb::DropFieldResponse {
-        collection: Some(done.collection),
+        collection: Some(outcome.collection),
     })
+}
+
+/// Whether the filter of a subscription refers to one of the field's attributes.
+async fn is_used_by_subscription_filter(
+    context: &Context,
+    map: &ClusterMap,
+    collection: &Collection,
+    field: FieldView<'_>,
+) -> Result<bool, ApiError> {
+    let names: Vec<String> = field.attribute_names().cloned().collect();
+    if names.is_empty() {
+        return Ok(false);
+    }
+
+    let mut encoded_filters: Vec<Bytes> = Vec::new();
+    for subscription in map.subscriptions(collection.entry.uid) {
+        encoded_filters.push(subscription.filter.clone());
+    }
+    let uses_field = move |encoded: &Bytes| {
+        let is_field_attribute = |attribute: &str| names.iter().any(|name| name == attribute);
+        decode(encoded).is_some_and(|filter| filter::find_attribute(&filter, is_field_attribute).is_some())
+    };
+    context.compute(move || encoded_filters.iter().any(uses_field)).await
 }

@@ -1,4 +1,4 @@
-//! Reads the weights of projections from the shard nodes. The metadata only have their digests.
+//! Reads a field's weights from the shard nodes. The cluster metadata only has their digest.
 
 use std::sync::Arc;
 
@@ -18,25 +18,28 @@ pub(crate) async fn get(
     request: Arc<pb::GetProjectionRequest>,
 ) -> Result<pb::GetProjectionResponse, ApiError> {
     validate::collection_name("field", &request.field)?;
-    Ok(pb::GetProjectionResponse {
-        projection: Some(read(&context, collection.field("field", &request.field)?).await?),
-    })
+    let field = collection.field("field", &request.field)?;
+    let weights = read(&context, field).await?;
+    Ok(pb::GetProjectionResponse { weights: Some(weights) })
 }
 
-/// The projection of a field, with its weights.
-pub(super) async fn read(context: &Context, field: FieldView<'_>) -> Result<pb::Projection, ApiError> {
-    let projection = field
-        .projection
-        .clone()
-        .ok_or_else(|| ApiError::field("field", "is no projection"))?;
-    context.memory.reserve(projection.size_bytes as usize)?;
+/// Returns the weights of `field`, including their data.
+pub(super) async fn read(context: &Context, field: FieldView<'_>) -> Result<pb::Weights, ApiError> {
+    let Some(weights) = field.weights().cloned() else {
+        return Err(ApiError::field(
+            "field",
+            "has no weights: only projections, tags and maps do",
+        ));
+    };
+    context.memory.reserve(weights.size_bytes as usize)?;
+
     let request = node::ReadProjectionRequest {
-        projection: Some(projection.clone()),
+        weights: Some(weights.clone()),
         client: context.client.0,
     };
-    let read = any_node::ask(context, "read the projection", request, |_, answer| Ok(answer)).await?;
-    Ok(pb::Projection {
-        weights: read.weights,
-        ..projection
+    let response = any_node::ask(context, "read the weights", request, |_, response| Ok(response)).await?;
+    Ok(pb::Weights {
+        data: response.data,
+        ..weights
     })
 }

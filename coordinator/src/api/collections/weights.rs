@@ -1,4 +1,4 @@
-//! Makes the weights of a new field of tags or of a map, unless the request has them.
+//! Computes the weights of a new tags or map field, unless the request provides them.
 
 mod map;
 
@@ -14,143 +14,133 @@ use crate::router::GroupReader;
 use crate::scatter::freshness::Freshness;
 use crate::{search, validate};
 
-/// `new` with its projection, if its source needs one.
+/// Fills in the weights of a tags or map field. Other fields are returned unchanged.
 pub(super) async fn complete(
     context: &Context,
     collection: &Collection,
-    new: pb::Field,
+    mut field: pb::Field,
 ) -> Result<pb::Field, ApiError> {
-    let has_weights = new.projection.as_ref().is_some_and(|given| !given.weights.is_empty());
-    if has_weights || ![source::TAGS, source::MAP].contains(&new.source.as_str()) {
-        return Ok(new);
+    let has_weights = field.weights().is_some_and(|weights| !weights.data.is_empty());
+    if has_weights || ![source::TAGS, source::MAP].contains(&field.source.as_str()) {
+        return Ok(field);
     }
-    let input = validate::weighed_input("field.", &new, collection.schema())?;
-    let known = collection
-        .schema()
-        .named(if new.name.is_empty() { &new.source } else { &new.name });
-    let has_words = |known: &FieldView| {
-        known.words == new.words || (new.source == source::MAP && map::may_be_named_by(&known.words, &new.words))
+    let input = validate::weighed_input("field.", &field, collection.schema())?;
+
+    // Recomputed weights would differ slightly, so adding the same field again would be a conflict.
+    let name = if field.name.is_empty() {
+        &field.source
+    } else {
+        &field.name
     };
-    let is_meant = |known: &FieldView| {
-        known.source == new.source && (new.words.is_empty() || has_words(known)) && new.projection.is_none()
-    };
-    // Made again, they would differ a little, and the field would count as another one.
-    if let Some(known) = known.filter(is_meant) {
-        let projection = Some(projections::read(context, known).await?);
-        let input = if new.input.is_empty() {
-            known.settings().input.clone()
-        } else {
-            new.input.clone()
-        };
-        return Ok(pb::Field {
-            projection,
-            words: known.words.clone(),
-            input,
-            ..new
-        });
+    if let Some(existing) = collection.schema().named(name)
+        && matches_existing(&field, &existing)
+    {
+        field.tags.clone_from(&existing.tags);
+        field.map.clone_from(&existing.map);
+        if let Some(weights) = field.weights_mut() {
+            *weights = projections::read(context, existing).await?;
+        }
+        if field.input.is_empty() {
+            field.input.clone_from(&existing.input);
+        }
+        return Ok(field);
     }
+
     let reader = GroupReader {
         context,
         collection,
         freshness: &Freshness::linearizable(),
     };
-    let (projection, words) = match new.source.as_str() {
-        source::TAGS => (of_tags(reader, input, &new).await?, new.words.clone()),
-        _ => Box::pin(map::of(reader, input, &new.words)).await?,
-    };
-    Ok(pb::Field {
-        projection: Some(projection),
-        words,
-        input: input.name.clone(),
-        ..new
-    })
+    if field.source == source::TAGS {
+        let tags = field.tags.get_or_insert_default();
+        tags.embeddings = Some(embed_tags(reader, input, &tags.names).await?);
+        tags.min_score = tags.min_score.or_else(|| Some(default_min_score(reader, input)));
+    } else {
+        let settings = Box::pin(map::build(reader, input, field.class_names())).await?;
+        field.map = Some(Box::new(settings));
+    }
+    field.input.clone_from(&input.name);
+    Ok(field)
 }
 
-async fn of_tags(reader: GroupReader<'_>, input: FieldView<'_>, new: &pb::Field) -> Result<pb::Projection, ApiError> {
-    if new.words.is_empty() {
+/// Whether a request without weights asks for the `existing` field.
+fn matches_existing(requested: &pb::Field, existing: &pb::Field) -> bool {
+    let names = requested.class_names();
+    let names_match = names.is_empty()
+        || names == existing.class_names()
+        || (requested.source == source::MAP && map::could_be_named_from(existing.class_names(), names));
+    let sets_min_score = requested.tags.as_ref().is_some_and(|tags| tags.min_score.is_some());
+    requested.source == existing.source && names_match && !sets_min_score
+}
+
+/// Returns the value of `TagSettings.embeddings`: a zero center, followed by the embedding of each name.
+async fn embed_tags(reader: GroupReader<'_>, input: FieldView<'_>, names: &[String]) -> Result<pb::Weights, ApiError> {
+    if names.is_empty() {
         return Err(ApiError::field(
-            "field.words",
+            "field.tags.names",
             "must name the tags, such as dog, cat and bird",
         ));
     }
-    let rows = embeddings(reader, input, &new.words).await?;
-    if let Some((word, _)) = new.words.iter().zip(&rows).find(|(_, row)| row.is_none()) {
-        let problem = format!(
-            "has {word:?}, which the model of {} does not know: choose another word or model",
-            input.name
-        );
-        return Err(ApiError::field("field.words", problem));
+
+    let mut matrix = vec![0.0; input.dimension()];
+    for (name, embedding) in names.iter().zip(embed_names(reader, input, names).await?) {
+        let Some(embedding) = embedding else {
+            let problem = format!(
+                "has {name:?}, which the model of {} does not know: choose another word or model",
+                input.name
+            );
+            return Err(ApiError::field("field.tags.names", problem));
+        };
+        matrix.extend(embedding);
     }
-    let weights = to_bytes(
-        &[
-            vec![0.0; input.dimension()],
-            rows.into_iter().flatten().flatten().collect(),
-        ]
-        .concat(),
-    );
-    let match_threshold = new
-        .projection
-        .as_ref()
-        .map_or(threshold(reader, input), |given| given.match_threshold);
-    Ok(pb::Projection {
-        weights,
-        match_threshold,
-        ..Default::default()
-    })
+    Ok(pb::Weights::new(to_bytes(&matrix)))
 }
 
-/// The lowest score of a word that fits. It is below that of a search, since the word has also beaten all others.
-fn threshold(reader: GroupReader<'_>, input: FieldView) -> f32 {
-    reader
-        .context
-        .cluster()
-        .calibration(input)
-        .texts
-        .map_or(-1.0, |scale| scale.unrelated.midpoint(scale.match_threshold))
+/// Returns the lowest score at which a name is assigned. It is below the match threshold of a search, because the name
+/// must also outscore all other candidates.
+fn default_min_score(reader: GroupReader<'_>, input: FieldView) -> f32 {
+    let text_scale = reader.context.cluster().calibration(input).texts;
+    text_scale.map_or(-1.0, |scale| scale.unrelated.midpoint(scale.match_threshold))
 }
 
-/// Those of `words`, as a search by `input` would have them. `None` for one that its model does not wholly know.
-async fn embeddings(
+/// Embeds each name like a text query on `input`. The result is `None` for a name with a word that is outside the
+/// model's vocabulary.
+async fn embed_names(
     reader: GroupReader<'_>,
     input: FieldView<'_>,
-    words: &[String],
+    names: &[String],
 ) -> Result<Vec<Option<Vec<f32>>>, ApiError> {
-    if !takes_words(reader, input) {
+    if !supports_text(reader, input) {
         let problem = format!(
-            "is {:?}, which has no model for words: name a field with one, such as siglip2",
+            "is {:?}, whose model has no text encoder: choose a field with one, such as siglip2",
             input.name
         );
         return Err(ApiError::bad_field(Reason::VectorSpaceMismatch, "field.input", problem));
     }
-    let inputs = words
-        .iter()
-        .map(|word| pb::EmbedInput {
-            text: word.clone(),
-            ..Default::default()
-        })
-        .collect();
+
+    let inputs = names.iter().map(|name| pb::EmbedInput {
+        text: name.clone(),
+        ..Default::default()
+    });
     let request = pb::EmbedRequest {
-        inputs,
+        inputs: inputs.collect(),
         field: input.name.clone(),
         ..Default::default()
     };
-    let known = |result: Result<pb::EmbedResult, ApiError>| match result {
-        Ok(one) => Ok(one
-            .embedding
-            .filter(|_| one.unknown_words.is_empty())
-            .map(|embedding| embedding.values)),
-        Err(error) if error.reason == Reason::InvalidArgument => Ok(None),
-        Err(error) => Err(error),
-    };
-    search::embed(reader, &request)
-        .await?
-        .1
+    let (_, results) = search::embed(reader, &request).await?;
+
+    results
         .into_iter()
-        .map(known)
+        .map(|result| match result {
+            Ok(result) if result.unknown_words.is_empty() => Ok(result.embedding.map(|embedding| embedding.values)),
+            Ok(_) => Ok(None),
+            Err(error) if error.reason == Reason::InvalidArgument => Ok(None),
+            Err(error) => Err(error),
+        })
         .collect()
 }
 
-fn takes_words(reader: GroupReader<'_>, input: FieldView) -> bool {
+fn supports_text(reader: GroupReader<'_>, input: FieldView) -> bool {
     input.has_model()
         && reader
             .context

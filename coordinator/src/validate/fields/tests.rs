@@ -41,7 +41,7 @@ fn add(collection: &mut pb::Collection, new: Field) -> Result<String, ApiError> 
     ))
 }
 
-fn alone(model: &str, vector_space: Option<VectorSpace>) -> Result<String, Reason> {
+fn add_to_empty_collection(model: &str, vector_space: Option<VectorSpace>) -> Result<String, Reason> {
     add(
         &mut pb::Collection::default(),
         Field {
@@ -53,7 +53,7 @@ fn alone(model: &str, vector_space: Option<VectorSpace>) -> Result<String, Reaso
     .map_err(|error| error.reason)
 }
 
-fn of(source: &str) -> Field {
+fn with_source(source: &str) -> Field {
     Field {
         source: source.into(),
         ..Field::default()
@@ -62,19 +62,28 @@ fn of(source: &str) -> Field {
 
 #[test]
 fn a_model_is_found_by_its_name_or_its_space() {
-    assert_eq!(alone("m", None).unwrap(), "m model omma-enc-1-whole");
-    assert_eq!(alone("", space("omma-enc-1", 4)).unwrap(), "m model omma-enc-1");
-    assert_eq!(alone("", space("mine", 8192)).unwrap(), "default supplied mine");
+    assert_eq!(add_to_empty_collection("m", None).unwrap(), "m model omma-enc-1-whole");
+    assert_eq!(
+        add_to_empty_collection("", space("omma-enc-1", 4)).unwrap(),
+        "m model omma-enc-1"
+    );
+    assert_eq!(
+        add_to_empty_collection("", space("mine", 8192)).unwrap(),
+        "default supplied mine"
+    );
 }
 
 #[test]
-fn two_spaces_of_one_model_and_their_regions_get_names_of_their_own() {
+fn fields_of_one_model_get_distinct_default_names() {
     let collection = &mut pb::Collection::default();
     let plain = Field {
         model: "m".into(),
         ..Field::default()
     };
-    assert!(add(collection, of("regions")).is_err(), "regions of nothing");
+    assert!(
+        add(collection, with_source("regions")).is_err(),
+        "regions without an input field"
+    );
     assert_eq!(
         add(
             collection,
@@ -86,21 +95,24 @@ fn two_spaces_of_one_model_and_their_regions_get_names_of_their_own() {
         .unwrap(),
         "m model omma-enc-1"
     );
-    assert_eq!(add(collection, of("regions")).unwrap(), "m-regions regions omma-enc-1");
+    assert_eq!(
+        add(collection, with_source("regions")).unwrap(),
+        "m-regions regions omma-enc-1"
+    );
     for _ in 0..2 {
         assert_eq!(
             add(collection, plain.clone()).unwrap(),
             "m-whole model omma-enc-1-whole"
         );
         assert_eq!(
-            add(collection, of("regions")).unwrap(),
+            add(collection, with_source("regions")).unwrap(),
             "m-whole-regions regions omma-enc-1-whole"
         );
     }
 }
 
 #[test]
-fn a_space_must_be_valid_and_that_of_its_model() {
+fn a_space_must_be_valid_and_match_its_model() {
     for wrong in [
         None,
         space("", 4),
@@ -109,18 +121,21 @@ fn a_space_must_be_valid_and_that_of_its_model() {
         space("omma-enc-1", 5),
         space(&"x".repeat(65), 4),
     ] {
-        assert_eq!(alone("", wrong), Err(Reason::InvalidArgument));
+        assert_eq!(add_to_empty_collection("", wrong), Err(Reason::InvalidArgument));
     }
-    assert_eq!(alone("m", space("mine", 4)), Err(Reason::VectorSpaceMismatch));
-    assert_eq!(alone("other", None), Err(Reason::ModelNotFound));
+    assert_eq!(
+        add_to_empty_collection("m", space("mine", 4)),
+        Err(Reason::VectorSpaceMismatch)
+    );
+    assert_eq!(add_to_empty_collection("other", None), Err(Reason::ModelNotFound));
 }
 
 #[test]
-fn a_source_of_the_nodes_needs_only_its_name_and_no_setting_is_ignored() {
+fn a_registry_source_needs_only_its_name_and_no_setting_is_ignored() {
     let collection = &mut pb::Collection::default();
-    assert_eq!(add(collection, of("size")).unwrap(), "size size ");
+    assert_eq!(add(collection, with_source("size")).unwrap(), "size size ");
     assert!(
-        add(collection, of("sise"))
+        add(collection, with_source("sise"))
             .unwrap_err()
             .message
             .contains("size (how large)")
@@ -130,7 +145,7 @@ fn a_source_of_the_nodes_needs_only_its_name_and_no_setting_is_ignored() {
             "model",
             Field {
                 model: "m".into(),
-                ..of("size")
+                ..with_source("size")
             },
         ),
         (
@@ -153,10 +168,55 @@ fn a_source_of_the_nodes_needs_only_its_name_and_no_setting_is_ignored() {
             "name",
             Field {
                 name: "width".into(),
-                ..of("size")
+                ..with_source("size")
             },
         ),
     ] {
         assert_eq!(add(collection, wrong).unwrap_err().fields[0].0, part);
+    }
+}
+
+#[test]
+fn the_settings_of_another_source_are_rejected() {
+    let field = with_source("size");
+    for (path, invalid) in [
+        (
+            "projection",
+            Field {
+                projection: Some(Box::default()),
+                ..field.clone()
+            },
+        ),
+        (
+            "ocr",
+            Field {
+                ocr: Some(pb::OcrSettings::default()),
+                ..field.clone()
+            },
+        ),
+        (
+            "tags",
+            Field {
+                tags: Some(Box::default()),
+                ..field.clone()
+            },
+        ),
+        (
+            "map",
+            Field {
+                map: Some(Box::default()),
+                ..field.clone()
+            },
+        ),
+        (
+            "mislabeled",
+            Field {
+                mislabeled: Some(pb::MislabeledSettings::default()),
+                ..field.clone()
+            },
+        ),
+    ] {
+        let error = add(&mut pb::Collection::default(), invalid).unwrap_err();
+        assert_eq!(error.fields[0].0, path);
     }
 }

@@ -1,126 +1,124 @@
 //! Lays out a random sample of a collection, and names its clusters.
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::{MAP_ROWS, MAX_FIELD_WORDS};
+use omma_common::limits::{MAP_ROWS, MAX_CLASS_NAME_BYTES};
 use omma_common::schema::{FieldView, values};
 use omma_common::vector::to_bytes;
-use omma_learn::{Cluster, Landmark, Layout};
+use omma_learn::{Cluster, Layout};
 use omma_proto::internal::v1::ListGroupRequest;
 use omma_proto::v1 as pb;
 
-use super::{embeddings, takes_words, threshold};
+use super::{default_min_score, embed_names, supports_text};
 use crate::reads::list;
 use crate::router::GroupReader;
 
-/// Most images of the sample, and most that are looked at for it.
-const SAMPLE: usize = 10_000;
-const MAX_LISTED: usize = 10 * SAMPLE;
-const PAGE: u32 = 500;
-/// Clusters with the same word are one if their middles are as near as this. The map has a side of 1.
-const NEAR: f32 = 0.15;
-/// Stands before the number of a cluster that no word fits.
-const UNNAMED: &str = "cluster";
-/// What pictures often show, separated by commas.
+/// The maximum number of images that are laid out.
+const MAX_SAMPLE_SIZE: usize = 10_000;
+/// The maximum number of images to list while sampling, because some may lack the input field.
+const MAX_LISTED_IMAGES: usize = 10 * MAX_SAMPLE_SIZE;
+const PAGE_SIZE: u32 = 500;
+/// Clusters with the same best word are merged if their centers are at most this far apart. The map is a unit square.
+const MERGE_DISTANCE: f32 = 0.15;
+/// The name of a cluster that matches no word. A number is appended.
+const FALLBACK_NAME: &str = "cluster";
+/// Common subjects of photos, separated by commas.
 const EVERYDAY_WORDS: &str = include_str!("everyday_words.txt");
 
-/// The weights of a map, and the names of its clusters. These are chosen from `words`, or else from everyday ones.
-pub(super) async fn of(
+/// Computes the layout of a map, and names its clusters after the `candidates`, or after everyday words by default.
+pub(super) async fn build(
     reader: GroupReader<'_>,
     input: FieldView<'_>,
-    words: &[String],
-) -> Result<(pb::Projection, Vec<String>), ApiError> {
-    let busy = || {
-        ApiError::new(
+    candidates: &[String],
+) -> Result<pb::MapSettings, ApiError> {
+    let context = reader.context;
+    let Some(permit) = context.coordinator.learning.acquire(context.client.0).await else {
+        return Err(ApiError::new(
             Reason::Overloaded,
-            "too many requests of this client wait to learn: send fewer at once",
-        )
+            "this client has too many queued training requests: send fewer at once",
+        ));
     };
-    let turn = reader
-        .context
-        .coordinator
-        .learning
-        .acquire(reader.context.client.0)
-        .await
-        .ok_or_else(busy)?;
-    let sample = sample(reader, input).await?;
-    // The computation keeps the turn, even if its caller gives up.
-    let layout = tokio::task::spawn_blocking(move || (omma_learn::compute_layout(&sample, MAP_ROWS), turn).0);
-    let everyday = EVERYDAY_WORDS
-        .split(',')
-        .map(|word| word.trim().to_owned())
-        .filter(|_| takes_words(reader, input));
-    let words = if words.is_empty() {
-        everyday.collect()
-    } else {
-        words.to_vec()
-    };
-    let embedded = if words.is_empty() {
-        Vec::new()
-    } else {
-        embeddings(reader, input, &words).await?
-    };
-    let known = Vec::from_iter(
-        words
-            .into_iter()
-            .zip(embedded)
-            .filter_map(|(word, own)| Some((word, own?))),
-    );
+    let sample = sample_embeddings(reader, input).await?;
+    let layout_task = tokio::task::spawn_blocking(move || {
+        // Hold the permit until the computation ends, even if the request is canceled.
+        let _permit = permit;
+        omma_learn::compute_layout(&sample, MAP_ROWS)
+    });
+
+    let words = embed_candidates(reader, input, candidates).await?;
     let Layout {
-        mut projection,
+        projection,
         landmarks,
         clusters,
-    } = layout
+    } = layout_task
         .await
-        .map_err(|error| ApiError::new(Reason::Internal, format!("the layout has failed: {error}")))?;
-    let (names, positions) = names(&clusters, &best_words(&clusters, &known, threshold(reader, input)));
-    for Landmark {
-        projected,
-        position,
-        cluster,
-    } in landmarks
-    {
-        projection.extend(projected.into_iter().chain(position).chain([positions[cluster] as f32]));
+        .map_err(|error| ApiError::new(Reason::Internal, format!("the layout failed: {error}")))?;
+    let cluster_words = best_words(&clusters, &words, default_min_score(reader, input));
+    let (cluster_names, name_indexes) = name_clusters(&clusters, &cluster_words);
+
+    let mut layout = projection;
+    for landmark in landmarks {
+        layout.extend(landmark.projected);
+        layout.extend(landmark.position);
+        layout.push(name_indexes[landmark.cluster] as f32);
     }
-    Ok((
-        pb::Projection {
-            weights: to_bytes(&projection),
-            ..Default::default()
-        },
-        names,
-    ))
+    Ok(pb::MapSettings {
+        cluster_names,
+        layout: Some(pb::Weights::new(to_bytes(&layout))),
+    })
 }
 
-/// Whether these `names` of clusters could have been chosen from the `words`.
-pub(super) fn may_be_named_by(names: &[String], words: &[String]) -> bool {
-    let is_word = |text: &str| text == UNNAMED || words.iter().any(|word| word == text);
-    names
+/// Returns the candidate names that the model knows, with their embeddings.
+async fn embed_candidates(
+    reader: GroupReader<'_>,
+    input: FieldView<'_>,
+    candidates: &[String],
+) -> Result<Vec<(String, Vec<f32>)>, ApiError> {
+    let words = if !candidates.is_empty() {
+        candidates.to_vec()
+    } else if supports_text(reader, input) {
+        EVERYDAY_WORDS.split(',').map(|word| word.trim().to_owned()).collect()
+    } else {
+        return Ok(Vec::new());
+    };
+
+    let embeddings = embed_names(reader, input, &words).await?;
+    Ok(words
+        .into_iter()
+        .zip(embeddings)
+        .filter_map(|(word, embedding)| Some((word, embedding?)))
+        .collect())
+}
+
+/// Whether [`name_clusters`] could have produced `cluster_names` from these `candidates`.
+pub(super) fn could_be_named_from(cluster_names: &[String], candidates: &[String]) -> bool {
+    let is_candidate = |name: &str| name == FALLBACK_NAME || candidates.iter().any(|word| word == name);
+    cluster_names
         .iter()
-        .all(|name| is_word(name) || name.rsplit_once(' ').is_some_and(|(word, _)| is_word(word)))
+        .all(|name| is_candidate(name) || name.rsplit_once(' ').is_some_and(|(word, _)| is_candidate(word)))
 }
 
-async fn sample(reader: GroupReader<'_>, input: FieldView<'_>) -> Result<Vec<Vec<f32>>, ApiError> {
+/// Returns the embeddings of a reproducible random sample of the collection.
+async fn sample_embeddings(reader: GroupReader<'_>, input: FieldView<'_>) -> Result<Vec<Vec<f32>>, ApiError> {
     let order = Some(pb::ImageOrder {
         shuffled: true,
         ..Default::default()
     });
     let mut request = ListGroupRequest {
         order,
-        count: PAGE,
+        count: PAGE_SIZE,
         field_ids: vec![input.id],
         ..Default::default()
     };
+
     let mut sample = Vec::new();
-    let mut listed = 0;
-    while sample.len() < SAMPLE && listed < MAX_LISTED {
-        let (images, next) = list::read(
-            GroupReader {
-                context: &reader.context.for_step(),
-                ..reader
-            },
-            &request,
-        )
-        .await?;
-        listed += images.len();
+    let mut listed_count = 0;
+    while sample.len() < MAX_SAMPLE_SIZE && listed_count < MAX_LISTED_IMAGES {
+        let page_reader = GroupReader {
+            context: &reader.context.for_step(),
+            ..reader
+        };
+        let (images, next) = list::read(page_reader, &request).await?;
+        listed_count += images.len();
         sample.extend(
             images
                 .iter()
@@ -129,66 +127,78 @@ async fn sample(reader: GroupReader<'_>, input: FieldView<'_>) -> Result<Vec<Vec
         let Some(after) = next else { break };
         request.after = after;
     }
-    sample.truncate(SAMPLE);
-    let none = || {
-        ApiError::field(
+
+    if sample.is_empty() {
+        return Err(ApiError::field(
             "field.input",
-            format!("is {:?}, which no image has: store some first", input.name),
-        )
-    };
-    Some(sample).filter(|sample| !sample.is_empty()).ok_or_else(none)
+            format!("is {:?}, which no image has: store some images first", input.name),
+        ));
+    }
+    sample.truncate(MAX_SAMPLE_SIZE);
+    Ok(sample)
 }
 
-/// The word for each cluster: of those that score at least the `threshold`, the one that scores most above its mean for all. Without
-/// that mean, a few vague words would win everywhere.
-fn best_words<'a>(clusters: &[Cluster], words: &'a [(String, Vec<f32>)], threshold: f32) -> Vec<Option<&'a str>> {
+/// Chooses the most distinctive word for each cluster: among the words that reach `min_score`, the one that most exceeds
+/// its own mean score over all clusters. Without subtracting the mean, a few generic words would win everywhere.
+fn best_words<'a>(clusters: &[Cluster], words: &'a [(String, Vec<f32>)], min_score: f32) -> Vec<Option<&'a str>> {
     let score = |cluster: &Cluster, word: &[f32]| cluster.mean.iter().zip(word).map(|(a, b)| a * b).sum::<f32>();
-    let scores = Vec::from_iter(
-        words
-            .iter()
-            .map(|(_, word)| Vec::from_iter(clusters.iter().map(|one| score(one, word)))),
-    );
-    // With one more cluster of the score 0, a word that fits all of them still counts.
-    let means = Vec::from_iter(
-        scores
-            .iter()
-            .map(|all| all.iter().sum::<f32>() / (all.len() + 1) as f32),
-    );
-    let best = |cluster: usize| {
-        let lead = |word: &usize| scores[*word][cluster] - means[*word];
-        let fitting = (0..words.len()).filter(|word| scores[*word][cluster] >= threshold);
-        fitting
-            .max_by(|a, b| lead(a).total_cmp(&lead(b)))
+    // Shape: [words, clusters].
+    let scores: Vec<Vec<f32>> = words
+        .iter()
+        .map(|(_, word)| clusters.iter().map(|cluster| score(cluster, word)).collect())
+        .collect();
+    // The mean includes one virtual cluster with the score 0, so a word that matches all clusters keeps a positive margin.
+    let means: Vec<f32> = scores
+        .iter()
+        .map(|row| row.iter().sum::<f32>() / (row.len() + 1) as f32)
+        .collect();
+
+    let best_word = |cluster: usize| {
+        let margin = |word: &usize| scores[*word][cluster] - means[*word];
+        (0..words.len())
+            .filter(|word| scores[*word][cluster] >= min_score)
+            .max_by(|a, b| margin(a).total_cmp(&margin(b)))
             .map(|word| words[word].0.as_str())
     };
-    (0..clusters.len()).map(best).collect()
+    (0..clusters.len()).map(best_word).collect()
 }
 
-/// The different names, and the position of each cluster's among them. Where a word is missing or taken, the name has a number.
-fn names(clusters: &[Cluster], words: &[Option<&str>]) -> (Vec<String>, Vec<usize>) {
+/// Returns the distinct cluster names, and the index of each cluster's name. Nearby clusters with the same word share
+/// a name.
+fn name_clusters(clusters: &[Cluster], words: &[Option<&str>]) -> (Vec<String>, Vec<usize>) {
     let mut names = Vec::new();
-    let mut positions = Vec::new();
-    for (Cluster { position: [x, y], .. }, word) in clusters.iter().zip(words) {
-        let is_near =
-            |other: &usize| (x - clusters[*other].position[0]).hypot(y - clusters[*other].position[1]) <= NEAR;
-        let twin = (0..positions.len())
-            .filter(|other| word.is_some() && words[*other] == *word)
-            .find(is_near);
-        positions.push(twin.map_or(names.len(), |twin| positions[twin]));
-        let numbered = (1 + usize::from(word.is_some())..).map(|n| {
-            format!(
-                "{} {n}",
-                word.map_or(UNNAMED, |own| &own[..own.floor_char_boundary(MAX_FIELD_WORDS.1 - 4)])
-            )
+    let mut name_indexes = Vec::new();
+    for (cluster, word) in clusters.iter().zip(words) {
+        let [x, y] = cluster.position;
+        let merge_target = (0..name_indexes.len()).find(|&earlier| {
+            let [earlier_x, earlier_y] = clusters[earlier].position;
+            word.is_some() && words[earlier] == *word && (x - earlier_x).hypot(y - earlier_y) <= MERGE_DISTANCE
         });
-        let free = word
-            .map(str::to_owned)
-            .into_iter()
-            .chain(numbered)
-            .find(|name| !names.contains(name));
-        names.extend(free.filter(|_| twin.is_none()));
+
+        if let Some(earlier) = merge_target {
+            name_indexes.push(name_indexes[earlier]);
+        } else {
+            name_indexes.push(names.len());
+            names.push(unused_name(*word, &names));
+        }
     }
-    (names, positions)
+    (names, name_indexes)
+}
+
+/// Returns the first name that is not in `used_names`: "dog", "dog 2", …, or without a word "cluster 1", "cluster 2", …
+fn unused_name(word: Option<&str>, used_names: &[String]) -> String {
+    const MAX_SUFFIX_BYTES: usize = " 256".len();
+    let stem = word.map_or(FALLBACK_NAME, |word| {
+        &word[..word.floor_char_boundary(MAX_CLASS_NAME_BYTES - MAX_SUFFIX_BYTES)]
+    });
+
+    let mut number = 1;
+    let mut name = word.map_or_else(|| format!("{stem} {number}"), str::to_owned);
+    while used_names.contains(&name) {
+        number += 1;
+        name = format!("{stem} {number}");
+    }
+    name
 }
 
 #[cfg(test)]
@@ -196,13 +206,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_is_named_by_what_sets_it_apart_and_shares_that_only_with_its_neighbors() {
+    fn clusters_get_distinctive_names_that_only_neighbors_share() {
         let words = [
             ("cat", [1.0, 0.0, 0.0]),
             ("dog", [0.0, 1.0, 0.0]),
             ("photo", [0.0, 0.0, 1.0]),
         ]
-        .map(|(word, own)| (word.to_owned(), own.to_vec()));
+        .map(|(word, embedding)| (word.to_owned(), embedding.to_vec()));
         let clusters = [
             ([0.0, 0.68, 0.7], 0.1),
             ([0.1, 0.1, 0.2], 0.3),
@@ -214,7 +224,7 @@ mod tests {
             mean: mean.to_vec(),
             position: [x, 0.0],
         });
-        let (names, positions) = names(&clusters, &best_words(&clusters, &words, 0.3));
+        let (names, positions) = name_clusters(&clusters, &best_words(&clusters, &words, 0.3));
         assert_eq!(
             (names.join(", ").as_str(), positions),
             ("dog, cluster 1, cat, dog 2", vec![0, 1, 0, 2, 3])

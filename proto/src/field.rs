@@ -1,0 +1,58 @@
+//! Accessors for the source-specific settings of a [`Field`].
+
+use bytes::Bytes;
+
+use crate::v1::{Field, Weights};
+
+impl Field {
+    /// Returns the weights of a projection, the embeddings of tags, or the layout of a map.
+    pub fn weights(&self) -> Option<&Weights> {
+        match (&self.projection, &self.tags, &self.map) {
+            (Some(projection), _, _) => projection.weights.as_ref(),
+            (_, Some(tags), _) => tags.embeddings.as_ref(),
+            (_, _, Some(map)) => map.layout.as_ref(),
+            _ => None,
+        }
+    }
+
+    /// Returns a mutable reference to [`Self::weights`].
+    pub fn weights_mut(&mut self) -> Option<&mut Weights> {
+        match (&mut self.projection, &mut self.tags, &mut self.map) {
+            (Some(projection), _, _) => projection.weights.as_mut(),
+            (_, Some(tags), _) => tags.embeddings.as_mut(),
+            (_, _, Some(map)) => map.layout.as_mut(),
+            _ => None,
+        }
+    }
+
+    /// Returns the classes that the field assigns to images: the names of its tags, or of its map's clusters.
+    pub fn class_names(&self) -> &[String] {
+        match (&self.tags, &self.map) {
+            (Some(tags), _) => &tags.names,
+            (_, Some(map)) => &map.cluster_names,
+            _ => &[],
+        }
+    }
+
+    /// Whether this is an OCR field that skips images in whose thumbnail no text is detected.
+    pub fn has_ocr_prefilter(&self) -> bool {
+        self.ocr.is_some_and(|ocr| ocr.prefilter)
+    }
+
+    /// Returns the attribute whose labels a `mislabeled` field checks, or an empty string for other sources.
+    pub fn label_attribute(&self) -> &str {
+        self.mislabeled
+            .as_ref()
+            .map_or("", |settings| &settings.label_attribute)
+    }
+}
+
+impl Weights {
+    /// Wraps packed little-endian floats for a request. The server computes the digest and the size.
+    pub fn new(data: impl Into<Bytes>) -> Self {
+        Self {
+            data: data.into(),
+            ..Self::default()
+        }
+    }
+}
