@@ -12,10 +12,10 @@ import (
 	"omma/ommav1"
 )
 
-// Attributes are the values of an image that filters can test, by their names.
+// Attributes are an image's key-value pairs, which filters can test.
 //
-// A value that you send may be any kind of string, bool, integer or float, a [time.Time], a [json.Number], or a slice
-// of strings. One that you receive is a string, bool, int64, float64, time.Time or []string.
+// Requests accept any string, bool, integer or float type, [time.Time], [json.Number], and slices of strings. Responses
+// contain string, bool, int64, float64, time.Time or []string.
 type Attributes = map[string]any
 
 func encodeAttributes(attributes Attributes) (map[string]*ommav1.AttributeValue, error) {
@@ -38,14 +38,15 @@ func encodeValue(name string, value any) (*ommav1.AttributeValue, error) {
 			value, err = number.Int64()
 		}
 		if err != nil {
-			return nil, invalid("%q is %s, which is no number of 64 bits", name, number)
+			return nil, invalidArgument("%q is %s, which does not fit into 64 bits", name, number)
 		}
 	}
+
 	encoded := &ommav1.AttributeValue{}
-	moment, isTime := value.(time.Time)
+	timestamp, isTime := value.(time.Time)
 	switch v := reflect.ValueOf(value); {
 	case isTime:
-		encoded.Kind = &ommav1.AttributeValue_TimestampValue{TimestampValue: timestamppb.New(moment)}
+		encoded.Kind = &ommav1.AttributeValue_TimestampValue{TimestampValue: timestamppb.New(timestamp)}
 	case v.Kind() == reflect.String:
 		encoded.Kind = &ommav1.AttributeValue_StringValue{StringValue: v.String()}
 	case v.Kind() == reflect.Bool:
@@ -61,19 +62,18 @@ func encodeValue(name string, value any) (*ommav1.AttributeValue, error) {
 		for _, element := range v.Seq2() {
 			text := reflect.ValueOf(element.Interface())
 			if text.Kind() != reflect.String || text.Type() == reflect.TypeFor[json.Number]() {
-				return nil, invalid("%q has a %T, but a list can only have strings", name, element.Interface())
+				return nil, invalidArgument("%q has a %T, but a list can only have strings", name, element.Interface())
 			}
 			list.Values = append(list.Values, text.String())
 		}
 		encoded.Kind = &ommav1.AttributeValue_StringListValue{StringListValue: list}
 	default:
-		return nil, invalid("%q is a %T, but must fit a string, bool, int64, float64, time.Time or []string", name, value)
+		return nil, invalidArgument("%q is a %T, but must fit a string, bool, int64, float64, time.Time or []string", name, value)
 	}
 	return encoded, nil
 }
 
-// DecodeAttributes converts attributes in an answer of the generated stubs. A value of a type that only a newer server
-// knows is nil.
+// DecodeAttributes converts the attributes in a response from the generated stubs. Values of unknown types become nil.
 func DecodeAttributes(encoded map[string]*ommav1.AttributeValue) Attributes {
 	attributes := make(Attributes, len(encoded))
 	for name, value := range encoded {

@@ -1,11 +1,11 @@
-// Package omma is the Go client of Omma, a search engine for pictures.
+// Package omma is the Go client of Omma, an image search engine.
 //
 // A [Client] is a connection to a cluster, and a [Collection] stores, changes and finds images. Both are safe for
 // concurrent use. A read sees every write that was acknowledged before it began.
 //
-// Calls are retried until their deadline, and a retried write has no second effect. Failures are of the type [*Error];
-// compare them with a [Reason] by [errors.Is]. All other calls and options of the API are in the generated package
-// [omma/ommav1]: see [Client.Conn].
+// Requests are retried until their deadline, and retried writes are idempotent. Errors have the type [*Error]; use
+// [errors.Is] to compare them with a [Reason]. The generated package [omma/ommav1] covers the rest of the API: see
+// [Client.Conn].
 package omma
 
 import (
@@ -32,8 +32,8 @@ const maxMessageBytes = 32 << 20
 type Client struct {
 	conn    *grpc.ClientConn
 	timeout time.Duration
-	// Until a server was reached, a wrong endpoint is more likely than a restart.
-	reached atomic.Bool
+	// Whether any request has reached a server. Until then, a failure probably means that the endpoint is wrong.
+	hasConnected atomic.Bool
 }
 
 // An Option configures [NewClient].
@@ -43,46 +43,52 @@ type settings struct {
 	key     string
 	tls     *tls.Config
 	timeout time.Duration
-	dial    []grpc.DialOption
+	dialOptions    []grpc.DialOption
 }
 
-// WithAPIKey sends an API key or a token with each call.
+// WithAPIKey sends an API key or a token with each request.
 func WithAPIKey(key string) Option { return func(s *settings) { s.key = key } }
 
-// WithTLS configures the connection to an https endpoint, as for a private certificate authority or a client certificate.
+// WithTLS configures TLS for an https endpoint, for example with a private certificate authority or a client
+// certificate.
 func WithTLS(config *tls.Config) Option { return func(s *settings) { s.tls = config } }
 
-// WithTimeout sets the time for a call and its retries if its context has no deadline. The default is 30 seconds.
+// WithTimeout sets the timeout, including retries, of requests whose context has no deadline. The default is 30
+// seconds.
 func WithTimeout(timeout time.Duration) Option { return func(s *settings) { s.timeout = timeout } }
 
-// WithDialOptions passes options to gRPC, such as a handler for traces. They win over the client's own.
+// WithDialOptions passes options to gRPC, such as a tracing handler. They override the client's defaults.
 func WithDialOptions(options ...grpc.DialOption) Option {
-	return func(s *settings) { s.dial = append(s.dial, options...) }
+	return func(s *settings) { s.dialOptions = append(s.dialOptions, options...) }
 }
 
 // NewClient returns a client for a coordinator's gRPC port, such as "http://127.0.0.1:7700", or "https://…" for TLS.
-// It connects at the first call. If the host has several addresses, they take turns.
+// It connects on the first request, and balances requests across the host's addresses in round-robin order.
 func NewClient(endpoint string, options ...Option) (*Client, error) {
 	s := settings{timeout: 30 * time.Second}
 	for _, option := range options {
 		option(&s)
 	}
-	to, err := url.Parse(endpoint)
-	if err != nil || to.Hostname() == "" || (to.Scheme != "http" && to.Scheme != "https") {
-		return nil, invalid("the endpoint %q must have the form http://HOST:PORT or https://HOST:PORT", endpoint)
+
+	address, err := url.Parse(endpoint)
+	if err != nil || address.Hostname() == "" || (address.Scheme != "http" && address.Scheme != "https") {
+		return nil, invalidArgument("the endpoint %q must have the form http://HOST:PORT or https://HOST:PORT", endpoint)
 	}
-	security, port := credentials.NewTLS(s.tls), "443"
-	if to.Scheme == "http" {
+transportCredentials := credentials.NewTLS(s.tls)
+port := "443"
+	if address.Scheme == "http" {
 		if s.tls != nil {
-			return nil, invalid("WithTLS needs an endpoint that begins with https://")
+			return nil, invalidArgument("WithTLS needs an endpoint that begins with https://")
 		}
-		security, port = insecure.NewCredentials(), "80"
+transportCredentials = insecure.NewCredentials()
+port = "80"
 	}
-	// gRPC's own pauses between connections grow to two minutes, which is longer than a call waits.
-	reconnect := backoff.Config{BaseDelay: minPause, Multiplier: 2, Jitter: 0.2, MaxDelay: maxPause}
+
+	// gRPC's default reconnect backoff grows to two minutes, which exceeds the request timeout.
+	reconnect := backoff.Config{BaseDelay: minBackoff, Multiplier: 2, Jitter: 0.2, MaxDelay: maxBackoff}
 	client := &Client{timeout: s.timeout}
-	dial := []grpc.DialOption{
-		grpc.WithTransportCredentials(security),
+	dialOptions := []grpc.DialOption{
+		grpc.WithTransportCredentials(transportCredentials),
 		grpc.WithChainUnaryInterceptor(client.intercept),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessageBytes)),
 		grpc.WithDefaultServiceConfig(`{"loadBalancingConfig": [{"round_robin": {}}]}`),
@@ -90,27 +96,28 @@ func NewClient(endpoint string, options ...Option) (*Client, error) {
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 10 * time.Second}),
 	}
 	if key := strings.TrimSpace(s.key); key != "" {
-		dial = append(dial, grpc.WithPerRPCCredentials(bearer(key)))
+		dialOptions = append(dialOptions, grpc.WithPerRPCCredentials(bearerToken(key)))
 	}
-	target := "dns:///" + net.JoinHostPort(to.Hostname(), cmp.Or(to.Port(), port))
-	if client.conn, err = grpc.NewClient(target, append(dial, s.dial...)...); err != nil {
-		return nil, invalid("%v", err)
+
+	target := "dns:///" + net.JoinHostPort(address.Hostname(), cmp.Or(address.Port(), port))
+	if client.conn, err = grpc.NewClient(target, append(dialOptions, s.dialOptions...)...); err != nil {
+		return nil, invalidArgument("%v", err)
 	}
 	return client, nil
 }
 
-// Close ends the connection, and all calls on it.
+// Close closes the connection, and cancels all pending requests.
 func (c *Client) Close() error { return c.conn.Close() }
 
-// Conn returns the connection for the stubs of [omma/ommav1]. All their calls have the client's credentials. Those without
-// streams also get its timeout, retries and errors, and a request id unless they have one.
+// Conn returns the connection for use with the stubs of [omma/ommav1]. All RPCs carry the client's credentials. Unary
+// RPCs also get its timeout, retries and error types, and a request ID if they have none.
 func (c *Client) Conn() grpc.ClientConnInterface { return c.conn }
 
-type bearer string
+type bearerToken string
 
-func (key bearer) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+func (key bearerToken) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
 	return map[string]string{"authorization": "Bearer " + string(key)}, nil
 }
 
-// The endpoint's scheme decides: on loopback or behind a service mesh, keys travel without TLS.
-func (bearer) RequireTransportSecurity() bool { return false }
+// RequireTransportSecurity returns false, so that API keys also work on loopback and behind a service mesh.
+func (bearerToken) RequireTransportSecurity() bool { return false }

@@ -18,7 +18,7 @@ type Collection struct {
 	subscriptions ommav1.SubscriptionServiceClient
 }
 
-// Collection returns the collection with this name or alias. It makes no call.
+// Collection returns the collection with this name or alias. It sends no request.
 func (c *Client) Collection(name string) *Collection {
 	return &Collection{
 		name:          name,
@@ -30,20 +30,20 @@ func (c *Client) Collection(name string) *Collection {
 	}
 }
 
-// Create creates the collection, or fails with [ErrCollectionExists]. The settings need no name. If they are nil, the
-// collection uses the cluster's default model.
+// Create creates the collection, or fails with [ErrCollectionExists]. The collection name in settings is ignored. If
+// settings is nil, the collection uses the cluster's default model.
 func (c *Collection) Create(ctx context.Context, settings *ommav1.CreateCollectionRequest) (*ommav1.Collection, error) {
 	request := &ommav1.CreateCollectionRequest{}
 	proto.Merge(request, settings)
 	request.Collection = c.name
-	answer, err := c.collections.CreateCollection(ctx, request)
-	return answer.GetCollection(), err
+	response, err := c.collections.CreateCollection(ctx, request)
+	return response.GetCollection(), err
 }
 
 // Info returns the collection's settings, fields and size.
 func (c *Collection) Info(ctx context.Context) (*ommav1.Collection, error) {
-	answer, err := c.collections.GetCollection(ctx, &ommav1.GetCollectionRequest{Collection: c.name})
-	return answer.GetCollection(), err
+	response, err := c.collections.GetCollection(ctx, &ommav1.GetCollectionRequest{Collection: c.name})
+	return response.GetCollection(), err
 }
 
 // Drop deletes the collection and all its images.

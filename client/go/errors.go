@@ -14,26 +14,26 @@ import (
 	"omma/ommav1"
 )
 
-// A Reason is the stable name of a failure. Test for one with errors.Is(err, omma.ErrImageNotFound).
+// A Reason is a stable error identifier. Test for one with errors.Is(err, omma.ErrImageNotFound).
 type Reason string
 
 func (r Reason) Error() string { return string(r) }
 
-// An Error is the failure of a call, or of one image in it.
+// An Error is the failure of a request, or of one image in it.
 type Error struct {
 	Code codes.Code
-	// Reason is empty if the error is not Omma's, such as that of a broken connection.
+	// Reason is empty if the error did not come from Omma, for example if the connection failed.
 	Reason Reason
 	// Message says what happened and what to do, for developers.
 	Message string
-	// Fields has the problem of each wrong field of the request, by a path such as "images[2].id".
+	// Fields maps the path of each invalid request field, such as "images[2].id", to a description of the problem.
 	Fields map[string]string
-	// Metadata has facts such as limit_name, limit and trace_id.
+	// Metadata has details such as limit_name, limit and trace_id.
 	Metadata map[string]string
-	// RetryAfter is the server's least pause before another attempt, or 0 if it does not advise one.
+	// RetryAfter is the minimum delay before a retry, or 0 if the server does not recommend retrying.
 	RetryAfter time.Duration
 
-	// What was retried when the time ran out.
+	// The error that was being retried when the context ended.
 	cause error
 }
 
@@ -44,7 +44,7 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("omma: %s (%s)", e.Message, e.Reason)
 }
 
-// Is matches the error's [Reason], and by its code [context.Canceled] and [context.DeadlineExceeded].
+// Is reports whether target is the error's [Reason], or the context error that corresponds to its code.
 func (e *Error) Is(target error) bool {
 	switch target {
 	case context.Canceled:
@@ -66,14 +66,15 @@ func StatusError(s *ommav1.Status) error {
 	if s.GetCode() == 0 {
 		return nil
 	}
-	return typed(status.ErrorProto(&statuspb.Status{Code: s.Code, Message: s.Message, Details: s.Details}))
+	return toError(status.ErrorProto(&statuspb.Status{Code: s.Code, Message: s.Message, Details: s.Details}))
 }
 
-// typed converts an error of gRPC or of a context, which must not be nil.
-func typed(err error) *Error {
-	if known, ok := errors.AsType[*Error](err); ok {
-		return known
+// toError converts a non-nil gRPC or context error.
+func toError(err error) *Error {
+	if ommaErr, ok := errors.AsType[*Error](err); ok {
+		return ommaErr
 	}
+
 	s, ok := status.FromError(err)
 	if !ok {
 		s = status.FromContextError(err)
@@ -82,11 +83,13 @@ func typed(err error) *Error {
 	if e.Code == codes.DeadlineExceeded {
 		e.Reason = ErrDeadlineExceeded
 	}
+
 	for _, detail := range s.Details() {
 		switch detail := detail.(type) {
 		case *errdetails.ErrorInfo:
 			if detail.Domain == "omma" {
-				e.Reason, e.Metadata = Reason(detail.Reason), detail.Metadata
+e.Reason = Reason(detail.Reason)
+e.Metadata = detail.Metadata
 			}
 		case *errdetails.RetryInfo:
 			e.RetryAfter = detail.RetryDelay.AsDuration()
@@ -100,16 +103,17 @@ func typed(err error) *Error {
 	return e
 }
 
-// after adds the failure that was being retried, which says more than "deadline exceeded".
-func (e *Error) after(last *Error) *Error {
+// withCause adds the last retried error to a timeout or cancellation, because it is more informative.
+func (e *Error) withCause(last *Error) *Error {
 	if last != nil && (e.Code == codes.DeadlineExceeded || e.Code == codes.Canceled) {
-		e.Message, e.cause = e.Message+"; the last failure was: "+last.Message, last
+e.Message += "; the last failure was: "+last.Message
+e.cause = last
 	}
 	return e
 }
 
-func invalid(format string, arguments ...any) error {
+func invalidArgument(format string, arguments ...any) error {
 	return &Error{Code: codes.InvalidArgument, Reason: ErrInvalidArgument, Message: fmt.Sprintf(format, arguments...)}
 }
 
-func noResult() error { return &Error{Code: codes.Internal, Message: "the answer lacks a result"} }
+func missingResultError() error { return &Error{Code: codes.Internal, Message: "the response lacks a result"} }

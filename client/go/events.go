@@ -11,34 +11,40 @@ import (
 	"omma/ommav1"
 )
 
-// How long a server may wait for an event before it answers without one.
-const eventWait = 15 * time.Second
+// The long-polling timeout for events.
+const pollTimeout = 15 * time.Second
 
-// ErrEventsMissed means that some events after a cursor are not kept any more.
-var ErrEventsMissed = errors.New("omma: some events after the cursor are not kept any more")
+// ErrEventsMissed means that some events after a cursor have expired.
+var ErrEventsMissed = errors.New("omma: some events after the cursor have expired")
 
-// A Subscription is a stored query. It has one of Picture, Text, ImageID and Embedding, or only a Filter: see [Query].
+// A Subscription is a stored query. It has one of Image, Text, ImageID and Embedding, or only a Filter: see [Query].
 type Subscription struct {
 	// Name is unique within the collection.
 	Name      string
-	Picture   []byte
+	Image   []byte
 	Text      string
 	ImageID   string
 	Embedding []float32
 	Filter    Filter
-	// MinScore and MinRelevance say which images match. Without both, the least relevance is 0.5.
+	// MinScore and MinRelevance are the match thresholds. If both are nil, the minimum relevance is 0.5.
 	MinScore, MinRelevance *float32
 }
 
 // Subscribe creates a subscription, or fails with [ErrSubscriptionExists]. From then on, each write that creates or
-// changes a matching image makes one event, which is kept for seven days.
+// changes a matching image emits one event, which is kept for seven days.
 func (c *Collection) Subscribe(ctx context.Context, s Subscription) error {
 	if s.Filter.err != nil {
 		return s.Filter.err
 	}
 	request := &ommav1.CreateSubscriptionRequest{
-		Collection: c.name, Subscription: s.Name, Picture: s.Picture, Text: s.Text, ImageId: s.ImageID,
-		Filter: s.Filter.encoded, MinScore: s.MinScore, MinRelevance: s.MinRelevance,
+		Collection: c.name,
+ Subscription: s.Name,
+ Image: s.Image,
+ Text: s.Text,
+ ImageId: s.ImageID,
+		Filter: s.Filter.encoded,
+ MinScore: s.MinScore,
+ MinRelevance: s.MinRelevance,
 	}
 	if s.Embedding != nil {
 		request.Embedding = &ommav1.Embedding{Values: s.Embedding}
@@ -54,7 +60,7 @@ func (c *Collection) Unsubscribe(ctx context.Context, subscription string) error
 	return err
 }
 
-// An Event says that an image has matched a subscription.
+// An Event reports that an image has matched a subscription.
 type Event struct {
 	ImageID string
 	// Score, Relevance and Box are as in a [Hit].
@@ -66,24 +72,27 @@ type Event struct {
 	// Attributes and ImageDeleted describe the image at the time when the event is read.
 	Attributes   Attributes
 	ImageDeleted bool
-	// Cursor is for going on after this event. Store it once you have handled the event.
+	// Cursor resumes the stream after this event. Store it once you have handled the event.
 	Cursor string
 }
 
 // Events iterates over the events of a subscription after a cursor, and then waits for new ones until the context ends.
 // An empty cursor means the oldest event that is kept.
 //
-// It outlasts an outage that is shorter than the client's timeout. It ends after any error but [ErrEventsMissed].
+// It survives outages that are shorter than the client's timeout. It ends after any error except [ErrEventsMissed].
 func (c *Collection) Events(ctx context.Context, subscription, cursor string) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		request := &ommav1.ListEventsRequest{
-			Collection: c.name, Subscription: subscription, Cursor: cursor,
-			Wait: durationpb.New(eventWait), IncludeAttributes: true,
+			Collection: c.name,
+ Subscription: subscription,
+ Cursor: cursor,
+			Wait: durationpb.New(pollTimeout),
+ IncludeAttributes: true,
 		}
 		for {
-			// An outage may begin at the end of one wait, and be followed by another.
-			poll, cancel := context.WithTimeout(ctx, c.client.timeout+2*eventWait)
-			page, err := c.subscriptions.ListEvents(poll, request)
+			// Allow for a full long poll both before and after an outage.
+			pollCtx, cancel := context.WithTimeout(ctx, c.client.timeout+2*pollTimeout)
+			page, err := c.subscriptions.ListEvents(pollCtx, request)
 			cancel()
 			if err != nil {
 				yield(Event{Cursor: request.Cursor}, err)
@@ -94,8 +103,14 @@ func (c *Collection) Events(ctx context.Context, subscription, cursor string) it
 			}
 			for _, e := range page.Events {
 				event := Event{
-					ImageID: e.ImageId, Score: e.Score, Relevance: e.Relevance, Box: e.Box, Time: e.Time.AsTime(),
-					Attributes: DecodeAttributes(e.Attributes), ImageDeleted: e.ImageDeleted, Cursor: e.Cursor,
+					ImageID: e.ImageId,
+ Score: e.Score,
+ Relevance: e.Relevance,
+ Box: e.Box,
+ Time: e.Time.AsTime(),
+					Attributes: DecodeAttributes(e.Attributes),
+ ImageDeleted: e.ImageDeleted,
+ Cursor: e.Cursor,
 				}
 				if !yield(event, nil) {
 					return

@@ -20,7 +20,7 @@ func Example() {
 		log.Fatal(err)
 	}
 	for _, id := range []string{"cat", "rocket"} {
-		if _, err := photos.Put(ctx, omma.NewImage{ID: id, Picture: photo(id)}); err != nil {
+		if _, err := photos.Upsert(ctx, omma.NewImage{ID: id, Content: photo(id)}); err != nil {
 			log.Fatal(err)
 		}
 	}
@@ -31,7 +31,7 @@ func Example() {
 
 func ExampleCollection_Search() {
 	shop := newShop("pages")
-	query := omma.Query{Picture: photo("cup"), K: 1, Filter: omma.Where("price < $most", omma.Params{"most": 25})}
+	query := omma.Query{Image: photo("cup"), K: 1, Filter: omma.Where("price < $max", omma.Params{"max": 25})}
 	for range 2 {
 		page, err := shop.Search(ctx, query)
 		if err != nil {
@@ -53,7 +53,7 @@ func ExampleCollection_Update() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	// With the etag, a change that somebody else has made meanwhile is not overwritten.
+	// The ETag prevents overwriting a concurrent change.
 	halve := omma.Update{ID: "cup", Set: omma.Attributes{"price": cup.Attributes["price"].(int64) / 2}, IfMatch: cup.ETag}
 	_, err = shop.Update(ctx, halve)
 	fmt.Println(err)
@@ -67,8 +67,8 @@ func ExampleCollection_Update() {
 func ExampleCollection_Upload() {
 	shop := newShop("uploads")
 	images := func(yield func(omma.NewImage) bool) {
-		for id, picture := range map[string][]byte{"kitten": photo("cat"), "notes": []byte("no picture")} {
-			if !yield(omma.NewImage{ID: id, Picture: picture}) {
+		for id, content := range map[string][]byte{"kitten": photo("cat"), "notes": []byte("no picture")} {
+			if !yield(omma.NewImage{ID: id, Content: content}) {
 				return
 			}
 		}
@@ -106,8 +106,9 @@ func ExampleCollection_Events() {
 
 func ExampleAnd() {
 	shop := newShop("filters")
-	allowed, typedByUser := omma.IDs("cat", "cup"), "price < 15 or price > 25"
-	for image, err := range shop.List(ctx, omma.ListOptions{Filter: omma.And(allowed, omma.Where(typedByUser, nil))}) {
+allowed := omma.IDs("cat", "cup")
+userFilter := "price < 15 or price > 25"
+	for image, err := range shop.List(ctx, omma.ListOptions{Filter: omma.And(allowed, omma.Where(userFilter, nil))}) {
 		fmt.Println(image.ID, err)
 	}
 	// Output: cat <nil>

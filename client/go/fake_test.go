@@ -22,12 +22,12 @@ var (
 		&errdetails.ErrorInfo{Domain: "omma", Reason: "OVERLOADED"},
 		&errdetails.RetryInfo{RetryDelay: durationpb.New(time.Millisecond)},
 	)).Proto()
-	refused = &ommav1.WriteResult{Error: &ommav1.Status{Code: overloaded.Code, Details: overloaded.Details}}
+	rejected = &ommav1.WriteResult{Error: &ommav1.Status{Code: overloaded.Code, Details: overloaded.Details}}
 	created = &ommav1.WriteResult{Effect: ommav1.WriteEffect_WRITE_EFFECT_CREATED}
 )
 
-// fake returns a client of a server that answers each call with serve. Calls are counted from 1.
-func fake(t *testing.T, serve func(call int32, stream grpc.ServerStream) error, options ...omma.Option) *omma.Client {
+// newFakeClient returns a client of a fake server that handles each RPC with serve. RPCs are numbered from 1.
+func newFakeClient(t *testing.T, serve func(call int32, stream grpc.ServerStream) error, options ...omma.Option) *omma.Client {
 	var calls atomic.Int32
 	server := grpc.NewServer(grpc.WaitForHandlers(true), grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
 		return serve(calls.Add(1), stream)

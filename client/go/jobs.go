@@ -10,43 +10,43 @@ import (
 	"omma/ommav1"
 )
 
-// ErrJobStopped means that a job has failed or was cancelled. What it has done stays done.
+// ErrJobStopped means that a job has failed or was cancelled. Its completed work is not rolled back.
 var ErrJobStopped = errors.New("omma: the job has stopped")
 
-// UpdateMatching sets and removes attributes of all images that satisfy the filter, which must not be the zero Filter.
+// UpdateMatching sets and removes attributes of all images that match the filter, which must not be the zero Filter.
 // It starts a job and waits as [Client.Wait] does. The job's DoneCount is the number of changed images, and its
-// SkippedCount that of those whose attributes would have exceeded a limit.
+// SkippedCount is the number of images whose attributes would have exceeded a limit.
 func (c *Collection) UpdateMatching(ctx context.Context, filter Filter, set Attributes, remove ...string) (*ommav1.Job, error) {
 	encoded, err := encodeAttributes(set)
 	if err := cmp.Or(err, filter.err); err != nil {
 		return nil, err
 	}
 	request := &ommav1.UpdateMatchingImagesRequest{Collection: c.name, Filter: filter.encoded, Set: encoded, Remove: remove}
-	answer, err := c.images.UpdateMatchingImages(ctx, request)
+	response, err := c.images.UpdateMatchingImages(ctx, request)
 	if err != nil {
 		return nil, err
 	}
-	return c.client.Wait(ctx, answer.Job)
+	return c.client.Wait(ctx, response.Job)
 }
 
-// DeleteMatching deletes all images that satisfy the filter, which must not be the zero Filter. It starts a job and
+// DeleteMatching deletes all images that match the filter, which must not be the zero Filter. It starts a job and
 // waits as [Client.Wait] does. The job's DoneCount is the number of deleted images.
 func (c *Collection) DeleteMatching(ctx context.Context, filter Filter) (*ommav1.Job, error) {
 	if filter.err != nil {
 		return nil, filter.err
 	}
 	request := &ommav1.DeleteMatchingImagesRequest{Collection: c.name, Filter: filter.encoded}
-	answer, err := c.images.DeleteMatchingImages(ctx, request)
+	response, err := c.images.DeleteMatchingImages(ctx, request)
 	if err != nil {
 		return nil, err
 	}
-	return c.client.Wait(ctx, answer.Job)
+	return c.client.Wait(ctx, response.Job)
 }
 
-// Wait waits until a job has done all that it can, or fails with [ErrJobStopped]. It returns the job's latest state, also
-// with an error. If the context ends first, the job goes on.
+// Wait blocks until a job is done or has no work left. It returns [ErrJobStopped] if the job fails or is cancelled. It
+// always returns the job's latest state, even with an error. Canceling the context does not stop the job.
 func (c *Client) Wait(ctx context.Context, job *ommav1.Job) (*ommav1.Job, error) {
-	for wait := minPause; ; wait = min(2*wait, time.Second) {
+	for wait := minBackoff; ; wait = min(2*wait, time.Second) {
 		switch job.GetState() {
 		case ommav1.JobState_JOB_STATE_DONE, ommav1.JobState_JOB_STATE_WAITING:
 			return job, nil
@@ -56,12 +56,12 @@ func (c *Client) Wait(ctx context.Context, job *ommav1.Job) (*ommav1.Job, error)
 			return job, fmt.Errorf("%w: job %d was cancelled", ErrJobStopped, job.JobId)
 		}
 		if err := sleep(ctx, wait); err != nil {
-			return job, typed(err)
+			return job, toError(err)
 		}
-		answer, err := ommav1.NewJobServiceClient(c.conn).GetJob(ctx, &ommav1.GetJobRequest{JobId: job.GetJobId()})
+		response, err := ommav1.NewJobServiceClient(c.conn).GetJob(ctx, &ommav1.GetJobRequest{JobId: job.GetJobId()})
 		if err != nil {
 			return job, err
 		}
-		job = answer.Job
+		job = response.Job
 	}
 }

@@ -26,18 +26,20 @@ var (
 func TestMain(m *testing.M) {
 	data := must(os.MkdirTemp("", "omma"))
 	defer os.RemoveAll(data)
-	free := freeAddresses(3)
+	addresses := freeAddresses(3)
 	server := exec.Command(cmp.Or(os.Getenv("OMMA_BINARY"), "../../target/debug/omma"), "serve", "--data", data,
-		"--listen", free[0], "--shard-listen", free[1], "--http", free[2], "--log", "error", "--exit-on-stdin-eof")
+		"--listen", addresses[0], "--shard-listen", addresses[1], "--http", addresses[2], "--log", "error", "--exit-on-stdin-eof")
 	server.Stderr = os.Stderr
-	stdin, stdout := must(server.StdinPipe()), must(server.StdoutPipe())
+stdin := must(server.StdinPipe())
+stdout := must(server.StdoutPipe())
 	if err := server.Start(); err != nil {
-		log.Panicf("build omma, or name it in OMMA_BINARY: %v", err)
+		log.Panicf("build omma, or set OMMA_BINARY: %v", err)
 	}
 	defer server.Wait()
 	defer stdin.Close()
+
 	must(bufio.NewReader(stdout).ReadString('\n'))
-	endpoint = "http://" + free[0]
+	endpoint = "http://" + addresses[0]
 	client = must(omma.NewClient(endpoint, omma.WithTimeout(2*time.Minute)))
 	defer client.Close()
 	m.Run()
@@ -61,7 +63,7 @@ func newShop(name string) *omma.Collection {
 	shop := client.Collection(name)
 	must(shop.Create(ctx, nil))
 	for id, price := range map[string]int{"cat": 10, "cup": 20, "rocket": 30} {
-		must(shop.Put(ctx, omma.NewImage{ID: id, Picture: photo(id), Attributes: omma.Attributes{"price": price}}))
+		must(shop.Upsert(ctx, omma.NewImage{ID: id, Content: photo(id), Attributes: omma.Attributes{"price": price}}))
 	}
 	return shop
 }
@@ -73,14 +75,14 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-func equal[T any](t *testing.T, got, want T) {
+func assertEqual[T any](t *testing.T, got, want T) {
 	t.Helper()
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
 
-func is(t *testing.T, got, want error) {
+func assertErrorIs(t *testing.T, got, want error) {
 	t.Helper()
 	if !errors.Is(got, want) {
 		t.Errorf("got the error %v, want %v", got, want)

@@ -9,28 +9,28 @@ import (
 	"omma/ommav1"
 )
 
-// An Image is what Omma keeps of a picture.
+// An Image is a stored image. Omma does not keep the original file.
 type Image struct {
 	ID         string
 	Attributes Attributes
-	// FileAttributes are what the file knows, such as taken, camera and width.
+	// FileAttributes are the file metadata, such as taken, camera and width.
 	FileAttributes Attributes
 	// Fields has computed values, such as omma.colors.
 	Fields Attributes
-	// ETag changes with the picture and the attributes.
+	// ETag changes whenever the content or the attributes change.
 	ETag string
-	// CreateTime is when an image with this id was first stored.
+	// CreateTime is when an image with this ID was first stored.
 	CreateTime time.Time
-	// Thumbnail is a small JPEG, with [IncludeThumbnail].
+	// Thumbnail is a small JPEG. It requires [IncludeThumbnail].
 	Thumbnail []byte
-	// Embeddings are by the names of their fields, with [IncludeEmbeddings].
+	// Embeddings maps field names to embeddings. It requires [IncludeEmbeddings].
 	Embeddings map[string][]float32
 }
 
 // An Include names a large part of an [Image], which is only returned on request.
 type Include int
 
-// The large parts.
+// The optional parts of an image.
 const (
 	IncludeThumbnail Include = iota + 1
 	IncludeEmbeddings
@@ -55,25 +55,26 @@ func decodeImage(image *ommav1.Image) Image {
 
 // Get returns an image, or fails with [ErrImageNotFound].
 func (c *Collection) Get(ctx context.Context, id string, include ...Include) (Image, error) {
-	answer, err := c.images.GetImage(ctx, &ommav1.GetImageRequest{
-		Collection: c.name, Id: id,
+	response, err := c.images.GetImage(ctx, &ommav1.GetImageRequest{
+		Collection: c.name,
+ Id: id,
 		IncludeThumbnail:  slices.Contains(include, IncludeThumbnail),
 		IncludeEmbeddings: slices.Contains(include, IncludeEmbeddings),
 	})
 	if err != nil {
 		return Image{}, err
 	}
-	return decodeImage(answer.Image), nil
+	return decodeImage(response.Image), nil
 }
 
-// ListOptions choose the images of [Collection.List]. The zero value means all, ordered by id.
+// ListOptions choose the images of [Collection.List]. The zero value means all, ordered by ID.
 type ListOptions struct {
 	Filter   Filter
 	IDPrefix string
-	// Order is by a number or a time. Images that lack it are not listed.
+	// Order sorts by a numeric or timestamp attribute. Images without that attribute are omitted.
 	Order   *ommav1.ImageOrder
 	Include []Include
-	// PageSize is the number of images that one call fetches: up to 1000; 0 means 100.
+	// PageSize is the number of images that one request fetches: up to 1000; 0 means 100.
 	PageSize int32
 }
 
@@ -93,8 +94,12 @@ func (c *Collection) ListPage(ctx context.Context, options ListOptions, pageToke
 		return ImagePage{}, options.Filter.err
 	}
 	response, err := c.images.ListImages(ctx, &ommav1.ListImagesRequest{
-		Collection: c.name, Filter: options.Filter.encoded, IdPrefix: options.IDPrefix, Order: options.Order,
-		PageSize: options.PageSize, PageToken: pageToken,
+		Collection: c.name,
+ Filter: options.Filter.encoded,
+ IdPrefix: options.IDPrefix,
+ Order: options.Order,
+		PageSize: options.PageSize,
+ PageToken: pageToken,
 		IncludeThumbnail:  slices.Contains(options.Include, IncludeThumbnail),
 		IncludeEmbeddings: slices.Contains(options.Include, IncludeEmbeddings),
 	})
@@ -102,34 +107,36 @@ func (c *Collection) ListPage(ctx context.Context, options ListOptions, pageToke
 		return ImagePage{}, err
 	}
 	return ImagePage{
-		Images: each(response.Images, decodeImage), NextPageToken: response.NextPageToken, MissingCounts: response.MissingCounts,
+		Images: mapSlice(response.Images, decodeImage),
+ NextPageToken: response.NextPageToken,
+ MissingCounts: response.MissingCounts,
 	}, nil
 }
 
 // List iterates over images, and fetches them page by page. It ends after an error.
 func (c *Collection) List(ctx context.Context, options ListOptions) iter.Seq2[Image, error] {
-	return paged("", func(token string) ([]Image, string, error) {
+	return paginate("", func(token string) ([]Image, string, error) {
 		page, err := c.ListPage(ctx, options, token)
 		return page.Images, page.NextPageToken, err
 	})
 }
 
-// Count returns the number of images that satisfy the filter.
+// Count returns the number of images that match the filter.
 func (c *Collection) Count(ctx context.Context, filter Filter) (int64, error) {
 	if filter.err != nil {
 		return 0, filter.err
 	}
-	answer, err := c.images.CountImages(ctx, &ommav1.CountImagesRequest{Collection: c.name, Filter: filter.encoded})
-	return int64(answer.GetImageCount()), err
+	response, err := c.images.CountImages(ctx, &ommav1.CountImagesRequest{Collection: c.name, Filter: filter.encoded})
+	return int64(response.GetImageCount()), err
 }
 
-func paged[T any](first string, fetch func(token string) (page []T, next string, err error)) iter.Seq2[T, error] {
+func paginate[T any](firstToken string, fetch func(token string) (page []T, next string, err error)) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
-		for token := first; ; {
+		for token := firstToken; ; {
 			page, next, err := fetch(token)
 			if err != nil {
-				var none T
-				yield(none, err)
+				var zero T
+				yield(zero, err)
 				return
 			}
 			for _, item := range page {
@@ -137,7 +144,8 @@ func paged[T any](first string, fetch func(token string) (page []T, next string,
 					return
 				}
 			}
-			if token = next; token == "" {
+token = next
+if token == "" {
 				return
 			}
 		}

@@ -14,33 +14,34 @@ import (
 )
 
 const (
-	minPause = 25 * time.Millisecond
-	maxPause = 2 * time.Second
-	// The cluster remembers a request id for ten minutes. A later retry could have a second effect.
+	minBackoff = 25 * time.Millisecond
+	maxBackoff = 2 * time.Second
+	// The cluster remembers a request ID for ten minutes. A later retry could be applied twice.
 	retryWindow = 9 * time.Minute
-	// Most attempts while no server was ever reached.
-	firstAttempts = 5
+	// The maximum number of attempts if the client has never reached a server.
+	maxInitialAttempts = 5
 )
 
-// The code alone is not enough: gRPC's own ResourceExhausted is about a message that will always be too large.
+// isTransient reports whether a retry may succeed. ResourceExhausted only qualifies with a RetryAfter, because gRPC
+// also uses that code for oversized messages.
 func (e *Error) isTransient() bool { return e.RetryAfter > 0 || e.Code == codes.Unavailable }
 
-// pause returns the wait before the next attempt, or false if there must be none. The first attempt was age ago.
-func pause(err *Error, attempts int, age time.Duration, reached bool) (time.Duration, bool) {
-	longest := min(minPause<<min(attempts, 10), maxPause)
-	wait := max(err.RetryAfter, longest/2) + mathrand.N(longest/2)
-	return wait, err.isTransient() && age+wait < retryWindow && (reached || attempts < firstAttempts)
+// retryDelay returns the delay before the next attempt, and whether to retry. age is the time since the first attempt.
+func retryDelay(err *Error, attempts int, age time.Duration, hasConnected bool) (time.Duration, bool) {
+	ceiling := min(minBackoff<<min(attempts, 10), maxBackoff)
+	wait := max(err.RetryAfter, ceiling/2) + mathrand.N(ceiling/2)
+	return wait, err.isTransient() && age+wait < retryWindow && (hasConnected || attempts < maxInitialAttempts)
 }
 
-// checkAnswer is a call option whose error counts as that of the attempt.
-type checkAnswer struct {
+// checkResponse is a call option that validates each response. Its error is handled like an error from the RPC.
+type checkResponse struct {
 	grpc.EmptyCallOption
-	check func(answer any) error
+	check func(response any) error
 }
 
-// intercept gives a call its deadline and its request id, and repeats it while that may help.
+// intercept adds a deadline and a request ID to a unary RPC, and retries transient errors.
 func (c *Client) intercept(
-	ctx context.Context, method string, request, answer any,
+	ctx context.Context, method string, request, response any,
 	conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption,
 ) error {
 	if _, ok := ctx.Deadline(); !ok {
@@ -51,45 +52,49 @@ func (c *Client) intercept(
 	if message, ok := request.(proto.Message); ok {
 		request = withRequestID(message.ProtoReflect()).Interface()
 	}
+
 	var server peer.Peer
 	options = append([]grpc.CallOption{grpc.Peer(&server)}, options...)
-	var last *Error
-	for attempts, begun := 1, time.Now(); ; attempts++ {
-		err := invoke(ctx, method, request, answer, conn, options...)
+	var lastErr *Error
+	start := time.Now()
+	for attempts := 1; ; attempts++ {
+		err := invoke(ctx, method, request, response, conn, options...)
 		if server.Addr != nil {
-			c.reached.Store(true)
+			c.hasConnected.Store(true)
 		}
 		for _, option := range options {
-			if option, ok := option.(checkAnswer); ok && err == nil {
-				err = option.check(answer)
+			if option, ok := option.(checkResponse); ok && err == nil {
+				err = option.check(response)
 			}
 		}
 		if err == nil {
 			return nil
 		}
-		last = typed(err).after(last)
-		wait, again := pause(last, attempts, time.Since(begun), c.reached.Load())
-		if !again {
-			return last
+
+		lastErr = toError(err).withCause(lastErr)
+		wait, retry := retryDelay(lastErr, attempts, time.Since(start), c.hasConnected.Load())
+		if !retry {
+			return lastErr
 		}
 		if err := sleep(ctx, wait); err != nil {
-			return typed(err).after(last)
+			return toError(err).withCause(lastErr)
 		}
 	}
 }
 
-// withRequestID fills an empty request id in a shallow copy, because the caller may send its message again as a new request.
+// withRequestID fills an empty request ID in a shallow copy, because the caller may send its message again as a new
+// request.
 func withRequestID(request protoreflect.Message) protoreflect.Message {
 	id := request.Descriptor().Fields().ByName("request_id")
 	if id == nil || request.Has(id) {
 		return request
 	}
-	copied := request.New()
+	clone := request.New()
 	for field, value := range request.Range {
-		copied.Set(field, value)
+		clone.Set(field, value)
 	}
-	copied.Set(id, protoreflect.ValueOfString(rand.Text()))
-	return copied
+	clone.Set(id, protoreflect.ValueOfString(rand.Text()))
+	return clone
 }
 
 func sleep(ctx context.Context, duration time.Duration) error {

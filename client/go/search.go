@@ -10,49 +10,54 @@ import (
 // A Hit is an image that a search has found.
 type Hit struct {
 	ID string
-	// Score is the cosine similarity to the query: -1 to 1. What is good depends on the model.
+	// Score is the cosine similarity to the query: -1 to 1. Typical values depend on the model.
 	Score float32
 	// Relevance is from 0 to 1, and at least 0.5 for images that really match. It is nil if the model is not calibrated.
 	Relevance *float32
 	// Attributes, FileAttributes and Fields are as in an [Image].
 	Attributes, FileAttributes, Fields Attributes
-	// Box is the part of the image that has the score, or nil for all of it.
+	// Box is the best-matching region of the image, or nil for the whole image.
 	Box *Box
-	// Verified means that the query's own picture was found at Box.
+	// Verified reports whether geometric verification located the query image at Box.
 	Verified bool
-	// Thumbnail is a small JPEG, with [Query.IncludeThumbnail].
+	// Thumbnail is a small JPEG. It requires [Query.IncludeThumbnail].
 	Thumbnail []byte
 }
 
 func decodeHit(h *ommav1.Hit) Hit {
 	return Hit{
-		ID: h.Id, Score: h.Score, Relevance: h.Relevance, Box: h.Box, Verified: h.Verified, Thumbnail: h.Thumbnail,
+		ID: h.Id,
+ Score: h.Score,
+ Relevance: h.Relevance,
+ Box: h.Box,
+ Verified: h.Verified,
+ Thumbnail: h.Thumbnail,
 		Attributes:     DecodeAttributes(h.Attributes),
 		FileAttributes: DecodeAttributes(h.FileAttributes),
 		Fields:         DecodeAttributes(h.Fields),
 	}
 }
 
-// A Page is the answer to a search.
+// A Page is one page of search results.
 type Page struct {
-	// Hits has the best first.
+	// Hits is ordered from best to worst.
 	Hits []Hit
 	// NextPageToken is for [Query.PageToken], and empty if there are no more hits. The last page may have no hits.
 	NextPageToken string
 	// UnknownWords were ignored, because the model does not know them.
 	UnknownWords []string
-	// If no image satisfies the filter, these are its attributes that no image has, or only with another type.
+	// If the filter matches nothing, these list its attributes that no image has, or that have a different type.
 	UnknownAttributes, MistypedAttributes []string
 	// MissingCounts has the number of images that could not be found because they lack a field, by the field's name.
 	MissingCounts map[string]uint64
-	// DateFilter is the filter that [Query.ParseDates] has made of a date in the query text, or empty.
+	// DateFilter is the filter that [Query.ParseDates] derived from a date in the query text, or empty.
 	DateFilter string
 }
 
-// IDs returns the ids of the hits.
-func (p Page) IDs() []string { return each(p.Hits, func(hit Hit) string { return hit.ID }) }
+// IDs returns the IDs of the hits.
+func (p Page) IDs() []string { return mapSlice(p.Hits, func(hit Hit) string { return hit.ID }) }
 
-// Search returns one page of hits. It takes several calls if they do not fit into one answer.
+// Search returns one page of hits. It sends several requests if the page exceeds the response size limit.
 func (c *Collection) Search(ctx context.Context, query Query) (Page, error) {
 	request, err := query.encode(c.name)
 	if err != nil {
@@ -60,27 +65,32 @@ func (c *Collection) Search(ctx context.Context, query Query) (Page, error) {
 	}
 	hits := []Hit{}
 	for {
-		answer, err := c.searches.Search(ctx, request)
+		response, err := c.searches.Search(ctx, request)
 		if err != nil {
 			return Page{}, err
 		}
-		hits = append(hits, each(answer.Hits, decodeHit)...)
-		count := uint32(len(answer.Hits))
-		if !answer.Truncated || count == 0 || count >= request.Query.K {
+		hits = append(hits, mapSlice(response.Hits, decodeHit)...)
+		count := uint32(len(response.Hits))
+		if !response.Truncated || count == 0 || count >= request.Query.K {
 			return Page{
-				Hits: hits, NextPageToken: answer.NextPageToken, UnknownWords: answer.UnknownWords, MissingCounts: answer.MissingCounts,
-				UnknownAttributes: answer.UnknownAttributes, MistypedAttributes: answer.MistypedAttributes,
-				DateFilter: answer.Reading.GetFilter(),
+				Hits: hits,
+ NextPageToken: response.NextPageToken,
+ UnknownWords: response.UnknownWords,
+ MissingCounts: response.MissingCounts,
+				UnknownAttributes: response.UnknownAttributes,
+ MistypedAttributes: response.MistypedAttributes,
+				DateFilter: response.ParsedQuery.GetFilter(),
 			}, nil
 		}
-		request.PageToken, request.Query.K = answer.NextPageToken, request.Query.K-count
+request.PageToken = response.NextPageToken
+request.Query.K -= count
 	}
 }
 
-// Hits iterates over the hits of page after page: break when you have enough. It ends after an error, such as
+// Hits iterates over all hits, and fetches pages as needed. It ends after an error, such as
 // [ErrInvalidArgument] for a page that would begin after 10,000 hits.
 func (c *Collection) Hits(ctx context.Context, query Query) iter.Seq2[Hit, error] {
-	return paged(query.PageToken, func(token string) ([]Hit, string, error) {
+	return paginate(query.PageToken, func(token string) ([]Hit, string, error) {
 		next := query
 		next.PageToken = token
 		page, err := c.Search(ctx, next)
@@ -88,9 +98,9 @@ func (c *Collection) Hits(ctx context.Context, query Query) iter.Seq2[Hit, error
 	})
 }
 
-// An EmbedInput has either a Picture or a Text.
+// An EmbedInput has either an Image or a Text.
 type EmbedInput struct {
-	Picture []byte
+	Image []byte
 	Text    string
 	// Field chooses the model. Empty means the field that a search would use.
 	Field string
@@ -98,23 +108,25 @@ type EmbedInput struct {
 
 // An Embedding is a vector of unit length.
 type Embedding struct {
-	// Values is nil if a text names nothing that the model knows.
+	// Values is nil if the text is entirely outside the model's vocabulary.
 	Values []float32
 	// Field is the name of its field. Only embeddings of the same field can be compared.
 	Field        string
 	UnknownWords []string
 }
 
-// Embed returns the embedding of a picture or a text, and stores nothing.
+// Embed returns the embedding of an image or a text, and stores nothing.
 func (c *Collection) Embed(ctx context.Context, input EmbedInput) (Embedding, error) {
 	request := &ommav1.EmbedRequest{
-		Collection: c.name, Field: input.Field, Inputs: []*ommav1.EmbedInput{{Picture: input.Picture, Text: input.Text}},
+		Collection: c.name,
+ Field: input.Field,
+ Inputs: []*ommav1.EmbedInput{{Image: input.Image, Text: input.Text}},
 	}
 	var result *ommav1.EmbedResult
-	answer, err := c.searches.Embed(ctx, request, checkAnswer{check: func(answer any) error {
-		results := answer.(*ommav1.EmbedResponse).Results
+	response, err := c.searches.Embed(ctx, request, checkResponse{check: func(response any) error {
+		results := response.(*ommav1.EmbedResponse).Results
 		if len(results) != 1 {
-			return noResult()
+			return missingResultError()
 		}
 		result = results[0]
 		return StatusError(result.Error)
@@ -122,5 +134,5 @@ func (c *Collection) Embed(ctx context.Context, input EmbedInput) (Embedding, er
 	if err != nil {
 		return Embedding{}, err
 	}
-	return Embedding{Values: result.Embedding.GetValues(), Field: answer.Field, UnknownWords: result.UnknownWords}, nil
+	return Embedding{Values: result.Embedding.GetValues(), Field: response.Field, UnknownWords: result.UnknownWords}, nil
 }

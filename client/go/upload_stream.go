@@ -10,20 +10,21 @@ import (
 	"omma/ommav1"
 )
 
-// uploadStream turns one call of IngestImages into channels. They are nil until the first image is sent.
+// uploadStream wraps one IngestImages stream in channels, which are nil until the first image is sent.
 type uploadStream struct {
 	notBefore time.Time
 	requests  chan *ommav1.IngestImagesRequest
-	answers   chan *ommav1.IngestImagesResponse
+	responses   chan *ommav1.IngestImagesResponse
 	ended     chan *Error
 }
 
 // send does not wait, because the channel has room for the whole window.
 func (s *uploadStream) send(ctx context.Context, c *Collection, request *ommav1.IngestImagesRequest) {
 	if s.requests == nil {
-		s.requests = make(chan *ommav1.IngestImagesRequest, windowImages)
-		s.answers, s.ended = make(chan *ommav1.IngestImagesResponse), make(chan *Error, 1)
-		go func(s uploadStream) { s.ended <- typed(s.run(ctx, c)) }(*s)
+		s.requests = make(chan *ommav1.IngestImagesRequest, maxWindowImages)
+s.responses = make(chan *ommav1.IngestImagesResponse)
+s.ended = make(chan *Error, 1)
+		go func(s uploadStream) { s.ended <- toError(s.run(ctx, c)) }(*s)
 	}
 	s.requests <- request
 }
@@ -35,8 +36,9 @@ func (s *uploadStream) run(ctx context.Context, c *Collection) error {
 	if err != nil {
 		return err
 	}
-	c.client.reached.Store(true)
-	// If sending fails, Recv tells why.
+	c.client.hasConnected.Store(true)
+
+	// If sending fails, Recv returns the cause.
 	go func() {
 		defer stream.CloseSend()
 		for {
@@ -50,22 +52,23 @@ func (s *uploadStream) run(ctx context.Context, c *Collection) error {
 			}
 		}
 	}()
+
 	for {
-		answer, err := stream.Recv()
+		response, err := stream.Recv()
 		if err == io.EOF {
 			return &Error{Code: codes.Unavailable, Message: "the server has ended the stream"}
 		} else if err != nil {
 			return err
 		}
 		select {
-		case s.answers <- answer:
+		case s.responses <- response:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// finish lets the server end the call, which it would otherwise count as failed.
+// finish closes the stream gracefully, so that the server does not count the RPC as failed.
 func (s *uploadStream) finish() {
 	if s.requests != nil {
 		close(s.requests)

@@ -12,47 +12,52 @@ import (
 	"omma/ommav1"
 )
 
-// A NewImage is an image to store, with a picture or with embeddings.
+// A NewImage is an image to store, given as an image file or as embeddings.
 type NewImage struct {
 	// ID is chosen by you: 1 to 256 bytes of UTF-8.
 	ID string
-	// Picture is the content of a file, such as a JPEG.
-	Picture []byte
-	// Embedding was computed elsewhere, and stands in place of a picture.
+	// Content is the image file, such as a JPEG.
+	Content []byte
+	// Embedding is a precomputed embedding, which is used instead of Content.
 	Embedding []float32
-	// Embeddings were computed elsewhere, for the fields with these names.
+	// Embeddings maps field names to precomputed embeddings.
 	Embeddings map[string][]float32
-	// Attributes replace all that the image had. [Collection.Update] changes single ones.
+	// Attributes replaces all existing attributes. Use [Collection.Update] to change only some.
 	Attributes Attributes
 	// IfMatch is the [Image.ETag] that the stored image must have. Otherwise the error is [ErrImageChanged].
 	IfMatch string
-	// IfAbsent demands that there is no image with this id. Otherwise the error is [ErrImageChanged].
+	// IfAbsent requires that there is no image with this ID. Otherwise the error is [ErrImageChanged].
 	IfAbsent bool
-	// DropContent lets embeddings replace a stored picture and its thumbnail. Otherwise that is [ErrImageHasContent].
+	// DropContent allows embeddings to replace an image that was stored from a file, which deletes its thumbnail.
+	// Otherwise the error is [ErrImageHasContent].
 	DropContent bool
 }
 
 func (n NewImage) encode() (*ommav1.NewImage, error) {
 	attributes, err := encodeAttributes(n.Attributes)
 	image := &ommav1.NewImage{
-		Id: n.ID, Attributes: attributes, IfMatch: n.IfMatch, IfAbsent: n.IfAbsent, DropContent: n.DropContent,
+		Id: n.ID,
+ Attributes: attributes,
+ IfMatch: n.IfMatch,
+ IfAbsent: n.IfAbsent,
+ DropContent: n.DropContent,
 		Embeddings: map[string]*ommav1.Embedding{},
 	}
 	for field, values := range n.Embeddings {
 		image.Embeddings[field] = &ommav1.Embedding{Values: values}
 	}
 	switch {
-	case n.Picture != nil && n.Embedding != nil:
-		return nil, invalid("%q has a Picture and an Embedding: leave one out, or name the field in Embeddings", n.ID)
-	case n.Picture != nil:
-		image.Content = &ommav1.NewImage_Picture{Picture: n.Picture}
+	case n.Content != nil && n.Embedding != nil:
+		return nil, invalidArgument("%q has both Content and Embedding: leave one out, or name the field in Embeddings", n.ID)
+	case n.Content != nil:
+		image.Data = &ommav1.NewImage_Content{Content: n.Content}
 	case n.Embedding != nil:
-		image.Content = &ommav1.NewImage_Embedding{Embedding: &ommav1.Embedding{Values: n.Embedding}}
+		image.Data = &ommav1.NewImage_Embedding{Embedding: &ommav1.Embedding{Values: n.Embedding}}
 	}
 	return image, err
 }
 
-// An Update changes attributes of a stored image, and leaves all else as it is.
+// An Update changes attributes of a stored image, and leaves everything else unchanged.
 type Update struct {
 	ID string
 	// Set has the attributes to add or overwrite.
@@ -65,13 +70,13 @@ type Update struct {
 	Condition Filter
 }
 
-// An Effect says what a write has done.
+// An Effect describes how a write changed an image.
 type Effect string
 
-// The effects. An update that changes something counts as Replaced.
+// The possible effects of a write.
 const (
 	Created   Effect = "created"
-	Replaced  Effect = "replaced"
+	Updated  Effect = "updated"
 	Unchanged Effect = "unchanged"
 )
 
@@ -86,7 +91,7 @@ type Result struct {
 
 func decodeResult(id string, result *ommav1.WriteResult) Result {
 	if result == nil {
-		return Result{ID: id, Err: noResult()}
+		return Result{ID: id, Err: missingResultError()}
 	}
 	if err := StatusError(result.Error); err != nil {
 		return Result{ID: id, Err: err}
@@ -95,10 +100,10 @@ func decodeResult(id string, result *ommav1.WriteResult) Result {
 	return Result{ID: id, Effect: Effect(effect), DroppedFields: result.DroppedFields}
 }
 
-// Put stores an image, or replaces the one with its id. When it returns, the image is durable and searches find it.
+// Upsert stores an image, or replaces the one with its ID. When it returns, the image is durable and searches find it.
 // [Collection.Upload] is faster for many.
-func (c *Collection) Put(ctx context.Context, image NewImage) (Result, error) {
-	result := write([]string{image.ID}, func(check grpc.CallOption) error {
+func (c *Collection) Upsert(ctx context.Context, image NewImage) (Result, error) {
+	result := writeBatch([]string{image.ID}, func(check grpc.CallOption) error {
 		encoded, err := image.encode()
 		if err != nil {
 			return err
@@ -110,14 +115,14 @@ func (c *Collection) Put(ctx context.Context, image NewImage) (Result, error) {
 	return result, result.Err
 }
 
-// Update changes attributes of up to 1000 different images, without their pictures. Each update is atomic, and has its
-// own result, in the same order. The error joins those of all results; the other updates have taken effect.
+// Update changes the attributes of up to 1000 distinct images, and returns one result per update, in order. Each update
+// is atomic and independent of the others. The returned error joins the errors of all results.
 func (c *Collection) Update(ctx context.Context, updates ...Update) ([]Result, error) {
 	if len(updates) == 0 {
 		return nil, nil
 	}
-	ids := each(updates, func(u Update) string { return u.ID })
-	results := write(ids, func(check grpc.CallOption) error {
+	ids := mapSlice(updates, func(u Update) string { return u.ID })
+	results := writeBatch(ids, func(check grpc.CallOption) error {
 		request := &ommav1.UpdateAttributesRequest{Collection: c.name}
 		for _, u := range updates {
 			set, err := encodeAttributes(u.Set)
@@ -125,33 +130,40 @@ func (c *Collection) Update(ctx context.Context, updates ...Update) ([]Result, e
 				return err
 			}
 			request.Updates = append(request.Updates, &ommav1.AttributeUpdate{
-				Id: u.ID, Set: set, Remove: u.Remove, IfMatch: u.IfMatch, Condition: u.Condition.encoded,
+				Id: u.ID,
+ Set: set,
+ Remove: u.Remove,
+ IfMatch: u.IfMatch,
+ Condition: u.Condition.encoded,
 			})
 		}
 		_, err := c.images.UpdateAttributes(ctx, request, check)
 		return err
 	})
-	// A failure of the whole call is in each result, and is only named once.
-	return results, errors.Join(slices.Compact(each(results, func(r Result) error { return r.Err }))...)
+	// A request-level error appears in every result. Report it only once.
+	return results, errors.Join(slices.Compact(mapSlice(results, func(r Result) error { return r.Err }))...)
 }
 
-// write has a call repeated until each image has a final result. Those that never get one have the call's error.
-func write(ids []string, call func(check grpc.CallOption) error) []Result {
-	results, final := make([]Result, len(ids)), make([]bool, len(ids))
-	err := call(checkAnswer{check: func(answer any) (rejection error) {
-		answered := make([]*ommav1.WriteResult, len(ids))
-		copy(answered, answer.(interface{ GetResults() []*ommav1.WriteResult }).GetResults())
+// writeBatch retries a request until each image has a final result. Images without one get the request's error.
+func writeBatch(ids []string, call func(check grpc.CallOption) error) []Result {
+results := make([]Result, len(ids))
+final := make([]bool, len(ids))
+	err := call(checkResponse{check: func(response any) (rejection error) {
+		batchResults := make([]*ommav1.WriteResult, len(ids))
+		copy(batchResults, response.(interface{ GetResults() []*ommav1.WriteResult }).GetResults())
 		for i, id := range ids {
 			if final[i] {
 				continue
 			}
-			results[i] = decodeResult(id, answered[i])
-			if final[i] = results[i].Err == nil || !typed(results[i].Err).isTransient(); !final[i] {
+			results[i] = decodeResult(id, batchResults[i])
+			final[i] = results[i].Err == nil || !toError(results[i].Err).isTransient()
+			if !final[i] {
 				rejection = results[i].Err
 			}
 		}
 		return rejection
 	}})
+
 	for i, id := range ids {
 		if !final[i] {
 			results[i] = Result{ID: id, Err: err}
@@ -165,11 +177,11 @@ func (c *Collection) Delete(ctx context.Context, ids ...string) (int, error) {
 	if len(ids) == 0 {
 		return 0, nil
 	}
-	answer, err := c.images.DeleteImages(ctx, &ommav1.DeleteImagesRequest{Collection: c.name, Ids: ids})
-	return int(answer.GetDeletedCount()), err
+	response, err := c.images.DeleteImages(ctx, &ommav1.DeleteImagesRequest{Collection: c.name, Ids: ids})
+	return int(response.GetDeletedCount()), err
 }
 
-func each[From, To any](values []From, convert func(From) To) []To {
+func mapSlice[From, To any](values []From, convert func(From) To) []To {
 	converted := make([]To, len(values))
 	for i, value := range values {
 		converted[i] = convert(value)

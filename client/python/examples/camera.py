@@ -1,6 +1,6 @@
-"""A camera: tells of each frame that shows something, and forgets frames after a day.
+"""Camera alerts: reports each frame that matches an example image, and deletes frames after one day.
 
-Usage: python camera.py WANTED FRAME... WANTED is a picture of what to watch for.
+Usage: python camera.py EXAMPLE FRAME...
 """
 
 import sys
@@ -9,15 +9,15 @@ from datetime import UTC, datetime, timedelta
 import omma
 
 
-def main(wanted: str, *frames: str) -> None:
+def main(example: str, *frames: str) -> None:
     """Stores the frames, and prints those that match."""
     with omma.local("omma-data") as db:
         camera = db.collection("camera", create=True, expiry_attribute="until")
         if not camera.subscriptions.list():
-            camera.subscriptions.create("wanted", wanted, retention=timedelta(days=1))
+            camera.subscriptions.create("wanted", example, retention=timedelta(days=1))
         for frame in frames:
-            camera.put(frame, frame, {"until": datetime.now(UTC) + timedelta(days=1)})
-        # Another program would leave out `wait`, and get each event within a second of its frame.
+            camera.upsert(frame, frame, {"until": datetime.now(UTC) + timedelta(days=1)})
+        # A long-running consumer would omit `wait=False`, and receive each event within a second.
         for event in camera.subscriptions.events("wanted", wait=False):
             print(f"{event.image_id} at {event.time:%H:%M:%S}")
 

@@ -8,7 +8,7 @@ Copy this file next to your program:
     fob.compute_similarity(dataset, backend=OmmaSimilarityConfig, brain_key="omma", embeddings="field")
     dataset.sort_by_similarity(dataset.first().id, k=25, brain_key="omma")
 
-    # FiftyOne itself only forgets an index. This deletes it:
+    # Deleting a brain run keeps the Omma collection, so call cleanup() first:
     dataset.load_brain_results("omma").cleanup()
     dataset.delete_brain_run("omma")
 
@@ -24,8 +24,8 @@ from fiftyone.brain.similarity import Similarity, SimilarityConfig, SimilarityIn
 
 import omma
 
-MOST_HITS = 1000
-# Most values in one condition of a filter.
+MAX_HITS = 1000
+# The maximum number of values in one condition of a filter.
 _MAX_VALUES = 256
 
 
@@ -34,10 +34,11 @@ class OmmaSimilarityConfig(SimilarityConfig):
 
     def __init__(self, endpoint: str | None = None, collection: str | None = None, **kwargs: Any) -> None:
         super().__init__(**kwargs)
-        self.endpoint, self.collection = endpoint, collection
+        self.endpoint = endpoint
+        self.collection = collection
 
     method = "omma"
-    max_k = MOST_HITS
+    max_k = MAX_HITS
     supports_least_similarity = False
     supported_aggregations = ("mean",)
 
@@ -51,7 +52,7 @@ class OmmaSimilarity(Similarity):
 
 
 class OmmaSimilarityIndex(SimilarityIndex):
-    """Stores each embedding under the id of its sample, or of its label if the index is for patches."""
+    """Stores each embedding under the ID of its sample, or of its label if the index is for patches."""
 
     def __init__(self, samples: Any, config: Any, brain_key: str, backend: Any = None) -> None:
         self._db = omma.connect(config.endpoint)
@@ -80,11 +81,16 @@ class OmmaSimilarityIndex(SimilarityIndex):
         """Stores embeddings of shape (count, dimension)."""
         self._db.collection(self._images.name, create=True, dimension=len(embeddings[0]), vector_space="fiftyone")
         ids = sample_ids if label_ids is None else label_ids
-        known = set() if overwrite and allow_existing else {i.id for i in self._images.get_many(map(str, ids))}
-        if known and not allow_existing:
-            raise ValueError(f"{len(known)} ids are in the index already, such as {next(iter(known))}")
+        existing_ids = set() if overwrite and allow_existing else {i.id for i in self._images.get_many(map(str, ids))}
+        if existing_ids and not allow_existing:
+            raise ValueError(f"{len(existing_ids)} IDs are in the index already, such as {next(iter(existing_ids))}")
+
         rows = zip(map(str, ids), embeddings, map(str, sample_ids), strict=True)
-        report = self._images.ingest((i, e, {"sample": s, "key": i}) for i, e, s in rows if overwrite or i not in known)
+        report = self._images.ingest(
+            (id, embedding, {"sample": sample_id, "key": id})
+            for id, embedding, sample_id in rows
+            if overwrite or id not in existing_ids
+        )
         if report.failed:
             raise ValueError(str(report))
         if reload:
@@ -101,7 +107,7 @@ class OmmaSimilarityIndex(SimilarityIndex):
         """Deletes embeddings."""
         ids = [str(i) for i in (sample_ids if label_ids is None else label_ids)]
         if not allow_missing:
-            self._stored(ids, allow_missing)
+            self._get_images(ids, allow_missing)
         self._images.delete(*ids)
         if reload:
             self.reload()
@@ -109,26 +115,27 @@ class OmmaSimilarityIndex(SimilarityIndex):
     def get_embeddings(
         self, sample_ids: Any = None, label_ids: Any = None, allow_missing: bool = True, warn_missing: bool = False
     ) -> tuple[Any, Any, Any]:
-        """Returns embeddings of shape (count, dimension), sample ids, and label ids if the index is for patches."""
+        """Returns embeddings of shape (count, dimension), sample IDs, and label IDs if the index is for patches."""
         patches = self.config.patches_field is not None
         if label_ids is None and sample_ids is not None and patches:
-            found = list(self._images.list(_one_of("sample", sample_ids), embeddings=True))
+            images = list(self._images.list(_one_of("sample", sample_ids), embeddings=True))
         elif label_ids is None and sample_ids is None:
-            found = list(self._images.list(embeddings=True))
+            images = list(self._images.list(embeddings=True))
         else:
-            found = self._stored([str(i) for i in (sample_ids if label_ids is None else label_ids)], allow_missing)
-        labels = np.array([image.id for image in found]) if patches else None
-        return np.array([i.embedding for i in found]), np.array([image["sample"] for image in found]), labels
+            images = self._get_images([str(i) for i in (sample_ids if label_ids is None else label_ids)], allow_missing)
+
+        labels = np.array([image.id for image in images]) if patches else None
+        return np.array([i.embedding for i in images]), np.array([image["sample"] for image in images]), labels
 
     def cleanup(self) -> None:
         """Deletes the index."""
         self._db.delete_collection(self._images.name)
 
-    def _stored(self, ids: list[str], allow_missing: bool) -> list[omma.Image]:
-        found = self._images.get_many(ids, embeddings=True)
-        if len(found) < len(ids) and not allow_missing:
-            raise ValueError(f"{len(ids) - len(found)} ids are not in the index")
-        return found
+    def _get_images(self, ids: list[str], allow_missing: bool) -> list[omma.Image]:
+        images = self._images.get_many(ids, embeddings=True)
+        if len(images) < len(ids) and not allow_missing:
+            raise ValueError(f"{len(ids) - len(images)} IDs are not in the index")
+        return images
 
     def _kneighbors(
         self,
@@ -141,30 +148,37 @@ class OmmaSimilarityIndex(SimilarityIndex):
         """Implements the search of the base class. Distances are cosine similarities."""
         if query is None or reverse or aggregation not in (None, "mean"):
             raise ValueError("only nearest neighbors of given queries are supported, with the aggregation None or 'mean'")
+
         vectors = np.asarray([query] if isinstance(query, str) else query)
         if not np.issubdtype(vectors.dtype, np.number):
-            vectors = np.array([image.embedding for image in self._stored([str(i) for i in vectors], False)])
-        single = isinstance(query, str) or vectors.ndim == 1 or aggregation == "mean"
-        if single:
+            vectors = np.array([image.embedding for image in self._get_images([str(i) for i in vectors], False)])
+
+        is_single_query = isinstance(query, str) or vectors.ndim == 1 or aggregation == "mean"
+        if is_single_query:
             vectors = np.atleast_2d(vectors).mean(axis=0, keepdims=True)
-        found = [self._nearest(vector, min(k or MOST_HITS, MOST_HITS)) for vector in vectors]
-        samples: list[Any] = [[hit["sample"] for hit in hits] for hits in found]
-        labels: Any = [[hit.id for hit in hits] for hits in found] if self.config.patches_field is not None else None
-        distances: list[Any] = [[hit.score for hit in hits] for hits in found]
-        if single:
-            samples, labels, distances = samples[0], labels and labels[0], distances[0]
+
+        results = [self._nearest(vector, min(k or MAX_HITS, MAX_HITS)) for vector in vectors]
+        samples: list[Any] = [[hit["sample"] for hit in hits] for hits in results]
+        labels: Any = [[hit.id for hit in hits] for hits in results] if self.config.patches_field is not None else None
+        distances: list[Any] = [[hit.score for hit in hits] for hits in results]
+        if is_single_query:
+            samples = samples[0]
+            labels = labels and labels[0]
+            distances = distances[0]
         return (samples, labels, distances) if return_dists else (samples, labels)
 
     def _nearest(self, vector: Any, k: int) -> list[omma.Hit]:
         """Searches in the current view."""
         if not self.has_view:
             return self._images.search(vector, k=k)
-        wanted = [str(i) for i in (self.current_sample_ids if self.config.patches_field is None else self.current_label_ids)]
-        if len(wanted) <= MOST_HITS:
-            return self._images.search(vector, k=k, filter=_one_of("key", wanted))
+        view_ids = [
+            str(i) for i in (self.current_sample_ids if self.config.patches_field is None else self.current_label_ids)
+        ]
+        if len(view_ids) <= MAX_HITS:
+            return self._images.search(vector, k=k, filter=_one_of("key", view_ids))
         # The view is too large for a filter, so the hits are filtered here.
-        inside = {*wanted}
-        return [hit for hit in self._images.search(vector, k=MOST_HITS) if hit.id in inside][:k]
+        view_id_set = {*view_ids}
+        return [hit for hit in self._images.search(vector, k=MAX_HITS) if hit.id in view_id_set][:k]
 
     @classmethod
     def _from_dict(cls, d: Any, samples: Any, config: Any, brain_key: str) -> OmmaSimilarityIndex:
@@ -172,7 +186,7 @@ class OmmaSimilarityIndex(SimilarityIndex):
 
 
 def _one_of(attribute: str, ids: Any) -> str:
-    """Creates a filter. FiftyOne's ids are hexadecimal and need no escaping."""
-    texts = [f"'{i}'" for i in ids]
-    some = (", ".join(texts[begin : begin + _MAX_VALUES]) for begin in range(0, len(texts), _MAX_VALUES))
-    return " or ".join(f"{attribute} in ({values})" for values in some)
+    """Creates a filter. FiftyOne's IDs are hexadecimal and need no escaping."""
+    quoted_ids = [f"'{i}'" for i in ids]
+    chunks = (", ".join(quoted_ids[begin : begin + _MAX_VALUES]) for begin in range(0, len(quoted_ids), _MAX_VALUES))
+    return " or ".join(f"{attribute} in ({values})" for values in chunks)

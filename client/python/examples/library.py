@@ -1,6 +1,6 @@
-"""A photo library: picks an album that goes with some favourites, without duplicates and without twenty shots of one view.
+"""Photo library: builds a varied album without duplicates from a few favorite photos.
 
-Usage: python library.py FOLDER FAVOURITE... The favourites are paths below the folder.
+Usage: python library.py FOLDER FAVORITE... The favorites are paths relative to the folder.
 """
 
 import sys
@@ -8,13 +8,13 @@ import sys
 import omma
 
 
-def main(folder: str, *favourites: str) -> None:
+def main(folder: str, *favorites: str) -> None:
     """Prints the twelve photos of the album."""
     with omma.local("omma-data") as db:
         photos = db.collection("library", create=True)
         photos.ingest(folder)
         photos.duplicates.find()
-        print(photos.recommend(favourites, k=12, collapse_duplicates=True, diversity=0.5))
+        print(photos.recommend(favorites, k=12, collapse_duplicates=True, diversity=0.5))
 
 
 if __name__ == "__main__":

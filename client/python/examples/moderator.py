@@ -1,6 +1,6 @@
-"""A moderator's list of known pictures: checks uploads against it, even if they are cropped, mirrored or captioned.
+"""Content moderation: checks uploads against a blocklist, even if they are cropped, mirrored or captioned.
 
-Usage: python moderator.py FOLDER UPLOAD... FOLDER has the known pictures.
+Usage: python moderator.py FOLDER UPLOAD... FOLDER has the known images.
 """
 
 import sys
@@ -11,12 +11,12 @@ import omma
 def main(folder: str, *uploads: str) -> None:
     """Prints a verdict for each upload."""
     with omma.local("omma-data") as db:
-        known = db.collection("known", create=True)
-        known.ingest(folder)
+        blocklist = db.collection("known", create=True)
+        blocklist.ingest(folder)
         for upload in uploads:
-            # A high score is no proof, but a comparison of the pixels is. Nothing is stored.
-            copies = [copy for copy in known.duplicates.search(upload) if copy.kind != "similar_shot"]
-            print(f"{upload}: " + (f"hold back, {copies[0].kind} {copies[0].id}" if copies else "not known"))
+            # Duplicate search compares the pixels, because a high similarity score alone does not prove a copy.
+            copies = [copy for copy in blocklist.duplicates.search(upload) if copy.kind != "similar_shot"]
+            print(f"{upload}: " + (f"blocked, {copies[0].kind} {copies[0].id}" if copies else "allowed"))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""An archive of scans in DICOM: finds earlier ones that look like a new scan, one of each study. It makes no diagnosis.
+"""Medical scans: finds earlier DICOM studies that resemble a new scan. This is not a diagnostic tool.
 
 Usage: python scans.py FOLDER SCAN. FOLDER has a subfolder of .dcm files for each study.
 """

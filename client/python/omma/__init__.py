@@ -1,34 +1,34 @@
-"""Image search: finds similar pictures, also by words and attributes.
+"""The Python client of Omma, an image search engine. Search by image, by text and by attributes.
 
 ```python
 import omma
 
 photos = omma.local("omma-data").collection("photos", create=True)
-photos.ingest("Pictures/")
+photos.ingest("photos/")
 photos.search("query.jpg")
 ```
 
 `local` starts a server that runs as long as the program, and `connect` connects to a running one. `Collection` has the
-methods to store and search pictures. `omma.aio` is the asynchronous API.
+methods to store and search images. `omma.aio` is the asynchronous API.
 """
 
 from importlib.metadata import PackageNotFoundError, version
 
 from omma import aio, errors, results
 from omma._filters import Condition, Filter, where
-from omma._pictures import Picture
-from omma._queries import Fields, Query, Term
+from omma._images import ImageInput
+from omma._queries import Fields, Query, WeightedTarget
 from omma._settings import Consistency
 from omma._sources import Source
 from omma._sync._attributes import CollectionAttributes
 from omma._sync._client import Client, connect, local
 from omma._sync._collection import Collection
 from omma._sync._duplicates import Comparison, Duplicates
-from omma._sync._exploring import CollectionExploring
+from omma._sync._exploration import CollectionExploration
 from omma._sync._fields import CollectionFields
 from omma._sync._jobs import Jobs
 from omma._sync._learning import CollectionLearning
-from omma._sync._matrices import CollectionMatrices
+from omma._sync._matrices import CollectionEmbeddings
 from omma._sync._subscriptions import Subscriptions
 from omma._sync._writes import CollectionWrites
 from omma.errors import OmmaError
@@ -44,10 +44,10 @@ __all__ = [
     "Client",
     "Collection",
     "CollectionAttributes",
-    "CollectionExploring",
+    "CollectionEmbeddings",
+    "CollectionExploration",
     "CollectionFields",
     "CollectionLearning",
-    "CollectionMatrices",
     "CollectionWrites",
     "Comparison",
     "Condition",
@@ -58,16 +58,16 @@ __all__ = [
     "Hit",
     "Hits",
     "Image",
+    "ImageInput",
     "Images",
     "Job",
     "Jobs",
     "OmmaError",
-    "Picture",
     "Query",
     "Report",
     "Source",
     "Subscriptions",
-    "Term",
+    "WeightedTarget",
     "aio",
     "connect",
     "errors",

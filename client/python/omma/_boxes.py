@@ -1,4 +1,4 @@
-"""Converts rectangles in pictures."""
+"""Converts bounding boxes between Python and protobuf."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from typing import Any, NamedTuple
 from omma._proto import api_pb2 as pb
 from omma.errors import invalid_argument
 
-# A box whose numbers were rounded may stick out a little. The server allows the same.
-_MAX_END = 1.002
+# Rounded coordinates may extend slightly past the edge. The server has the same tolerance.
+_MAX_COORDINATE = 1.002
 
 
 class Box(NamedTuple):
-    """A rectangle in a picture, in fractions of its width and height from its top left corner: 0 to 1."""
+    """A bounding box, measured from the image's top left corner in fractions (0 to 1) of its width and height."""
 
     left: float
     top: float
@@ -20,27 +20,27 @@ class Box(NamedTuple):
     height: float
 
 
-def box_of(message: pb.Hit | pb.Relation | pb.Event) -> Box | None:
+def box_from_proto(message: pb.Hit | pb.Relation | pb.Event) -> Box | None:
     """Returns the box of a message, if it has one."""
     box = message.box
     return Box(box.left, box.top, box.width, box.height) if message.HasField("box") else None
 
 
 def to_box(box: Any) -> pb.BoundingBox:
-    """Raises InvalidArgumentError unless these are four fractions that lie in the picture."""
+    """Converts `(left, top, width, height)`. Raises InvalidArgumentError unless the box lies within the image."""
     try:
         left, top, width, height = map(float, box)
     except (TypeError, ValueError):
         raise invalid_argument(f"a box must be (left, top, width, height), not {box!r:.60}") from None
-    if not all(0 <= start < start + side <= _MAX_END for start, side in ((left, width), (top, height))):
+    if not all(0 <= start < start + side <= _MAX_COORDINATE for start, side in ((left, width), (top, height))):
         raise invalid_argument(
-            f"the box ({left:g}, {top:g}, {width:g}, {height:g}) must lie in the picture: left, top, width and height are "
-            "fractions from 0 to 1, not pixels; divide pixels by the picture's width and height"
+            f"the box ({left:g}, {top:g}, {width:g}, {height:g}) must lie in the image: left, top, width and height are "
+            "fractions from 0 to 1, not pixels; divide pixels by the image's width and height"
         )
     return pb.BoundingBox(left=left, top=top, width=width, height=height)
 
 
-def boxes_in(attributes: Any) -> list[pb.BoundingBox] | None:
+def extract_boxes(attributes: Any) -> list[pb.BoundingBox] | None:
     """Returns the boxes among the attributes of an image. None if `boxes` is missing, or is an ordinary attribute."""
     boxes: Any = attributes.get("boxes") if hasattr(attributes, "get") else None
     boxes = boxes.tolist() if hasattr(boxes, "tolist") else boxes
@@ -50,6 +50,6 @@ def boxes_in(attributes: Any) -> list[pb.BoundingBox] | None:
 
 
 def stored_boxes(image: pb.Image) -> list[pb.BoundingBox]:
-    """Returns the boxes that were sent with the picture of an image."""
-    texts = image.file_attributes.get("boxes", pb.AttributeValue()).string_list_value.values
-    return [pb.BoundingBox(**dict(zip(Box._fields, map(float, text.split(",")), strict=True))) for text in texts]
+    """Returns the boxes that were supplied when the image was stored."""
+    encoded_boxes = image.file_attributes.get("boxes", pb.AttributeValue()).string_list_value.values
+    return [pb.BoundingBox(**dict(zip(Box._fields, map(float, text.split(",")), strict=True))) for text in encoded_boxes]

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     import pandas
 
 Period: TypeAlias = Literal["day", "month", "year"]
-"""A unit of the calendar."""
+"""The calendar unit by which timestamps are grouped."""
 
 _PERIODS = {None: pb.PERIOD_UNSPECIFIED, "day": pb.PERIOD_DAY, "month": pb.PERIOD_MONTH, "year": pb.PERIOD_YEAR}
 
@@ -27,7 +27,7 @@ def to_period(period: Period | None) -> pb.Period:
 
 
 class Facet(list[tuple[Value, int]]):
-    """The values of an attribute with their number of images, the most frequent first."""
+    """The values of an attribute and their image counts, most frequent first."""
 
     truncated: bool = False
     """Whether the attribute has more values."""

@@ -1,4 +1,4 @@
-"""Converts the argument `filter` to a filter. The server parses texts."""
+"""Converts `filter` arguments to protobuf. Filter expressions are parsed by the server."""
 
 from __future__ import annotations
 
@@ -9,67 +9,73 @@ from typing import Any, TypeAlias
 
 from omma import errors
 from omma._proto import api_pb2 as pb
-from omma._values import check_text, is_missing, to_proto
+from omma._values import check_string, is_missing, to_proto
 
 
 @dataclass(frozen=True)
 class Condition:
-    """A filter that `where` has made. `&` and `|` join it with any `Filter`, and `~` negates it. No part can change what the
-    others mean.
+    """A filter created by `where`. Combine it with any `Filter` using `&` and `|`, or negate it with `~`.
+
+    Each operand is parsed separately, so it cannot change the meaning of the others.
     """
 
     _filter: pb.Filter | None
 
     def __and__(self, other: Filter | None) -> Condition:
-        first, second = self._filter, to_part(other)
+        first = self._filter
+        second = to_operand(other)
         if first is None or second is None:
             return Condition(first or second)
-        # Chains stay flat, because a filter has few levels.
+        # Flatten chains, because the server limits the nesting depth.
         return Condition(pb.Filter(all_of=pb.FilterList(filters=[*(first.all_of.filters or [first]), second])))
 
     def __or__(self, other: Filter) -> Condition:
-        first, second = _not_empty(self), _not_empty(other)
+        first = _require_non_empty(self)
+        second = _require_non_empty(other)
         return Condition(pb.Filter(any_of=pb.FilterList(filters=[*(first.any_of.filters or [first]), second])))
 
     def __invert__(self) -> Condition:
-        return Condition(_filter("not", _not_empty(self)))
+        return Condition(_filter("not", _require_non_empty(self)))
 
     def __bool__(self) -> bool:
         # `a and b` would silently be `b`.
         raise TypeError("join filters with &, | and ~, not with and, or and not")
 
-    __rand__, __ror__ = __and__, __or__
+    __rand__ = __and__
+    __ror__ = __or__
 
 
 Filter: TypeAlias = str | Mapping[str, Any] | Condition
-"""A filter on attributes: a text such as `price < 10 and color = 'red'`, a dict, or a result of `where`.
+"""A filter on attributes: an expression such as `price < 10 and color = 'red'`, a dict, or a result of `where`.
 
-Texts support `=`, `!=`, `<`, `<=`, `>`, `>=`, `between`, `in (…)`, `exists(…)`, `has words`, `begins with`, `and`, `or`,
-`not` and parentheses. Strings are quoted. Times are written as `2024-05-01`, which means the whole day in UTC, or
-`2024-05-01T12:00:00Z`. A mistake raises InvalidArgumentError, which shows its position. Places are found by
-`place within 5 km of (48.14, 11.58)`.
+Expressions support `=`, `!=`, `<`, `<=`, `>`, `>=`, `between`, `in (…)`, `exists(…)`, `has words`, `begins with`,
+`and`, `or`, `not` and parentheses. Strings are quoted. Times are written as `2024-05-01`, which means the whole day in
+UTC, or `2024-05-01T12:00:00Z`. A syntax error raises InvalidArgumentError, which shows its position. Filter by location
+with `place within 5 km of (48.14, 11.58)`.
 
 A dict such as `{"color": "red", "size": [38, 40]}` matches images that have all these values. A list matches any of its
 values, and None matches images without the attribute. Use a dict or `where` for values that users enter.
 
-In both, `id` is the image's id. A text names an attribute of that name in back quotes."""
+In both forms, `id` is the image ID. To refer to an attribute named `id` in an expression, enclose it in backticks.
+"""
 
 
 def where(filter: Filter | None, /, **parameters: Any) -> Condition:
-    """Makes a filter that can be joined with others, and gives the parameters of a text their values.
+    """Creates a composable filter, and binds values to the parameters of an expression.
 
     ```python
-    omma.where("price < $most and id not in $seen", most=10, seen=["a.jpg"]) & text_of_the_user
+    omma.where("price < $max_price and id not in $seen", max_price=10, seen=["a.jpg"]) & user_filter
     ```
 
-    A value is never read as a filter, so it needs no quotes. A date means its first moment in UTC.
+    Parameter values are never parsed, so they need no quoting or escaping. A date means midnight UTC.
     """
     if not parameters:
-        return Condition(to_part(filter))
-    text = pb.Filter(text=check_text("a filter with parameters", filter))
+        return Condition(to_operand(filter))
+
+    text = pb.Filter(text=check_string("a filter with parameters", filter))
     for name, value in parameters.items():
         if _is_list(value):
-            text.list_parameters[name].values.extend(to_proto(name, one) for one in value)
+            text.list_parameters[name].values.extend(to_proto(name, item) for item in value)
         else:
             text.parameters[name].CopyFrom(to_proto(name, value))
     return Condition(text)
@@ -80,7 +86,7 @@ def exists(attribute: str) -> Condition:
     return Condition(pb.Filter(exists=pb.ExistsCondition(attribute=attribute)))
 
 
-def _not_empty(filter: Filter) -> pb.Filter:
+def _require_non_empty(filter: Filter) -> pb.Filter:
     if (converted := to_filter(filter)) is None:
         raise errors.invalid_argument("an empty filter can only be joined with &")
     return converted
@@ -100,13 +106,17 @@ def to_filter(filter: Filter | None) -> pb.Filter | None:
         return pb.Filter(text=filter)
     if not isinstance(filter, Mapping):
         example = 'such as "price < 10", or a dict of attributes with their values'
-        raise errors.invalid_argument(f"filter= must be a text, {example}; this is a {type(filter).__name__}")
+        raise errors.invalid_argument(f"filter= must be a string, {example}; this is a {type(filter).__name__}")
+
     conditions = [_has_value(str(name), value) for name, value in filter.items()]
     return conditions[0] if len(conditions) == 1 else pb.Filter(all_of=pb.FilterList(filters=conditions))
 
 
-def to_part(filter: Filter | None) -> pb.Filter | None:
-    """As `to_filter`, but an empty one stays. Searches ignore it, and writes refuse it, which it would widen."""
+def to_operand(filter: Filter | None) -> pb.Filter | None:
+    """Like `to_filter`, but preserves an empty filter.
+
+    Searches ignore an empty operand. Writes reject it, because they would affect more images than intended.
+    """
     if filter is None or isinstance(filter, Condition):
         return None if filter is None else filter._filter
     return to_filter(filter) or pb.Filter(text="")
@@ -115,23 +125,29 @@ def to_part(filter: Filter | None) -> pb.Filter | None:
 def _has_value(name: str, value: Any) -> pb.Filter:
     value = [*value] if _is_list(value) else value
     if name == "id":
-        return pb.Filter(ids=pb.IdCondition(ids=[check_text("an id", id) for id in (value if _is_list(value) else [value])]))
+        return pb.Filter(
+            ids=pb.IdCondition(ids=[check_string("an ID", id) for id in (value if _is_list(value) else [value])])
+        )
     if is_missing(value):
         return _filter("not", pb.Filter(exists=pb.ExistsCondition(attribute=name)))
     if not _is_list(value):
         return _equals(name, value)
-    conditions = [_equals(name, one) for one in value]
+
+    conditions = [_equals(name, item) for item in value]
     if any(map(_is_day, value)):
         return pb.Filter(any_of=pb.FilterList(filters=conditions))
-    return _filter("in", pb.InCondition(attribute=name, values=[one.equals.value for one in conditions]))
+    return _filter("in", pb.InCondition(attribute=name, values=[item.equals.value for item in conditions]))
 
 
 def _equals(name: str, value: Any) -> pb.Filter:
     if isinstance(value, Mapping):
-        raise errors.invalid_argument(f'a dict only finds equal values; for comparisons, pass a text such as "{name} < 10"')
+        raise errors.invalid_argument(
+            f'a dict filter only tests equality; for comparisons, pass an expression such as "{name} < 10"'
+        )
     if _is_day(value):
-        first, following = to_proto(name, value), to_proto(name, value + timedelta(days=1))
-        return pb.Filter(range=pb.RangeCondition(attribute=name, at_least=first, less_than=following))
+        first = to_proto(name, value)
+        next_day = to_proto(name, value + timedelta(days=1))
+        return pb.Filter(range=pb.RangeCondition(attribute=name, at_least=first, less_than=next_day))
     return pb.Filter(equals=pb.EqualsCondition(attribute=name, value=to_proto(name, value)))
 
 
@@ -140,5 +156,5 @@ def _is_day(value: Any) -> bool:
 
 
 def _filter(condition: str, value: Any) -> pb.Filter:
-    """Creates a filter whose condition is named like a keyword of Python."""
+    """Creates a filter whose condition has the name of a Python keyword, such as `not` or `in`."""
     return pb.Filter(**{condition: value})

@@ -1,4 +1,4 @@
-"""Lists the pictures of a folder by the rules of `omma index`."""
+"""Lists the image files in a folder, using the same rules as `omma index`."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 
 # Extensions of the formats that Omma decodes, including raw formats of cameras.
-_SUPPORTED = frozenset(
+_SUPPORTED_EXTENSIONS = frozenset(
     (
         "jpg jpeg jpe jfif png gif webp bmp tif tiff heic heif hif avif avifs jxl dcm dicom pdf svg 3fr arw bay cr2 "
         "cr3 crw dcr dcs dng erf fff gpr iiq k25 kdc mef mos mrw nef nrw orf pef ptx raf rw2 rwl sr2 srf srw x3f"
     ).split()
 )
-UNSUPPORTED = frozenset("jp2 j2k jpf jpx psd psb xcf svgz tga exr ico".split())
-# Folders of NAS, sync and system programs, in lower case.
-_SERVICE_FOLDERS = (
+UNSUPPORTED_EXTENSIONS = frozenset("jp2 j2k jpf jpx psd psb xcf svgz tga exr ico".split())
+# Lowercase name patterns of folders that NAS devices, sync tools and operating systems create.
+_SYSTEM_FOLDERS = (
     "@eadir|@recycle|@recently-snapshot|@tmp|#recycle|#snapshot|$recycle.bin|recycler|lost+found|system volume information|"
     "trashbox|files_trashbin|files_versions|network trash folder|temporary items|appdata_*|*.lrdata"
 ).split("|")
@@ -25,56 +25,64 @@ _SERVICE_FOLDERS = (
 
 @dataclass
 class Listing:
-    """What a folder has. Paths are relative to it, with "/" between their parts."""
+    """The contents of a folder. Paths are relative to the folder, and use "/" as the separator."""
 
-    pictures: list[str] = field(default_factory=list)
+    images: list[str] = field(default_factory=list)
     unreadable: list[tuple[str, OSError]] = field(default_factory=list)
     """Folders that cannot be read."""
     skipped: int = 0
-    """The number of files and folders that are left out."""
+    """The number of ignored files and folders."""
 
 
 def list_folder(root: Path) -> Listing:
-    """Skips hidden files, and folders of system programs. Follows links, but reads each folder only once, and none that
-    contains `root`.
+    """Lists image files recursively, skipping hidden files and system folders.
+
+    Follows symbolic links, but visits each folder only once, and never visits an ancestor of `root`.
     """
-    listing, root = Listing(), root.resolve()
-    visited, waiting = set(root.parents), deque([("", root)])
-    while waiting:
-        within, folder = waiting.popleft()
+    listing = Listing()
+    root = root.resolve()
+    visited = set(root.parents)
+    queue = deque([("", root)])
+
+    while queue:
+        prefix, folder = queue.popleft()
         if folder.is_symlink():
-            # Linked folders come last, so that links do not change the ids of files in the folder itself.
-            waiting.append((within, folder.resolve()))
+            # Linked folders come last, so that links do not change the IDs of files in the folder itself.
+            queue.append((prefix, folder.resolve()))
             continue
         if folder in visited:
             listing.skipped += 1
             continue
+
         visited.add(folder)
         try:
             entries = sorted(os.scandir(folder), key=lambda entry: entry.name)
         except OSError as error:
-            listing.unreadable.append((within or ".", error))
+            listing.unreadable.append((prefix or ".", error))
             continue
+
         subfolders = []
         for entry in entries:
-            name, path = within + entry.name, Path(entry.path)
+            name = prefix + entry.name
+            path = Path(entry.path)
             is_folder = os.path.isdir(path) if entry.is_symlink() else entry.is_dir()  # noqa: PTH112
-            if entry.name.startswith(".") or (is_folder and _is_service_folder(path)):
+            if entry.name.startswith(".") or (is_folder and _is_system_folder(path)):
                 listing.skipped += 1
             elif is_folder:
                 subfolders.append((f"{name}/", path))
-            elif extension(name) in _SUPPORTED or extension(name) in UNSUPPORTED:
-                listing.pictures.append(name)
+            elif extension(name) in _SUPPORTED_EXTENSIONS or extension(name) in UNSUPPORTED_EXTENSIONS:
+                listing.images.append(name)
             else:
                 listing.skipped += 1
-        waiting.extendleft(reversed(subfolders))
-    listing.pictures.sort()
+        queue.extendleft(reversed(subfolders))
+
+    listing.images.sort()
     return listing
 
 
-def _is_service_folder(path: Path) -> bool:
+def _is_system_folder(path: Path) -> bool:
     is_library = path.name == "resources" and path.parent.suffix == ".photoslibrary"
-    return is_library or any(fnmatchcase(path.name.lower(), pattern) for pattern in _SERVICE_FOLDERS)
+    return is_library or any(fnmatchcase(path.name.lower(), pattern) for pattern in _SYSTEM_FOLDERS)
 
 
 def extension(name: str) -> str:

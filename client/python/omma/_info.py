@@ -1,4 +1,4 @@
-"""Describes collections, jobs and the cluster. `omma.results` has these classes."""
+"""Result types for collections, jobs and the cluster. `omma.results` re-exports them."""
 
 from __future__ import annotations
 
@@ -21,45 +21,60 @@ QUANTIZATIONS: Mapping[Quantization, pb.Quantization] = {
 
 @dataclass(frozen=True)
 class Field:
-    """One kind of value that a collection keeps of each image, such as the embeddings of a model."""
+    """A value that a collection stores for each image, such as the embedding from one model."""
 
     name: str
     kind: str
-    """`vector`; `multi_vector` for regions; or `number`, `keywords` or `text`, which filters know by the field's name;
-    or `attributes`."""
+    """`vector`, `multi_vector` (regions), `number`, `keywords`, `text` or `attributes`. Filters refer to number,
+    keywords and text fields by their names.
+    """
     source: str
-    """Who computes it: `model`, `regions`, `projection`, or another source of the cluster. `supplied`: you do."""
+    """What computes the values, such as `model`, `regions` or `projection`. `supplied` means that clients provide them."""
     model: str
-    """The model that computes it, if one does."""
+    """The model that computes the values, if any."""
     input: str
-    """The field whose regions or projection it has, or from whose embeddings it is computed."""
+    """The field from which this field is derived, if any."""
     vector_space: str
-    """Ends in `-whole` if the model sees all of each picture: see `CollectionFields.add_model`."""
+    """The ID of the vector space. Ends in `-whole` if images are not cropped: see `CollectionFields.add_model`."""
     dimension: int
     """Number of floats per embedding; 0 if it has none."""
     ready: bool
-    """False while images from before it was added may lack their values."""
+    """False until the field has been backfilled for existing images."""
     background: bool
-    """Whether writes do not wait for it."""
+    """Whether values are computed in the background instead of during writes."""
     images: int | None
-    """Number of images that have a value. Present with `CollectionInfo.images`."""
-    words: tuple[str, ...] = ()
-    """The tags, or the names of a map's clusters."""
+    """Number of images that have a value. None if `CollectionInfo.images` is None."""
+    tags: tuple[str, ...] = ()
+    """For `tags`: the tags that can be assigned."""
+    cluster_names: tuple[str, ...] = ()
+    """For `map`: the names of the clusters."""
     min_score: float | None = None
-    """For tags: the lowest score of a word that fits."""
+    """For `tags`: the minimum score at which a tag is assigned."""
     labels: str = ""
     """For `mislabeled`: the attribute with the labels."""
     attributes: tuple[str, ...] = ()
-    """For the kind `attributes`: the names by which filters know its values, such as `map.x`."""
+    """For the kind `attributes`: the names of the values in filters, such as `map.x`."""
 
     @staticmethod
-    def _from_proto(f: pb.Field) -> Field:
-        kind = {number: name.removeprefix("FIELD_KIND_").lower() for name, number in pb.FieldKind.items()}.get(f.kind, "")
-        space, images = f.vector_space, f.image_count if f.HasField("image_count") else None
-        ready = f.state == pb.FIELD_STATE_READY
-        min_score = f.projection.match_threshold if f.source == "tags" else None
-        rest = tuple(f.words), min_score, f.label_attribute, tuple(f.attributes)
-        return Field(f.name, kind, f.source, f.model, f.input, space.id, space.dimension, ready, f.background, images, *rest)
+    def _from_proto(message: pb.Field) -> Field:
+        kinds = {number: name.removeprefix("FIELD_KIND_").lower() for name, number in pb.FieldKind.items()}
+        return Field(
+            name=message.name,
+            kind=kinds.get(message.kind, ""),
+            source=message.source,
+            model=message.model,
+            input=message.input,
+            vector_space=message.vector_space.id,
+            dimension=message.vector_space.dimension,
+            ready=message.state == pb.FIELD_STATE_READY,
+            background=message.background,
+            images=message.image_count if message.HasField("image_count") else None,
+            tags=tuple(message.tags.names),
+            cluster_names=tuple(message.map.cluster_names),
+            min_score=message.tags.min_score if message.source == "tags" else None,
+            labels=message.mislabeled.label_attribute,
+            attributes=tuple(message.attributes),
+        )
 
 
 @dataclass(frozen=True)
@@ -70,59 +85,60 @@ class CollectionInfo:
     images: int | None
     """Number of images; None in the list of all collections."""
     vector_space: str
-    """That of the default field."""
+    """The vector space of the default field."""
     dimension: int
     """Number of floats per embedding of the default field."""
     fields: dict[str, Field]
-    """By their names, the oldest first."""
+    """The fields by name, oldest first."""
     default_field: str
     """The field that searches use unless they name others."""
     embedding_field: str
-    """The field of embeddings that name none: the first one. Empty once that is dropped."""
+    """The field for embeddings that are sent without a field name. This is the first field, or empty if it was dropped."""
     created: datetime
     thumbnails: bool
     """Whether the collection keeps thumbnails."""
     keep_gps: bool
-    """Whether images keep where their pictures were taken."""
+    """Whether the GPS coordinates of photos are stored."""
     image_url: str
-    """URL of the original pictures, in which `{id}` stands for the image id. May be empty."""
+    """URL of the original images, in which `{id}` stands for the image ID. May be empty."""
     expiry_attribute: str
     """Attribute with the time at which an image expires. Empty if images do not expire."""
     quantization: Quantization | None
     """The precision of the embeddings in the search index; None for the server's default."""
     tenant: str = ""
-    """Who is charged with the collection. Empty if it was created without credentials."""
+    """The tenant that the collection is charged to. Empty if it was created without credentials."""
     text_attributes: tuple[str, ...] = ()
-    """Further attributes in which searches look for their words."""
+    """Additional attributes that keyword search covers."""
     target_recall: float = 0.97
-    """The share of the ten nearest images that searches should find."""
+    """The recall@10 that the vector index is tuned for."""
     recalls: dict[str, float] = field(default_factory=dict, compare=False)
-    """The recall that the index of each field has measured, by the field's name; empty where `images` is None."""
+    """The measured recall of each field's index. Empty if `images` is None."""
     memory_bytes: int | None = field(default=None, compare=False)
-    """Approximate memory of its indexes, ids and attributes, for one replica of each shard group; None where `images` is."""
+    """Approximate memory usage of indexes, IDs and attributes, excluding replication. None if `images` is None."""
 
     @staticmethod
-    def _from_proto(c: pb.Collection) -> CollectionInfo:
-        space, images = c.vector_space, c.image_count if c.HasField("image_count") else None
+    def _from_proto(collection: pb.Collection) -> CollectionInfo:
+        space = collection.vector_space
+        images = collection.image_count if collection.HasField("image_count") else None
         return CollectionInfo(
-            name=c.name,
+            name=collection.name,
             images=images,
             vector_space=space.id,
             dimension=space.dimension,
-            fields={one.name: Field._from_proto(one) for one in c.fields},
-            embedding_field=c.embedding_field,
-            default_field=c.default_field,
-            created=to_datetime(c.create_time),
-            thumbnails=not c.without_thumbnails,
-            keep_gps=c.keep_gps,
-            image_url=c.image_url,
-            expiry_attribute=c.expiry_attribute,
-            quantization=next((name for name, number in QUANTIZATIONS.items() if number == c.quantization), None),
-            tenant=c.tenant,
-            text_attributes=tuple(c.text_attributes),
-            target_recall=c.target_recall or CollectionInfo.target_recall,
-            recalls=dict(c.recalls),
-            memory_bytes=c.memory_bytes if c.HasField("memory_bytes") else None,
+            fields={field.name: Field._from_proto(field) for field in collection.fields},
+            embedding_field=collection.embedding_field,
+            default_field=collection.default_field,
+            created=to_datetime(collection.create_time),
+            thumbnails=not collection.without_thumbnails,
+            keep_gps=collection.keep_gps,
+            image_url=collection.image_url,
+            expiry_attribute=collection.expiry_attribute,
+            quantization=next((name for name, number in QUANTIZATIONS.items() if number == collection.quantization), None),
+            tenant=collection.tenant,
+            text_attributes=tuple(collection.text_attributes),
+            target_recall=collection.target_recall or CollectionInfo.target_recall,
+            recalls=dict(collection.recalls),
+            memory_bytes=collection.memory_bytes if collection.HasField("memory_bytes") else None,
         )
 
 
@@ -134,16 +150,16 @@ class Node:
     reachable: bool
     version: str
     model: str
-    """The model that it was started with."""
+    """The model that the node was started with."""
     device: str
     """The device that runs the model, such as `cpu` or `cuda:0`."""
     models: list[str]
     """All models that it has loaded."""
 
     @staticmethod
-    def _from_proto(n: pb.NodeStatus) -> Node:
-        models = [model.name for model in n.models if model.loaded]
-        return Node(n.address, n.reachable, n.version, n.encoder.model, n.encoder.device, models)
+    def _from_proto(node: pb.NodeStatus) -> Node:
+        models = [model.name for model in node.models if model.loaded]
+        return Node(node.address, node.reachable, node.version, node.encoder.model, node.encoder.device, models)
 
 
 @dataclass(frozen=True)
@@ -152,17 +168,19 @@ class Status:
 
     version: str
     vector_space: str
-    """Vector space of the model; empty if the nodes have different models, or none answered."""
+    """Vector space of the model; empty if the nodes have different models, or none responded."""
     dimension: int
     """Number of floats per embedding."""
     nodes: list[Node]
     healthy: bool
-    """Whether all nodes are reachable, all groups have a leader, and all replicas agree."""
+    """Whether all nodes are reachable, all groups have a leader, and all replicas are in sync."""
 
     @staticmethod
     def _from_proto(response: pb.GetClusterStatusResponse) -> Status:
         nodes = [Node._from_proto(node) for node in response.nodes]
-        groups_healthy = all(g.leader_node_id and g.agreement != pb.AGREEMENT_DIFFERENT for g in response.groups)
+        groups_healthy = all(
+            group.leader_node_id and group.sync_state != pb.SYNC_STATE_DIVERGED for group in response.groups
+        )
         healthy = groups_healthy and all(node.reachable for node in nodes)
         space = response.vector_space
         return Status(response.version, space.id, space.dimension, nodes, healthy)
@@ -170,31 +188,32 @@ class Status:
 
 @dataclass(frozen=True)
 class Job:
-    """Long work of the cluster on the images of a collection, as it stood when it was read. See `Jobs`."""
+    """A snapshot of a background job on a collection. See `Jobs`."""
 
     id: int
     collection: str
     kind: str
-    """`backfill` computes the values of a field from the thumbnails; `update_matching` and `delete_matching` work by
-    a filter; `find_duplicates` puts duplicates into groups."""
+    """`backfill` (computes a field from the thumbnails), `update_matching`, `delete_matching` or `find_duplicates`."""
     field: str
-    """The field that the job is for; empty for other kinds than `backfill`."""
+    """The field that a `backfill` computes. Empty for other kinds."""
     state: str
-    """`queued`, `running`, `paused`, `waiting`, `failed`, `done` or `cancelled`. A queued job starts when earlier jobs of
-    its collection have ended. A waiting job has done all that it can for now, and goes on by itself: it waits for the
-    pictures of skipped images, or follows the writes for a model in the background."""
+    """`queued`, `running`, `paused`, `waiting`, `failed`, `done` or `cancelled`.
+
+    A queued job starts when the collection's earlier jobs have ended. A waiting job is idle, and resumes automatically
+    when skipped images are uploaded again, or when a background field has new images to process.
+    """
     done: int
-    """Images that the job has dealt with. May be too low if a node has failed meanwhile."""
+    """Number of processed images. May be too low after a failover."""
     remaining: int
-    """Approximate number of images that it has yet to deal with."""
+    """Approximate number of images left to process."""
     skipped: int
-    """Images that it cannot deal with, mostly for lack of a thumbnail. `Jobs.skipped` lists them."""
+    """Number of images that cannot be processed, usually because they have no thumbnail. See `Jobs.skipped`."""
     rate: float
     """Recent images per second; 0 unless the job is running."""
     time_left: timedelta | None
     """None if there is no estimate."""
     last_error: str
-    """Why the job has failed. While it runs: why its latest steps failed, if they did; it tries again."""
+    """The error that made the job fail or, for a running job, the error that it is retrying."""
     created: datetime
     ended: datetime | None
     blocking_job_id: int | None
@@ -202,19 +221,19 @@ class Job:
 
     @property
     def _total(self) -> int:
-        # Only a job that backfills a field does not count its skipped images as done.
+        # All kinds except backfills include skipped images in `done`.
         return self.done + self.remaining + (self.skipped if self.kind == "backfill" else 0)
 
     @property
     def progress(self) -> float:
-        """The share of the images that the job has dealt with, from 0 to 1."""
+        """The fraction of images that have been processed, from 0 to 1."""
         total = self._total
         return self.done / total if total and self.state != "done" else float(self.state in ("done", "waiting"))
 
     def __repr__(self) -> str:
-        work = {"find_duplicates": "duplicates", "update_matching": "update"}.get(self.kind, "deletion")
-        what = f"{self.field} for {self.collection}" if self.field else f"{work} in {self.collection}"
-        facts = [
+        operation = {"find_duplicates": "duplicates", "update_matching": "update"}.get(self.kind, "deletion")
+        title = f"{self.field} for {self.collection}" if self.field else f"{operation} in {self.collection}"
+        details = [
             f"queued behind job {self.blocking_job_id}" if self.blocking_job_id else self.state,
             f"{self.done:,} of {self._total:,} images",
             f"{self.rate:.0f}/s" if self.rate else "",
@@ -222,7 +241,7 @@ class Job:
             f"{self.skipped:,} skipped" if self.skipped else "",
             self.last_error,
         ]
-        return f"job {self.id}, {what}: {', '.join(filter(None, facts))}"
+        return f"job {self.id}, {title}: {', '.join(filter(None, details))}"
 
     @staticmethod
     def _from_proto(job: pb.Job) -> Job:

@@ -1,8 +1,8 @@
 """Stores many images over one stream, in bounded memory.
 
-The caller's thread reads the source while the window has room. A second thread looks up which images are stored already, and
-a third one sends the others. If the stream breaks, a new one is opened and the unanswered images are sent again with their
-old request ids, so that each takes effect once. The Rust client works in the same way.
+The caller's thread reads the source while the window has room. A second thread looks up which images are already
+stored, and a third thread sends the rest. If the stream breaks, the unacknowledged images are resent on a new stream
+with the same request IDs, so each write takes effect once. The Rust client uses the same design.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ import grpc
 from blake3 import blake3
 from google.protobuf.message import Message
 
-from omma import _pictures, _sources, errors
+from omma import _images, _sources, errors
 from omma._boxes import stored_boxes
 from omma._outage import FATAL_REASONS, MAX_FIRST_OUTAGE, MAX_OUTAGE, RESPONSE_TIMEOUT, Outage, rejection_delay
-from omma._progress import ProgressLine, ingest_line
+from omma._progress import ProgressLine, format_ingest_progress
 from omma._proto import api_pb2 as pb
 from omma._session import Session
 from omma._settings import Settings
@@ -31,21 +31,20 @@ from omma.results import Failure, Report
 
 _Response = TypeVar("_Response", bound=Message)
 
-# Seconds for a single lookup.
+# The timeout of one lookup, in seconds.
 _LOOKUP_TIMEOUT = 40.0
-# Most images per lookup.
-_LOOKUP_IMAGES = 250
-# Most lookups of an image that other clients keep changing.
+_LOOKUP_BATCH_SIZE = 250
+# The maximum number of lookups for an image that other clients keep changing.
 _MAX_LOOKUPS = 20
 
-_CONFLICT = (
-    "the collection has another picture under this id, maybe of another folder: prefix= keeps both, and replace=True "
-    "replaces it"
+_CONFLICT_MESSAGE = (
+    "a different image is stored under this ID, possibly from another folder: prefix= keeps both, "
+    "and replace=True replaces it"
 )
 
 
 class Ingest:
-    """One ingest. `run` blocks until it ends; `stop` may be called from any thread."""
+    """A bulk upload. `run` blocks until it ends, and `stop` may be called from any thread."""
 
     def __init__(
         self,
@@ -65,44 +64,61 @@ class Ingest:
         progress: bool | None,
     ) -> None:
         if not (attributes is None or callable(attributes)):
-            raise errors.invalid_argument(f"attributes= must be a function of an id: lambda id: {attributes!r:.60}")
+            raise errors.invalid_argument(f"attributes= must be a function of an ID: lambda id: {attributes!r:.60}")
+
         settings = dataclasses.replace(settings, timeout=_LOOKUP_TIMEOUT)
-        self._connection, self._session, self._collection = Connection(settings, session), session, collection
+        self._connection = Connection(settings, session)
+        self._session = session
+        self._collection = collection
         self._server = settings.server
-        self._source, self._prefix, self._attributes = _sources.open_source(source, ids), prefix, attributes
-        self._replace_attributes, self._reencode, self._find_copies = replace_attributes, reencode, find_duplicates
-        self._may_replace, self._drop_content = replace or not self._source.has_made_ids, drop_content
+        self._source = _sources.open_source(source, ids)
+        self._prefix = prefix
+        self._attributes = attributes
+        self._replace_attributes = replace_attributes
+        self._reencode = reencode
+        self._find_duplicates = find_duplicates
+        self._may_replace = replace or not self._source.has_derived_ids
+        self._drop_content = drop_content
         self._report = Report(skipped=self._source.skipped)
-        self._progress, self._describe = ProgressLine(progress), partial(ingest_line, self._report, self._source.total)
-        # Guards the fields below and the report. Each thread has a condition of its own: if all waited for the same one,
-        # each picture would wake them all.
+        self._progress = ProgressLine(progress)
+        self._format_progress = partial(format_ingest_progress, self._report, self._source.total)
+
+        # Guards the report and the fields below. Each thread has a separate condition variable, so that one image does
+        # not wake all threads.
         self._lock = threading.RLock()
-        self._window_drained, self._images_read = threading.Condition(self._lock), threading.Condition(self._lock)
+        self._window_drained = threading.Condition(self._lock)
+        self._images_read = threading.Condition(self._lock)
         self._work_changed = threading.Condition(self._lock)
-        self._window, self._outage = Window(), Outage()
-        # Why the ingest ends early.
+        self._window = Window()
+        self._outage = Outage()
+
+        # The error that aborted the ingest, if any.
         self._error: BaseException | None = None
         self._call: Any = None
         self._stream_id = 0
         self._last_response_at = 0.0
 
     def run(self) -> Report:
-        """Returns the report when every image is answered. Raises errors that concern all images."""
+        """Processes all images, and returns the report. Raises errors that are not specific to one image."""
         started = time.monotonic()
         threads = [
             threading.Thread(target=self._run_thread, args=(work,), name="omma-ingest", daemon=True)
             for work in (self._look_up_images, self._run_streams)
         ]
+
         try:
             for thread in threads:
                 thread.start()
-            # The ingest stays with this collection, whatever happens to an alias.
+
+            # Resolve an alias once, so that switching it does not redirect the rest of the ingest.
             request = pb.GetCollectionRequest(collection=self._collection)
-            found = self._ask("CollectionService/GetCollection", request, pb.GetCollectionResponse, MAX_FIRST_OUTAGE)
-            self._collection = found.collection.name
+            response = self._call_with_retries(
+                "CollectionService/GetCollection", request, pb.GetCollectionResponse, MAX_FIRST_OUTAGE
+            )
+            self._collection = response.collection.name
             for item in self._source.items:
                 self._add(item)
-                self._progress.update(self._describe)
+                self._progress.update(self._format_progress)
             with self._lock:
                 self._wait_until(self._window.is_empty)
         except (errors.OmmaError, KeyboardInterrupt) as error:
@@ -120,12 +136,12 @@ class Ingest:
 
     def stop(self) -> None:
         """Stops the ingest. Images that were sent may still be stored."""
-        self._end(errors.OmmaError("the ingest was cancelled", code="CANCELLED"))
+        self._abort(errors.OmmaError("the ingest was cancelled", code="CANCELLED"))
         # This cancels all calls.
         self._connection.close()
 
-    def _end(self, error: BaseException) -> None:
-        """Ends all threads. The first error counts."""
+    def _abort(self, error: BaseException) -> None:
+        """Stops all threads. Only the first error is kept."""
         with self._lock:
             self._error = self._error or error
             for condition in (self._window_drained, self._images_read, self._work_changed):
@@ -135,24 +151,26 @@ class Ingest:
         try:
             work()
         except Exception as error:
-            self._end(error)
+            self._abort(error)
 
     # The caller's thread reads the source and fills the window.
 
     def _add(self, item: _sources.Item) -> None:
-        """Reads the picture of an item. Adds a failure to the report if that is not possible."""
+        """Reads an item's image file into the window, or records a failure in the report."""
         image_id = self._prefix + item.id
         try:
             if item.error:
                 raise errors.invalid_argument(item.error, reason=item.reason)
-            more = self._attributes(item.id) if self._attributes else None
-            named = {"embeddings": item.embeddings} if item.embeddings else None
-            image = _pictures.new_image(image_id, item.picture, named, item.attributes, more)
-            image.reencode, image.find_duplicates = self._reencode, self._find_copies
-            image.drop_content = self._drop_content and not image.picture
+            extra_attributes = self._attributes(item.id) if self._attributes else None
+            named_embeddings = {"embeddings": item.embeddings} if item.embeddings else None
+            image = _images.new_image(image_id, item.content, named_embeddings, item.attributes, extra_attributes)
+            image.reencode = self._reencode
+            image.find_duplicates = self._find_duplicates
+            image.drop_content = self._drop_content and not image.content
         except ValueError as error:
-            # InvalidArgumentError is a ValueError, too. protobuf raises others for ids that are not valid UTF-8.
+            # InvalidArgumentError is a ValueError, too. protobuf raises others for IDs that are not valid UTF-8.
             return self._add_failure(image_id.encode(errors="replace").decode(), error)
+
         has_attributes = item.attributes is not None or self._attributes is not None
         with self._lock:
             self._wait_until(self._window.has_room if self._window.has_room() else self._window.is_drained)
@@ -164,19 +182,20 @@ class Ingest:
             self._report.failed.append(Failure._from_error(image_id, error))
 
     def _wait_until(self, condition: Callable[[], bool]) -> None:
-        """Waits while holding the lock. Cancels a stream that does not answer, so that a new one is opened."""
+        """Waits for `condition`, and cancels the stream if it stalls. The caller must hold the lock."""
         while not self._error and not condition():
             self._window_drained.wait(0.2)
-            self._progress.update(self._describe)
-            is_silent = time.monotonic() - self._last_response_at > RESPONSE_TIMEOUT
-            if self._call and self._window.unanswered and is_silent:
+            self._progress.update(self._format_progress)
+            is_stalled = time.monotonic() - self._last_response_at > RESPONSE_TIMEOUT
+            if self._call and self._window.unacknowledged and is_stalled:
                 self._last_response_at = time.monotonic()
                 self._call.cancel()
+
         if self._error:
             raise self._error
 
     def _remove(self, entry: Entry) -> None:
-        """Removes an image that is done, while holding the lock."""
+        """Removes a finished image from the window. The caller must hold the lock."""
         self._window.remove(entry)
         if self._window.is_drained():
             self._window_drained.notify()
@@ -191,7 +210,7 @@ class Ingest:
                 self._images_read.wait_for(lambda: self._error or self._window.can_take())
                 if self._error:
                     return
-                entries = self._window.take(_LOOKUP_IMAGES)
+                entries = self._window.take(_LOOKUP_BATCH_SIZE)
             self._send_changed(entries)
 
     def _send_changed(self, entries: Sequence[Entry]) -> None:
@@ -202,55 +221,67 @@ class Ingest:
             if not any(field.field.startswith("ids") for field in error.fields):
                 raise
             if len(entries) > 1:
-                # Halves the lookup until the bad id is alone.
+                # Bisect the batch to isolate the invalid ID.
                 middle = len(entries) // 2
                 self._send_changed(entries[:middle])
                 return self._send_changed(entries[middle:])
+
             with self._lock:
                 self._add_failure(entries[0].request.image.id, error)
                 return self._remove(entries[0])
+
         unchanged: list[Entry] = []
         changed: list[Entry] = []
         conflicts: list[Entry] = []
         for entry in entries:
-            image, stored = entry.request.image, stored_images.get(entry.request.image.id)
-            is_same = bool(stored and image.picture and blake3(image.picture).digest() == stored.content_digest)
-            waits_for_first_picture = stored and image.picture and stored.needs_content and not stored.content_digest
-            if stored and not (is_same or waits_for_first_picture or self._may_replace):
+            image = entry.request.image
+            stored = stored_images.get(entry.request.image.id)
+            is_same = bool(stored and image.content and blake3(image.content).digest() == stored.content_digest)
+            awaits_first_upload = stored and image.content and stored.needs_content and not stored.content_digest
+            if stored and not (is_same or awaits_first_upload or self._may_replace):
                 conflicts.append(entry)
                 continue
             if stored and not entry.replaces_attributes:
                 for name in set(stored.attributes) - set(image.attributes):
                     image.attributes[name].CopyFrom(stored.attributes[name])
-            image.if_match, image.if_absent = stored.etag if stored else "", not stored
+
+            image.if_match = stored.etag if stored else ""
+            image.if_absent = not stored
             has_same_attributes = stored and dict(image.attributes) == dict(stored.attributes)
             has_new_boxes = stored and image.boxes and [*image.boxes] != stored_boxes(stored)
             adds_embeddings = image.reencode or image.embeddings or has_new_boxes or (stored and stored.needs_content)
-            (unchanged if is_same and has_same_attributes and not adds_embeddings else changed).append(entry)
+            if is_same and has_same_attributes and not adds_embeddings:
+                unchanged.append(entry)
+            else:
+                changed.append(entry)
+
         with self._lock:
             self._report.unchanged += len(unchanged)
             for entry in conflicts:
-                self._add_failure(entry.request.image.id, errors.invalid_argument(_CONFLICT, reason="ID_CONFLICT"))
+                self._add_failure(entry.request.image.id, errors.invalid_argument(_CONFLICT_MESSAGE, reason="ID_CONFLICT"))
             for entry in unchanged + conflicts:
                 self._remove(entry)
-            if not self._window.unanswered:
+            if not self._window.unacknowledged:
                 self._last_response_at = time.monotonic()
+
             for entry in changed:
                 self._window.send(entry)
             self._work_changed.notify_all()
 
     def _look_up(self, ids: Sequence[str]) -> Mapping[str, pb.Image]:
-        """Returns the stored images by id."""
+        """Returns the stored images by ID."""
         request = pb.BatchGetImagesRequest(collection=self._collection, ids=ids, session_tokens=self._session.tokens())
         images: dict[str, pb.Image] = {}
         while request.ids:
-            response = self._ask("ImageService/BatchGetImages", request, pb.BatchGetImagesResponse, MAX_OUTAGE)
+            response = self._call_with_retries("ImageService/BatchGetImages", request, pb.BatchGetImagesResponse, MAX_OUTAGE)
             images.update((image.id, image) for image in response.images)
             request.ids[:] = response.remaining_ids
         return images
 
-    def _ask(self, method: str, request: Message, response_type: type[_Response], max_outage: float) -> _Response:
-        """Repeats a call while the server is away."""
+    def _call_with_retries(
+        self, method: str, request: Message, response_type: type[_Response], max_outage: float
+    ) -> _Response:
+        """Sends a request, and retries for up to `max_outage` seconds while the server is unavailable."""
         while True:
             try:
                 response = self._connection.call(method, request, response_type, retries=0)
@@ -258,6 +289,7 @@ class Ingest:
                 return response
             except errors.OmmaError as error:
                 delay = self._outage.next_delay(error, max_outage)
+
             self._connection.pause(delay)
             with self._lock:
                 if self._error:
@@ -266,40 +298,43 @@ class Ingest:
     # A third thread opens the streams and reads the responses.
 
     def _run_streams(self) -> None:
-        """Opens a new stream while images are unanswered."""
+        """Opens a new stream whenever there are unacknowledged images."""
         while True:
             with self._lock:
-                self._work_changed.wait_for(lambda: self._error or self._window.unanswered)
+                self._work_changed.wait_for(lambda: self._error or self._window.unacknowledged)
                 if self._error:
                     return
                 self._stream_id += 1
                 self._window.requeue_all()
                 self._last_response_at = time.monotonic()
-            if self._server and self._server.has_ended:
+
+            if self._server and self._server.has_exited:
                 self._server.restart()
-            answered, error = self._run_stream(self._stream_id)
-            if answered:
+
+            has_responded, error = self._run_stream(self._stream_id)
+            if has_responded:
                 self._outage.end()
             self._connection.pause(self._outage.next_delay(error))
 
     def _run_stream(self, stream_id: int) -> tuple[bool, errors.OmmaError]:
-        """Runs one stream until it ends. Returns whether the server answered any image, and why the stream ended."""
-        answered = False
+        """Runs one stream until it ends. Returns whether any response arrived, and the error that ended the stream."""
+        has_responded = False
         try:
             requests = self._requests(stream_id)
             self._call = self._connection.stream("ImageService/IngestImages", requests, pb.IngestImagesResponse)
             for response in self._call:
-                answered = True
+                has_responded = True
                 self._handle_response(response)
         except grpc.RpcError as error:
-            return answered, errors.from_rpc_error(error, self._connection.settings.target)
+            return has_responded, errors.from_rpc_error(error, self._connection.settings.target)
         finally:
             with self._lock:
                 self._call = None
                 # Ends the generator of this stream's requests.
                 self._stream_id += 1
                 self._work_changed.notify_all()
-        return answered, errors.UnavailableError(
+
+        return has_responded, errors.UnavailableError(
             "the server ended the stream", code="UNAVAILABLE", reason=errors.CONNECTION_FAILED
         )
 
@@ -324,20 +359,20 @@ class Ingest:
         error = errors.from_status(response.result.error)
         with self._lock:
             now = self._last_response_at = time.monotonic()
-            entry = self._window.unanswered.get(response.sequence)
+            entry = self._window.unacknowledged.get(response.sequence)
             if entry is None:
                 return
             if error and error.reason == "IMAGE_CHANGED" and entry.lookups < _MAX_LOOKUPS:
                 self._window.look_up_again(entry)
                 return self._images_read.notify()
             if error:
-                entry.refused_at = entry.refused_at or now
-                delay = rejection_delay(error, entry.rejections, now - entry.refused_at)
+                entry.first_rejected_at = entry.first_rejected_at or now
+                delay = rejection_delay(error, entry.rejections, now - entry.first_rejected_at)
                 if delay is not None:
                     self._window.retry_at(entry, now + delay)
                     return self._work_changed.notify_all()
                 if error.reason in FATAL_REASONS:
-                    return self._end(error)
+                    return self._abort(error)
                 self._add_failure(response.result.id, error)
             else:
                 self._report._count(response.result)

@@ -1,4 +1,4 @@
-"""Describes results that are matrices. `omma.results` has these classes."""
+"""Result types that hold NumPy matrices. `omma.results` re-exports them."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def stack(embeddings: list[pb.Embedding], dimension: int) -> NDArray[np.float32]
     import numpy as np
 
     # A serialized embedding ends in its packed floats.
-    packed = bytearray().join(one.SerializeToString()[-4 * dimension :] for one in embeddings)
+    packed = bytearray().join(embedding.SerializeToString()[-4 * dimension :] for embedding in embeddings)
     return np.frombuffer(packed, np.float32).reshape(len(embeddings), dimension)
 
 
@@ -28,23 +28,23 @@ class Embeddings(NamedTuple):
     """The embeddings of one field: `ids, X = photos.embeddings()`."""
 
     ids: list[str]
-    """In ascending order."""
+    """The image IDs, in ascending order."""
     matrix: NDArray[np.float32]
-    """Of shape (images, dimension). Each row has length 1."""
+    """The unit-length embeddings, with shape (images, dimension)."""
 
 
 @dataclass(frozen=True, repr=False, eq=False)
 class Classification:
-    """The outcome of `CollectionMatrices.classify`."""
+    """The result of `CollectionEmbeddings.classify`."""
 
     ids: list[str]
     classes: list[str]
     scores: NDArray[np.float32]
-    """Cosines, of shape (images, classes); NaN for a class of which the model knows no word."""
+    """Cosine similarities, with shape (images, classes). NaN for classes outside the model's vocabulary."""
 
     @property
     def labels(self) -> dict[str, str]:
-        """The best class of each image, by its id."""
+        """The best class of each image, by its ID."""
         import numpy as np
 
         return {id: self.classes[best] for id, best in zip(self.ids, np.nanargmax(self.scores, axis=1), strict=True)}

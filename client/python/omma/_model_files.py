@@ -1,4 +1,4 @@
-"""Finds the files of a model on this machine, by the rules of the command `omma`."""
+"""Finds and verifies local model files, using the same rules as the `omma` command."""
 
 from __future__ import annotations
 
@@ -14,120 +14,133 @@ from omma._proto import api_pb2 as pb
 from omma.errors import NotFoundError, invalid_argument
 
 BUILT_IN = ("efficientnet-lite0", "efficientnet-lite0-512")
-# Short names, and their repositories on the hub.
+# The Hugging Face Hub repository of each short model name.
 RECOMMENDED = {
     "siglip2": "google/siglip2-base-patch16-224",
     "clip-b32": "laion/CLIP-ViT-B-32-laion2B-s34B-b79K",
     "dinov2-small": "facebook/dinov2-small",
 }
-_OCR = "PaddlePaddle/ocr"
+_OCR_REPOSITORY = "PaddlePaddle/ocr"
 PART_BYTES = 4 << 20
 _MAX_FILES = 64
-# The names of the files that Omma reads. No others leave this machine.
-_NEEDED = re.compile(
+# The names of the files that Omma reads. No other files are uploaded.
+_MODEL_FILE_PATTERN = re.compile(
     r"(calibration|config|config_sentence_transformers|preprocess_cfg|preprocessor_config|tokenizer|tokenizer_config)\.json"
     r"|model(-\d+-of-\d+)?\.safetensors(\.index\.json)?"
     r"|(model|(text|vision)_model(_fp16)?|text_model_quantized|(image|text)_encoder)\.onnx([._]data\w*)?"
 )
-_RECORD = "omma-model.json"
+_MANIFEST_NAME = "omma-model.json"
 _HUB_DIGEST = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 _REPOSITORY = re.compile(r"[A-Za-z0-9][\w.-]*/[A-Za-z0-9][\w.-]*", re.ASCII)
 
 
 def name_in_cluster(model: str | os.PathLike[str]) -> str:
-    """Returns the name by which a cluster knows a model, from that of its folder or repository."""
-    folder = own_folder(model)
+    """Derives a model's name in the cluster from the name of its folder or repository."""
+    folder = local_folder(model)
     repository = _hub_repository(folder) if folder else None
-    last = repository.name.rsplit("--", 1)[-1] if repository else Path(folder or model).name
+    base_name = repository.name.rsplit("--", 1)[-1] if repository else Path(folder or model).name
     for name, recommended in RECOMMENDED.items():
-        if last == Path(recommended).name:
+        if base_name == Path(recommended).name:
             return name
-    return re.sub(r"[^A-Za-z0-9_]", "-", re.sub(r"^[^A-Za-z0-9]+", "", last)).lower()[:64] or "model"
+    return re.sub(r"[^A-Za-z0-9_]", "-", re.sub(r"^[^A-Za-z0-9]+", "", base_name)).lower()[:64] or "model"
 
 
-def own_folder(model: str | os.PathLike[str]) -> Path | None:
+def local_folder(model: str | os.PathLike[str]) -> Path | None:
     """Returns the folder, if `model` is the path of one."""
     path = Path(model).expanduser()
     return path.resolve() if model not in BUILT_IN and path.is_dir() else None
 
 
 def _hub_repository(folder: Path) -> Path | None:
-    """Returns the folder `models--OWNER--NAME` in the cache of the hub's tools, if `folder` is one of its snapshots."""
+    """Returns the `models--OWNER--NAME` folder in the Hugging Face cache, if `folder` is one of its snapshots."""
     return folder.parents[1] if folder.parent.name == "snapshots" else None
 
 
-def fetched_folder(model: str | os.PathLike[str]) -> Path:
+def downloaded_folder(model: str | os.PathLike[str]) -> Path:
     """Returns the folder into which `omma model get` has fetched a model. Raises NotFoundError if it has not."""
-    if model == "ocr" and _reader_files(_cache() / "models" / _OCR):
-        return _cache() / "models" / _OCR
-    repository = {**RECOMMENDED, "ocr": _OCR}.get(str(model), str(model))
+    if model == "ocr" and _find_ocr_files(_cache_dir() / "models" / _OCR_REPOSITORY):
+        return _cache_dir() / "models" / _OCR_REPOSITORY
+
+    repository = {**RECOMMENDED, "ocr": _OCR_REPOSITORY}.get(str(model), str(model))
     advice = f"pass a model's folder, OWNER/NAME on the hub, or one of {', '.join([*RECOMMENDED, *BUILT_IN])}"
     if isinstance(model, str) and _REPOSITORY.fullmatch(repository):
-        folder = _cache() / "models" / repository
+        folder = _cache_dir() / "models" / repository
         # The command writes this file when all others are complete.
-        if (folder / _RECORD).is_file():
+        if (folder / _MANIFEST_NAME).is_file():
             return folder
         advice = f"fetch it with the command `omma model get {model}`, then try again"
+
     message = f"neither the cluster nor this machine has the model {model}"
     raise NotFoundError(message, code="NOT_FOUND", reason="MODEL_NOT_FOUND", advice=advice)
 
 
-def _cache() -> Path:
-    shared = Path(os.environ.get("XDG_CACHE_HOME", ""))
-    return Path(os.environ.get("OMMA_CACHE") or (shared if shared.is_absolute() else Path.home() / ".cache") / "omma")
+def _cache_dir() -> Path:
+    cache_home = Path(os.environ.get("XDG_CACHE_HOME", ""))
+    return Path(
+        os.environ.get("OMMA_CACHE") or (cache_home if cache_home.is_absolute() else Path.home() / ".cache") / "omma"
+    )
 
 
 def describe(folder: Path) -> list[pb.ModelFile]:
-    """Returns a model's files with their digests, ordered by path. Raises InvalidArgumentError if it cannot be one."""
+    """Returns a model's files with their digests, ordered by path. Raises InvalidArgumentError if the folder is not a
+    model.
+    """
     paths: list[Path] = []
     folder = folder.resolve()
-    for within, folders, names in os.walk(folder):
+    for parent, folders, names in os.walk(folder):
         folders[:] = [name for name in folders if not name.startswith(".")]
-        paths += [Path(within, name) for name in names if _NEEDED.fullmatch(name) and Path(within, name).is_file()]
+        paths += [
+            Path(parent, name) for name in names if _MODEL_FILE_PATTERN.fullmatch(name) and Path(parent, name).is_file()
+        ]
         if len(paths) > _MAX_FILES:
             raise invalid_argument(f"{folder} has more than {_MAX_FILES} files; pass a folder that has only the model")
-    paths = _reader_files(folder) or paths
+
+    paths = _find_ocr_files(folder) or paths
     if not any(path.suffix in (".onnx", ".safetensors") for path in paths):
-        raise invalid_argument(f"{folder} is no model: it has neither model.safetensors nor an ONNX export")
-    # With links, a stranger's folder could send any file of this machine.
+        raise invalid_argument(f"{folder} is not a model: it has neither model.safetensors nor an ONNX export")
+
+    # Otherwise, symbolic links in an untrusted folder could upload any local file.
     repository = _hub_repository(folder)
-    places = [folder, repository / "blobs"] if repository else [folder]
+    allowed_roots = [folder, repository / "blobs"] if repository else [folder]
     for path in paths:
-        if not any(path.resolve().is_relative_to(place) for place in places):
+        if not any(path.resolve().is_relative_to(root) for root in allowed_roots):
             advice = "if that file belongs to the model, copy it there"
             raise invalid_argument(f"{path} is a link to {path.resolve()}, outside the model's folder", advice=advice)
-    _check_intact(folder, paths)
+
+    _verify_digests(folder, paths)
     return sorted((_describe_file(folder, path.relative_to(folder).as_posix()) for path in paths), key=lambda f: f.path)
 
 
-def _reader_files(folder: Path) -> list[Path]:
-    """Returns the files of a model that reads text: a graph with `det` in its path, one with `rec`, and its settings."""
+def _find_ocr_files(folder: Path) -> list[Path]:
+    """Returns an OCR model's detector (`det` in its path), recognizer (`rec`) and recognizer configuration."""
     graphs = [*folder.glob("*.onnx"), *folder.glob("*/*.onnx")]
     words = {path: re.split(r"[\W\d_]+", str(path.relative_to(folder))) for path in graphs}
     match [[path for path in graphs if word in words[path]] for word in ("det", "rec")]:
-        case [[detector], [recogniser]]:
-            return [path for path in (detector, recogniser, recogniser.with_suffix(".yml")) if path.is_file()]
+        case [[detector], [recognizer]]:
+            return [path for path in (detector, recognizer, recognizer.with_suffix(".yml")) if path.is_file()]
     return []
 
 
-def _check_intact(folder: Path, paths: list[Path]) -> None:
-    """Checks files against the digests that `omma model get` has recorded, or by which the hub's cache names them."""
+def _verify_digests(folder: Path, paths: list[Path]) -> None:
+    """Verifies files against the digests from `omma model get`, or against their blob names in the Hugging Face cache."""
     blobs = {path: path.resolve() for path in paths if path.resolve().parent.name == "blobs"}
     digests = {path: blob.name for path, blob in blobs.items() if _HUB_DIGEST.fullmatch(blob.name)}
-    if (record := folder / _RECORD).is_file():
+    if (manifest := folder / _MANIFEST_NAME).is_file():
         try:
-            recorded = json.loads(read_part(record, 0)).get("files", {})
+            recorded = json.loads(read_part(manifest, 0)).get("files", {})
             digests |= {folder / name: digest.rpartition(":")[2] for name, digest in recorded.items()}
         except (ValueError, AttributeError):
-            raise _damaged(record) from None
+            raise _damaged_file_error(manifest) from None
+
     for path, digest in digests.items():
         if not path.is_file() or not _has_digest(path, digest):
-            raise _damaged(path)
+            raise _damaged_file_error(path)
 
 
 def _has_digest(path: Path, digest: str) -> bool:
-    """The hub knows a large file by its SHA-256, and a small one by git's object id."""
-    hasher, size = hashlib.sha256(), path.stat().st_size
+    """Verifies a Hugging Face digest: SHA-256 for large files, or the git object ID for small files."""
+    hasher = hashlib.sha256()
+    size = path.stat().st_size
     if len(digest) != 2 * hasher.digest_size:
         hasher = hashlib.sha1(b"blob %d\0" % size, usedforsecurity=False)
     for offset in range(0, size, PART_BYTES):
@@ -135,12 +148,13 @@ def _has_digest(path: Path, digest: str) -> bool:
     return hasher.hexdigest() == digest
 
 
-def _damaged(path: Path) -> Exception:
+def _damaged_file_error(path: Path) -> Exception:
     return invalid_argument(f"{path} is missing or damaged", advice="delete the model's folder, and fetch it again")
 
 
 def _describe_file(folder: Path, path: str) -> pb.ModelFile:
-    hasher, size = blake3(), 0
+    hasher = blake3()
+    size = 0
     while part := read_part(folder / path, size):
         hasher.update(part)
         size += len(part)
@@ -148,7 +162,7 @@ def _describe_file(folder: Path, path: str) -> pb.ModelFile:
 
 
 def read_part(path: Path, offset: int) -> bytes:
-    """Returns as much of a file as one call may upload; nothing at its end."""
+    """Reads the next upload chunk of a file. Returns no bytes at the end of the file."""
     try:
         with path.open("rb") as file:
             file.seek(offset)

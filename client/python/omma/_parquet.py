@@ -21,7 +21,7 @@ except ImportError as error:
 
 __all__ = ["ATTRIBUTE", "NANOSECONDS", "describe", "pa", "pq", "rows"]
 
-# Key of a column's metadata: the attribute that the column has, whatever it is called.
+# The column metadata key that holds the attribute's name, which may differ from the column's name.
 ATTRIBUTE = b"omma.attribute"
 NANOSECONDS = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 
@@ -32,7 +32,7 @@ _BATCH_BYTES = 4 << 20
 @contextmanager
 def _open(path: str | os.PathLike[str]) -> Iterator[Any]:
     try:
-        # By default pyarrow loads whole row groups, and a file may be a single one.
+        # By default pyarrow loads whole row groups, and a file may consist of a single row group.
         with pq.ParquetFile(Path(path).expanduser(), buffer_size=1 << 20, pre_buffer=False) as file:
             yield file
     except FileNotFoundError:
@@ -42,25 +42,27 @@ def _open(path: str | os.PathLike[str]) -> Iterator[Any]:
 
 
 def describe(path: str | os.PathLike[str]) -> tuple[int, list[str], list[str]]:
-    """Returns the number of rows, the names of the columns, and the names of those with pictures of Hugging Face."""
+    """Returns the row count, all column names, and the names of the Hugging Face image columns."""
     with _open(path) as file:
         schema = file.schema_arrow
-        return file.metadata.num_rows, schema.names, [field.name for field in schema if _is_picture(field.type)]
+        return file.metadata.num_rows, schema.names, [field.name for field in schema if _is_image(field.type)]
 
 
 def rows(path: str | os.PathLike[str]) -> Iterator[tuple[dict[str, Any], dict[str, Any], dict[str, Any]]]:
-    """Yields three parts of each row, which may have the same names: its ordinary cells, those that `to_parquet` has marked
-    as attributes, and its named embeddings.
+    """Yields three dicts for each row: ordinary cells, cells that `to_parquet` marked as attributes, and named
+    embeddings. Their keys may overlap.
     """
     with _open(path) as file:
         groups = (file.metadata.row_group(number) for number in range(file.num_row_groups))
         row_bytes = max((group.total_byte_size // max(group.num_rows, 1) for group in groups), default=0)
         size = min(_BATCH_ROWS, 1 + _BATCH_BYTES // (1 + row_bytes))
         for batch in file.iter_batches(size, use_threads=False):
-            cells, attributes, embeddings = {}, [], []
+            cells = {}
+            attributes = []
+            embeddings = []
             for field, column in zip(batch.schema, batch.columns, strict=True):
                 if name := (field.metadata or {}).get(ATTRIBUTE, b"").decode():
-                    # An empty list would pass for no rectangles.
+                    # Convert empty lists now, so that they are not mistaken for an empty list of bounding boxes.
                     values = [to_proto(name, []) if value == [] else value for value in _values(column)]
                     attributes.append((name, values))
                 elif field.name == "embeddings" and pa.types.is_struct(field.type):
@@ -69,14 +71,18 @@ def rows(path: str | os.PathLike[str]) -> Iterator[tuple[dict[str, Any], dict[st
                 else:
                     cells[field.name] = _vectors(field.name, column) if field.name == "embedding" else _values(column)
             for row in range(batch.num_rows):
-                yield {name: values[row] for name, values in cells.items()}, _at(attributes, row), _at(embeddings, row)
+                yield (
+                    {name: values[row] for name, values in cells.items()},
+                    _select_row(attributes, row),
+                    _select_row(embeddings, row),
+                )
 
 
-def _at(columns: list[tuple[str, list[Any]]], row: int) -> dict[str, Any]:
+def _select_row(columns: list[tuple[str, list[Any]]], row: int) -> dict[str, Any]:
     return {name: values[row] for name, values in columns if values[row] is not None}
 
 
-def _is_picture(kind: Any) -> bool:
+def _is_image(kind: Any) -> bool:
     return pa.types.is_struct(kind) and {field.name for field in kind} == {"bytes", "path"}
 
 
@@ -84,32 +90,36 @@ def _values(column: Any) -> list[Any]:
     if pa.types.is_timestamp(column.type):
         # A datetime has no nanoseconds.
         unit = NANOSECONDS[column.type.unit]
-        return [None if count is None else _time(count * unit) for count in column.cast(pa.int64()).to_pylist()]
+        return [None if count is None else _to_timestamp(count * unit) for count in column.cast(pa.int64()).to_pylist()]
     values: list[Any] = (column.cast(pa.float32()) if pa.types.is_float16(column.type) else column).to_pylist()
-    if _is_picture(column.type):
-        return [picture if picture and any(picture.values()) else None for picture in values]
+    if _is_image(column.type):
+        return [image if image and any(image.values()) else None for image in values]
     return values
 
 
-def _time(nanoseconds: int) -> pb.AttributeValue:
+def _to_timestamp(nanoseconds: int) -> pb.AttributeValue:
     time = pb.AttributeValue()
     time.timestamp_value.seconds, time.timestamp_value.nanos = divmod(nanoseconds, 10**9)
     return time
 
 
 def _vectors(name: str, column: Any) -> list[Any]:
-    """Returns a view of float32 for each row: a Python float for each number would cost more than all the rest."""
+    """Returns a float32 view of each row. Creating Python floats instead would dominate the run time."""
     if column.null_count == len(column):
         return [None] * len(column)
-    # A tensor is an extension of a list.
+
+    # Arrow stores tensors as an extension type that wraps a list.
     column = column.storage if isinstance(column, pa.ExtensionArray) else column
     kind = getattr(column.type, "value_type", pa.null())
     if not (pa.types.is_floating(kind) or pa.types.is_integer(kind)):
         raise invalid_argument(f"the column {name} must have lists of floats, not {column.type}")
-    # The server refuses NaN, so an image with a missing number fails alone.
-    numbers = column.flatten().cast(pa.float32(), safe=False).fill_null(math.nan)
-    floats = memoryview(numbers.buffers()[1] or b"").cast("B").cast("f")
-    vectors, end = [], numbers.offset
+
+    # The server rejects NaN, so a null component fails only the image that has it.
+    components = column.flatten().cast(pa.float32(), safe=False).fill_null(math.nan)
+    floats = memoryview(components.buffers()[1] or b"").cast("B").cast("f")
+    vectors = []
+    end = components.offset
+
     for length in column.value_lengths().to_pylist():
         vectors.append(None if length is None else floats[end : end + length])
         end += length or 0

@@ -1,4 +1,4 @@
-"""Waits before a call is repeated."""
+"""Waits between retries."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ import grpc
 
 
 def pause(channel: Any, seconds: float) -> None:
-    """Sleeps, and lets a broken connection of the channel be opened again.
+    """Sleeps, while letting the channel reconnect.
 
-    Many versions of gRPC only do that while a synchronous call waits for it. Calls that fail at once would go on failing for
-    up to a minute after the server is back. Hence this makes a call that waits; its answer does not matter.
+    Many gRPC versions only reconnect while a synchronous RPC is waiting. Without one, requests would keep failing for
+    up to a minute after the server is back. This function therefore sends a health check, and ignores its result.
     """
     end = time.monotonic() + seconds
     if channel is not None:
@@ -25,5 +25,5 @@ def pause(channel: Any, seconds: float) -> None:
 
 
 async def pause_async(_channel: Any, seconds: float) -> None:
-    """Sleeps. Asynchronous channels connect by themselves."""
+    """Sleeps. Asynchronous channels reconnect automatically."""
     await asyncio.sleep(seconds)

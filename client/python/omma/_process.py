@@ -1,7 +1,7 @@
-"""Starts processes that exit together with this program: when their standard input ends.
+"""Starts child processes that exit with this program, because their standard input is closed.
 
-Forked child processes, such as those of a process pool, inherit the pipe to that input. They must close it, or the process
-would run as long as any of them.
+Forked child processes, such as those of a process pool, inherit the pipe to that input. They must close it, or the
+process would run as long as any of them.
 """
 
 from __future__ import annotations
@@ -13,14 +13,14 @@ from typing import Any
 from weakref import WeakSet
 
 _processes: WeakSet[subprocess.Popen[bytes]] = WeakSet()
-# Held while a pipe exists that is not in the set yet.
+# Prevents a fork between creating a pipe and registering its process.
 _lock = threading.Lock()
 
 
 def start_process(command: list[str], **options: Any) -> subprocess.Popen[bytes]:
     """Starts a process with pipes to its standard input and output. Raises OSError."""
     with _lock:
-        # Without a buffer, whose lock another thread may hold at the time of a fork.
+        # Use unbuffered pipes, because another thread could hold a buffer's lock during a fork.
         process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, **options)
         _processes.add(process)
     return process

@@ -1,4 +1,4 @@
-"""Shows the progress of long calls."""
+"""Shows the progress of long-running operations."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ from collections.abc import Callable
 from omma.results import Report
 
 
-def ingest_line(report: Report, total: int | None, seconds: float) -> str:
-    """Says how far an ingest is."""
-    of_all = f" of {total:,}" if total is not None else ""
+def format_ingest_progress(report: Report, total: int | None, seconds: float) -> str:
+    """Formats the progress of an ingest."""
+    total_suffix = f" of {total:,}" if total is not None else ""
     failed = f", {len(report.failed):,} failed" if report.failed else ""
-    return f"{report.processed:,}{of_all} images, {report.processed / seconds:.0f}/s{failed}"
+    return f"{report.processed:,}{total_suffix} images, {report.processed / seconds:.0f}/s{failed}"
 
 
 class ProgressLine:
-    """Shows progress in a single line, at a terminal or in a notebook."""
+    """Shows progress in a single line, in terminals or in a notebook."""
 
     def __init__(self, enabled: bool | None) -> None:
         is_notebook = "ipykernel" in sys.modules
@@ -37,7 +37,7 @@ class ProgressLine:
             self._out.flush()
 
     def show(self, text: str) -> None:
-        """Like `update`, for a text that is known."""
+        """Like `update`, but takes a fixed string."""
         self.update(lambda _: text)
 
     def clear(self) -> None:

@@ -1,4 +1,4 @@
-"""Describes the outcomes of writes. `omma.results` has these classes."""
+"""Result types of writes. `omma.results` re-exports them."""
 
 from __future__ import annotations
 
@@ -11,23 +11,23 @@ from omma._proto import api_pb2 as pb
 from omma._relations import Duplicate
 from omma.errors import OmmaError
 
-Effect: TypeAlias = Literal["created", "replaced", "unchanged"]
-"""The effect of a put or an update. `unchanged` means that the same picture and attributes were already stored."""
+Effect: TypeAlias = Literal["created", "updated", "unchanged"]
+"""The effect of an upsert or an update. `unchanged` means that the same image and attributes were already stored."""
 
 EFFECTS: Mapping[int, Effect] = {
     pb.WRITE_EFFECT_CREATED: "created",
-    pb.WRITE_EFFECT_UPDATED: "replaced",
+    pb.WRITE_EFFECT_UPDATED: "updated",
     pb.WRITE_EFFECT_UNCHANGED: "unchanged",
 }
 
 
 @dataclass(frozen=True)
 class WriteResult:
-    """The outcome of a put with `find_duplicates=True`."""
+    """The result of an upsert with `find_duplicates=True`."""
 
     effect: Effect
     duplicates: list[Duplicate]
-    """See `Duplicates.search`. Images that are stored at the same time do not find each other."""
+    """The duplicates of the image, as in `Duplicates.search`. Concurrently written images are not compared."""
     incomplete: bool = False
     """Whether `duplicates` may lack some copies, for example because the collection has no thumbnails."""
 
@@ -48,7 +48,7 @@ class Failure:
     """What went wrong, and what to do."""
 
     def __str__(self) -> str:
-        printable = "".join(letter if letter.isprintable() else "\N{REPLACEMENT CHARACTER}" for letter in self.id)
+        printable = "".join(char if char.isprintable() else "\N{REPLACEMENT CHARACTER}" for char in self.id)
         return f"{printable}: {self.message} [{self.reason}]"
 
     @staticmethod
@@ -60,48 +60,50 @@ class Failure:
 
 @dataclass
 class Report:
-    """The outcome of `ingest` or `update_many`."""
+    """The result of `ingest` or `update_many`."""
 
     created: int = 0
-    replaced: int = 0
-    """Images whose picture or attributes changed."""
+    updated: int = 0
+    """Images whose image or attributes changed."""
     unchanged: int = 0
     """Images that were already stored."""
     failed: list[Failure] = field(default_factory=list)
     """Images that could not be stored."""
     skipped: int = 0
-    """Files of a folder that are hidden, or not pictures."""
+    """Files of a folder that are hidden, or not images."""
     seconds: float = 0.0
     duplicates: dict[str, list[Duplicate]] = field(default_factory=dict)
-    """With `find_duplicates=True`: the images that have copies or other shots, by their ids. See `WriteResult.duplicates`."""
+    """With `find_duplicates=True`: the images that have copies or similar shots, by their IDs. See
+    `WriteResult.duplicates`.
+    """
     duplicates_incomplete: int = 0
     """With `find_duplicates=True`: the number of images whose copies may be missing. See `WriteResult.incomplete`."""
     dropped_fields: Counter[str] = field(default_factory=Counter)
-    """How many replaced images have lost their value of each field, such as your own embedding of their old picture."""
+    """For each field, the number of updated images that lost their value, such as a supplied embedding of the old file."""
 
     @property
     def processed(self) -> int:
         """Number of images that were stored, unchanged or failed."""
-        return self.created + self.replaced + self.unchanged + len(self.failed)
+        return self.created + self.updated + self.unchanged + len(self.failed)
 
     def __repr__(self) -> str:
-        counts = (
-            f"{self.created:,} new, {self.replaced:,} replaced, {self.unchanged:,} unchanged, {len(self.failed):,} failed"
-        )
+        counts = f"{self.created:,} new, {self.updated:,} updated, {self.unchanged:,} unchanged, {len(self.failed):,} failed"
         if self.duplicates:
-            counts += f", {len(self.duplicates):,} with copies or other shots"
+            counts += f", {len(self.duplicates):,} with copies or similar shots"
         if self.duplicates_incomplete:
             counts += f", {self.duplicates_incomplete:,} not fully checked for copies"
+
         counts += "".join(f", {count:,} lost their {name}" for name, count in self.dropped_fields.items())
         if self.skipped:
             counts += f", {self.skipped:,} other files skipped"
+
         failures = "".join(f"\n  {failure}" for failure in self.failed[:10])
         rest = f"\n  … and {len(self.failed) - 10:,} more in .failed" if len(self.failed) > 10 else ""
         rate = self.processed / self.seconds if self.seconds else 0
         return f"{counts} in {self.seconds:.1f} s ({rate:.0f}/s){failures}{rest}"
 
     def _count(self, result: pb.WriteResult) -> None:
-        """Adds a write that has succeeded."""
+        """Counts a successful write."""
         outcome = WriteResult._from_proto(result)
         setattr(self, outcome.effect, getattr(self, outcome.effect) + 1)
         self.dropped_fields.update(result.dropped_fields)

@@ -23,28 +23,30 @@ from omma._program import find_binary, onnxruntime_variable
 from omma.errors import ServerStartError, UnavailableError, start_error
 
 _LOG = logging.getLogger("omma")
-# Seconds. A large collection takes a while to load.
+# Timeouts in seconds. A large collection takes a while to load.
 _START_TIMEOUT = 600.0
 _STOP_TIMEOUT = 30.0
 # Seconds to wait for the data folder's lock: the server of a program that has just ended may still hold it.
 _LOCK_TIMEOUT = 5.0
-_LOCKED = "in use by another process"
-_WRONG_MODEL = "does not become ready"
-_WAITS_FOR_DISK = "the node starts when there is room on the disk"
+# Fragments of the server's log messages.
+_LOCKED_MESSAGE = "in use by another process"
+_WRONG_MODEL_MESSAGE = "does not become ready"
+_DISK_FULL_MESSAGE = "the node starts when there is room on the disk"
 _MAX_LOG_BYTES = 1 << 20
-# Most restarts in so many seconds. What ends a server again and again does not pass by itself.
-_MAX_RESTARTS, _RESTART_PERIOD = 5, 600.0
-# Time, level and module.
+# Give up after this many restarts within the period (in seconds), because a crash loop does not fix itself.
+_MAX_RESTARTS = 5
+_RESTART_PERIOD = 600.0
+# Matches the timestamp, level and module at the start of a log line.
 _LOG_PREFIX = re.compile(r"\d{4}-\S+ +[A-Z]+ \S+: ")
-# Lines of the log that do not say why a server ended.
-_MEANINGLESS = ("omma: stopping", "note: run with `RUST_BACKTRACE", "stack backtrace:")
+# Prefixes of log lines that do not explain why the server exited.
+_IGNORED_LOG_PREFIXES = ("omma: stopping", "note: run with `RUST_BACKTRACE", "stack backtrace:")
 
 
 class Server:
     """An `omma serve` process on free ports of the loopback interface.
 
-    The server exits when its standard input ends. Only this program holds the other end of that pipe, so the server also
-    exits if the program is killed. If the server ends by itself, the next call starts it again, with the same address.
+    The server exits when its standard input ends. Only this program holds the other end of that pipe, so the server
+    also exits if the program is killed. If the server crashes, the next request restarts it on the same address.
     """
 
     _servers: ClassVar[dict[Path, Server]] = {}
@@ -63,26 +65,31 @@ class Server:
             elif arguments and [*arguments] != server._arguments:
                 advice = "close its clients with db.close(), or restart the notebook or program"
                 raise start_error(f"the server of {path} already runs with other arguments", advice)
-            elif server.has_ended:
-                # Whoever calls `local` again may have removed the cause.
+            elif server.has_exited:
+                # The user may have fixed the cause of the crashes before calling `local` again.
                 server._restarts.clear()
                 server.restart()
-            server._users += 1
+
+            server._ref_count += 1
             return server
 
     def release(self) -> None:
         """Stops the server when its last user releases it."""
         with self._servers_lock:
-            self._users -= 1
-            self._is_stopped = self._is_stopped or self._users == 0
+            self._ref_count -= 1
+            self._is_stopped = self._is_stopped or self._ref_count == 0
         if self._is_stopped:
             self.stop()
 
     def __init__(self, folder: Path, arguments: Sequence[str]) -> None:
-        self._folder, self._arguments, self._users = folder, [*arguments], 0
-        self._log_file, self._address_file = folder / "omma.log", folder / "address"
+        self._folder = folder
+        self._arguments = [*arguments]
+        self._ref_count = 0
+        self._log_file = folder / "omma.log"
+        self._address_file = folder / "address"
         self._owner_pid = os.getpid()
         self._restarts: list[float] = []
+
         # Held while the process starts or stops.
         self._lock = threading.Lock()
         try:
@@ -90,10 +97,11 @@ class Server:
         except OSError as error:
             advice = "choose another folder"
             raise start_error(f"cannot create the folder {folder}: {error.strerror}", advice) from None
-        self._start(has_address=False)
+
+        self._start(reuse_address=False)
         atexit.register(self.stop)
         with contextlib.suppress(OSError):
-            # Only for the message to another program that wants the folder.
+            # Another program that finds the folder locked shows this address in its error message.
             self._address_file.write_text(self.address)
 
     @property
@@ -103,56 +111,61 @@ class Server:
 
     @property
     def http_url(self) -> str:
-        """URL of the web page and the REST API."""
+        """URL of the web UI and the REST API."""
         return f"http://127.0.0.1:{self._ports[1]}"
 
     @property
-    def has_ended(self) -> bool:
-        """Whether calls must wait for `restart`. The server of a forked program's parent is the parent's concern."""
+    def has_exited(self) -> bool:
+        """Whether the server needs a `restart`. Always False in a forked child, because the parent manages the server."""
         return os.getpid() == self._owner_pid and (not self._is_ready or self._process.poll() is not None)
 
     def restart(self) -> None:
-        """Starts a server again that has ended, or waits until another thread has done so. Raises ServerStartError."""
+        """Restarts an exited server, or waits for another thread to restart it. Raises ServerStartError."""
         with self._lock:
             if self._is_stopped:
                 message = f"the server of {self._folder} was stopped, because its clients were closed"
                 raise UnavailableError(message, code="UNAVAILABLE", reason="SERVER_STOPPED", advice="call omma.local again")
-            if not self.has_ended:
+            if not self.has_exited:
                 return
             if self._is_ready:
                 self._count_restart()
-            # This closes its pipes.
+
+            # Close the pipes of the old process.
             self._process.communicate()
-            self._start(has_address=True)
+            self._start(reuse_address=True)
 
     def _count_restart(self) -> None:
-        now, cause = time.monotonic(), self._why_it_ended()
-        self._restarts = [at for at in self._restarts if now - at < _RESTART_PERIOD]
+        now = time.monotonic()
+        cause = self._exit_reason()
+        self._restarts = [restart_time for restart_time in self._restarts if now - restart_time < _RESTART_PERIOD]
         if len(self._restarts) >= _MAX_RESTARTS:
-            raise self._error(f"the server has ended {len(self._restarts) + 1} times: {cause}")
+            raise self._error(f"the server has exited {len(self._restarts) + 1} times: {cause}")
         self._restarts.append(now)
-        _LOG.warning("the server has ended and starts again: %s (its log is %s)", cause, self._log_file)
+        _LOG.warning("the server exited and is being restarted: %s (its log is %s)", cause, self._log_file)
 
-    def _start(self, has_address: bool) -> None:
+    def _start(self, reuse_address: bool) -> None:
         """Starts the process, and waits until it is ready. Raises ServerStartError."""
-        give_up_at = time.monotonic() + _LOCK_TIMEOUT
+        deadline = time.monotonic() + _LOCK_TIMEOUT
         while True:
-            if not has_address:
+            if not reuse_address:
                 self._ports = free_ports(3)
             if self._start_process():
                 return
+
             # Another program may have taken a port in the meantime, or the previous server may still hold the folder.
-            log = self._log()
-            is_temporary = _LOCKED in log or "listen on" in log
-            if time.monotonic() > give_up_at or not is_temporary:
+            log = self._read_log()
+            is_temporary = _LOCKED_MESSAGE in log or "listen on" in log
+            if time.monotonic() > deadline or not is_temporary:
                 break
             time.sleep(0.2)
-        if _LOCKED in log:
+
+        if _LOCKED_MESSAGE in log:
             address = self._address_file.read_text() if self._address_file.exists() else "ADDRESS"
             advice = f"end the program or notebook that uses it, or connect to its server: omma.connect({address!r})"
             raise start_error(f"the folder {self._folder} is in use by another program", advice)
+
         self._check_disk()
-        raise self._error(f"the server did not start: {self._why_it_ended()}")
+        raise self._error(f"the server did not start: {self._exit_reason()}")
 
     def _start_process(self) -> bool:
         """Returns whether the server is ready; False if it has exited."""
@@ -160,11 +173,12 @@ class Server:
         grpc, http, shard = (f"127.0.0.1:{port}" for port in self._ports)
         flags = ["--data", str(self._folder), "--listen", grpc, "--http", http, "--shard-listen", shard]
         binary = find_binary()
+
         try:
             if self._log_file.exists() and self._log_file.stat().st_size > _MAX_LOG_BYTES:
                 self._log_file.unlink()
             with self._log_file.open("ab") as log:
-                self._log_begin = log.tell()
+                self._log_offset = log.tell()
                 self._process = start_process(
                     [binary, "serve", *flags, "--log", "warn", "--exit-on-stdin-eof", *self._arguments],
                     stderr=log,
@@ -186,44 +200,46 @@ class Server:
 
     def _wait_until_ready(self) -> bool:
         """Returns False if the server exits. Raises ServerStartError if it waits too long."""
-        give_up_at = time.monotonic() + _START_TIMEOUT
+        deadline = time.monotonic() + _START_TIMEOUT
         with selectors.DefaultSelector() as selector:
             assert self._process.stdout
             selector.register(self._process.stdout, selectors.EVENT_READ)
             # The server prints one line when it is ready. If it exits before that, there is nothing to read.
             while not selector.select(0.5):
                 self._check_disk()
-                if _WAITS_FOR_DISK in self._log():
+                if _DISK_FULL_MESSAGE in self._read_log():
                     raise self._error(f"the server did not start: {self._last_line()}")
-                if line := next((line for line in self._log().splitlines() if _WRONG_MODEL in line), None):
+                if line := next((line for line in self._read_log().splitlines() if _WRONG_MODEL_MESSAGE in line), None):
                     raise self._error(f"the server did not start: {line.partition('problem=')[2]}")
-                if time.monotonic() > give_up_at:
+                if time.monotonic() > deadline:
                     raise self._error(f"the server was not ready after {_START_TIMEOUT:.0f} s: {self._last_line()}")
             return bool(self._process.stdout.readline())
 
     def _check_disk(self) -> None:
-        """Raises an error if the disk is full, which the log cannot say."""
+        """Raises an error if the disk is full. The server cannot log the problem in that case."""
         if shutil.disk_usage(self._folder).free < _MAX_LOG_BYTES:
             raise start_error(f"the disk of {self._folder} is full", "free some space")
 
-    def _log(self) -> str:
-        """What the last process has logged."""
+    def _read_log(self) -> str:
+        """Returns the log output of the most recent process."""
         try:
-            return self._log_file.read_bytes()[self._log_begin :].decode(errors="replace")
+            return self._log_file.read_bytes()[self._log_offset :].decode(errors="replace")
         except OSError:
             return ""
 
     def _last_line(self) -> str:
-        """The last line of the log that says why something went wrong, without its time; may be empty."""
-        lines = [line for line in self._log().splitlines() if line.strip() and not line.startswith(_MEANINGLESS)]
+        """Returns the last informative log line without its prefix, or an empty string."""
+        lines = [
+            line for line in self._read_log().splitlines() if line.strip() and not line.startswith(_IGNORED_LOG_PREFIXES)
+        ]
         return _LOG_PREFIX.sub("", lines[-1]).strip() if lines else ""
 
-    def _why_it_ended(self) -> str:
+    def _exit_reason(self) -> str:
         code = self._process.returncode or 0
         if code == -signal.SIGKILL:
             return "it was killed, perhaps because the memory was full"
-        how = str(signal.strsignal(-code)) if code < 0 else f"exit code {code}"
-        return self._last_line() or how
+        exit_status = str(signal.strsignal(-code)) if code < 0 else f"exit code {code}"
+        return self._last_line() or exit_status
 
     def _error(self, message: str) -> ServerStartError:
         return start_error(message, f"see {self._log_file}")
@@ -234,6 +250,7 @@ class Server:
         # A forked child process must not stop the server of its parent.
         if os.getpid() != self._owner_pid:
             return
+
         self._is_stopped = True
         if not self._lock.acquire(timeout=_STOP_TIMEOUT):
             # Another thread still waits for it to start.
@@ -250,7 +267,7 @@ class Server:
 
 
 def _renew_lock() -> None:
-    """Another thread may have held the lock at the time of a fork, and does not exist in the child process."""
+    """Replaces the lock after a fork, because the thread that held it does not exist in the child process."""
     Server._servers_lock = threading.Lock()
 
 
@@ -260,9 +277,9 @@ os.register_at_fork(after_in_child=_renew_lock)
 def free_ports(count: int) -> list[int]:
     """Returns different free ports of the loopback interface. Another program may take them before they are used."""
     sockets = [socket.socket() for _ in range(count)]
-    for each in sockets:
-        each.bind(("127.0.0.1", 0))
-    ports = [int(each.getsockname()[1]) for each in sockets]
-    for each in sockets:
-        each.close()
+    for sock in sockets:
+        sock.bind(("127.0.0.1", 0))
+    ports = [int(sock.getsockname()[1]) for sock in sockets]
+    for sock in sockets:
+        sock.close()
     return ports

@@ -1,4 +1,4 @@
-"""Session tokens: reads see the writes of the same connection."""
+"""Session tokens, which give a connection read-your-writes consistency."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from omma._proto import api_pb2 as pb
 _FORMAT = 1
 # Shard group and applied index.
 _PAIR = struct.Struct("<IQ")
-# Most tokens of an unknown format that are kept. A newer server may return them.
+# The maximum number of tokens to keep in an unknown format, which a newer server may use.
 _MAX_OPAQUE = 64
 
 

@@ -1,4 +1,4 @@
-"""Settings of a connection, and the decisions when to retry a call."""
+"""Connection settings and the retry policy."""
 
 from __future__ import annotations
 
@@ -46,11 +46,11 @@ class Settings:
     """Certificate authorities in PEM format; None for public ones."""
     api_key: str | None = field(repr=False)
     timeout: float
-    """Seconds per call, including retries."""
+    """Seconds per request, including retries."""
     retries: int
     consistency: pb.Consistency
     server: Server | None = field(default=None, repr=False)
-    """The server, if this program started it. Calls start it again if it has ended."""
+    """The local server, if this program started one. Requests restart it if it has exited."""
 
     @staticmethod
     def create(
@@ -66,6 +66,7 @@ class Settings:
         target, tls = _parse_endpoint(endpoint)
         if consistency not in _CONSISTENCY:
             raise errors.invalid_argument(f"consistency must be one of {', '.join(_CONSISTENCY)}, not {consistency!r}")
+
         ca_file = ca or environment.get("OMMA_CA")
         return Settings(
             target=target,
@@ -79,7 +80,7 @@ class Settings:
 
     @property
     def metadata(self) -> tuple[tuple[str, str], ...]:
-        """The gRPC metadata of each call: the API key."""
+        """The gRPC metadata of each request: the API key."""
         return (("authorization", f"Bearer {self.api_key}"),) if self.api_key else ()
 
     @property
@@ -106,7 +107,7 @@ class Settings:
 
 
 def _parse_endpoint(endpoint: str) -> tuple[str, bool]:
-    """Returns `host:port`, and whether to use TLS. URLs have the usual ports of the web, and all else has Omma's."""
+    """Returns `host:port`, and whether to use TLS. The port defaults to 80 or 443 for a URL, and otherwise to 7700."""
     try:
         url = urlsplit(endpoint if "://" in endpoint else f"http://{endpoint}")
         if url.scheme in ("http", "https") and url.hostname and " " not in url.netloc:
@@ -115,6 +116,7 @@ def _parse_endpoint(endpoint: str) -> tuple[str, bool]:
     except (TypeError, ValueError):
         # The port is not a number, or out of range.
         pass
+
     examples = "127.0.0.1:7700 or https://omma.example:7700"
     raise errors.invalid_argument(f"{endpoint!r} is not a valid endpoint; examples are {examples}")
 
@@ -128,7 +130,7 @@ def _read_ca(file: str | os.PathLike[str]) -> bytes:
 
 
 def new_request_id() -> str:
-    """Returns a UUID. The server uses it to recognise a retry."""
+    """Returns a UUID. The server uses it to recognize a retry."""
     return str(uuid.uuid4())
 
 
@@ -136,7 +138,8 @@ class Backoff:
     """Exponential backoff with jitter. Times are in seconds."""
 
     def __init__(self, first: float, maximum: float) -> None:
-        self._ceiling, self._maximum = first, maximum
+        self._ceiling = first
+        self._maximum = maximum
 
     def next_delay(self) -> float:
         """Returns the next delay."""
@@ -147,16 +150,17 @@ class Backoff:
 
 def retry_delay(error: errors.OmmaError) -> float | None:
     """Returns the seconds after which a retry may help; None if it will not."""
-    # A full disk needs a person, who should know it at once.
+    # A full disk or full memory needs an operator, so report it immediately.
     is_full = error.reason in ("DISK_FULL", "MEMORY_FULL")
     return error.retry_after if error.code in _RETRYABLE_CODES and not is_full else None
 
 
 class RetryState:
-    """Decides on the retries of one call."""
+    """Tracks the remaining retries and the deadline of one request."""
 
     def __init__(self, settings: Settings, retries: int) -> None:
-        self._settings, self._retries_left = settings, retries
+        self._settings = settings
+        self._retries_left = retries
         self._deadline = time.monotonic() + settings.timeout
         self._backoff = Backoff(0.02, 2)
         self._last_error: errors.OmmaError | None = None
@@ -166,25 +170,30 @@ class RetryState:
         """Seconds until the deadline of the call."""
         return max(0.001, self._deadline - time.monotonic())
 
-    def next_delay(self, error: errors.OmmaError, has_answered: bool = False) -> float:
-        """Returns the seconds until the next attempt, or raises the error if there is none. `has_answered`: the server has
-        answered an earlier call.
+    def next_delay(self, error: errors.OmmaError, has_responded: bool = False) -> float:
+        """Returns the seconds until the next attempt, or raises the error if the request should not be retried.
+
+        `has_responded` indicates that an earlier request on this connection succeeded.
         """
         if isinstance(error, errors.DeadlineError) and self._last_error:
             message = (
-                f"no answer within {self._settings.timeout:g} s; the previous attempt failed: {self._last_error.message}"
+                f"no response within {self._settings.timeout:g} s; the previous attempt failed: {self._last_error.message}"
             )
             advice = self._last_error.advice
             raise errors.DeadlineError(message, code=error.code, reason=error.reason, advice=advice) from None
+
         hint = retry_delay(error)
         if self._retries_left == 0 or hint is None:
             raise error from None
+
         delay = max(hint, self._backoff.next_delay())
         if delay >= self.time_left:
             raise error from None
-        # A busy server is asked again until the deadline: most of its other clients will have been served by then.
-        # So is one that has answered before and cannot be reached: it may be restarting.
-        is_restarting = has_answered and error.reason == errors.CONNECTION_FAILED
-        self._retries_left -= error.reason not in _BUSY_REASONS and not is_restarting
+
+        # Retry until the deadline if the server is overloaded, or if it was reachable before and may be restarting.
+        is_restarting = has_responded and error.reason == errors.CONNECTION_FAILED
+        if error.reason not in _BUSY_REASONS and not is_restarting:
+            self._retries_left -= 1
+
         self._last_error = error
         return delay

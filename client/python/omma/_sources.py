@@ -10,8 +10,8 @@ from itertools import chain
 from pathlib import Path
 from typing import Any, Protocol, TypeAlias
 
-from omma._folders import UNSUPPORTED, extension, list_folder
-from omma._pictures import Array, Picture, embeddings_in, matrix_rows, to_embedding
+from omma._folders import UNSUPPORTED_EXTENSIONS, extension, list_folder
+from omma._images import Array, ImageInput, extract_embeddings, matrix_rows, to_embedding
 from omma._tables import with_id_column
 from omma._values import is_missing
 from omma.errors import InvalidArgumentError, invalid_argument, missing_file
@@ -29,39 +29,41 @@ class Table(Protocol):
 
 
 _Id: TypeAlias = str | int
-_Entry: TypeAlias = str | os.PathLike[str] | tuple[_Id, Picture] | tuple[_Id, Picture, Mapping[str, Any]] | Mapping[str, Any]
+_Entry: TypeAlias = (
+    str | os.PathLike[str] | tuple[_Id, ImageInput] | tuple[_Id, ImageInput, Mapping[str, Any]] | Mapping[str, Any]
+)
 Source: TypeAlias = str | os.PathLike[str] | Table | Array | Iterable[_Entry]
 """A source of images for `ingest`:
 
-- a folder: all pictures in it and its subfolders. The id of a picture is its path in the folder;
-- an iterable of paths, which are also the ids, `(id, picture)`, `(id, picture, attributes)`, or dicts;
-- a matrix of floats with an embedding in each row. The ids are those of `ids=`, or else the row numbers;
+- a folder: all images in it and its subfolders. The ID of an image is its path in the folder;
+- an iterable of paths, which are also the IDs, `(id, image)`, `(id, image, attributes)`, or dicts;
+- a matrix of floats with an embedding in each row. The IDs come from `ids=`, and default to the row numbers;
 - a pandas DataFrame or a Hugging Face dataset;
-- the path of a `.parquet` file, or an iterable of such paths. Requires pyarrow. They are tables, in which `embeddings` is a
-  struct. The row numbers of files in an iterable follow their paths: `part-1.parquet#0`.
+- the path of a `.parquet` file, or an iterable of such paths. Requires pyarrow. Files are read as tables in which
+  `embeddings` is a struct. For an iterable, default IDs include the path: `part-1.parquet#0`.
 
-Dicts, tables and datasets need a column `picture`, `image`, `path`, `file`, `filename` or `embedding`. The column `id` has
-the id; if it is missing, the id is the path or the row number. All other columns become attributes, except for
-`embeddings` with dicts and `boxes` with lists of rectangles: see `CollectionWrites.put`."""
+Dicts, tables and datasets need a column `image`, `path`, `file`, `filename` or `embedding`. The column `id` has
+the ID; if it is missing, the ID is the path or the row number. All other columns become attributes, except for
+`embeddings` with dicts and `boxes` with lists of rectangles: see `CollectionWrites.upsert`."""
 
-_PICTURE_COLUMNS = ("picture", "image", "embedding", "path", "file", "filename")
-_TABLES = (".csv", ".tsv", ".json", ".jsonl", ".xlsx")
+_IMAGE_COLUMNS = ("image", "embedding", "path", "file", "filename")
+_TABLE_EXTENSIONS = (".csv", ".tsv", ".json", ".jsonl", ".xlsx")
 
 
 @dataclass(frozen=True)
 class Item:
-    """An image of a source. The picture is not read yet."""
+    """One image from a source, whose file has not been read yet."""
 
     id: str
-    picture: Any
+    content: Any
     attributes: Mapping[str, Any] | None = None
     """None if the source has no attributes."""
     error: str = ""
-    """Why the picture cannot be read, if that is already known."""
+    """Why the image cannot be read, if that is already known."""
     reason: str | None = None
-    """The reason of the error."""
+    """The reason code of `error`."""
     embeddings: Mapping[str, Any] | None = None
-    """By the names of their models, for a source that may also have an attribute `embeddings`."""
+    """Embeddings by field name. Kept separately because the source may also have an attribute named `embeddings`."""
 
 
 @dataclass
@@ -72,13 +74,13 @@ class Items:
     total: int | None = None
     """The number of images, if it is known."""
     skipped: int = 0
-    """Files that are hidden, or not pictures."""
-    has_made_ids: bool = False
-    """Whether the ids are made of the names of files, which another folder may have, too."""
+    """Files that are hidden, or not images."""
+    has_derived_ids: bool = False
+    """Whether the IDs are derived from file names, and may therefore collide with IDs from another folder."""
 
 
 def open_source(source: Any, ids: Iterable[str | int] | None = None) -> Items:
-    """`ids` are those of a matrix's rows. Raises InvalidArgumentError for unsupported sources."""
+    """Opens a source. `ids` names the rows of a matrix. Raises InvalidArgumentError for unsupported sources."""
     if (matrix := matrix_rows(source)) is not None:
         return _read_matrix(matrix, range(len(matrix)) if ids is None else ids)
     if ids is not None:
@@ -90,14 +92,14 @@ def open_source(source: Any, ids: Iterable[str | int] | None = None) -> Items:
             return open_source(sorted(path.glob("*.parquet")) or path / "*.parquet")
         if path.is_dir():
             return _read_folder(path)
-        if path.suffix.lower() in _TABLES:
+        if path.suffix.lower() in _TABLE_EXTENSIONS:
             raise invalid_argument(
                 f"{path} is a table; read it first, for example with pandas.read_csv, and pass the DataFrame"
             )
         if path.is_file() and _is_parquet(path):
             return _read_parquet(path)
         if path.is_file():
-            return Items([Item(path.name, path)], 1, has_made_ids=True)
+            return Items([Item(path.name, path)], 1, has_derived_ids=True)
         if "://" in str(source):
             raise invalid_argument(
                 f"{source} is not a folder of this machine; the command `omma index` reads buckets and URLs"
@@ -111,9 +113,10 @@ def open_source(source: Any, ids: Iterable[str | int] | None = None) -> Items:
         raise invalid_argument(f"these are several datasets; pass one of them: data[{next(iter(source))!r}]")
     if isinstance(source, (Mapping, bytes)) or not hasattr(source, "__iter__"):
         hint = (
-            "its items()" if isinstance(source, Mapping) else "a folder, a table, or an iterable; `put` stores one picture"
+            "its items()" if isinstance(source, Mapping) else "a folder, a table, or an iterable; `upsert` stores one image"
         )
         raise invalid_argument(f"cannot ingest an object of type {type(source).__name__}; pass {hint}")
+
     total = len(source) if hasattr(source, "__len__") else None
     if isinstance(source, (list, tuple, set)) and any(map(_is_parquet, source)):
         # This also finds a bad file before the first image is sent.
@@ -124,14 +127,14 @@ def open_source(source: Any, ids: Iterable[str | int] | None = None) -> Items:
 def _read_matrix(matrix: Any, ids: Iterable[str | int]) -> Items:
     all_ids = [ids] if isinstance(ids, str) else [*ids]
     if len(all_ids) != len(matrix):
-        raise invalid_argument(f"the matrix has {len(matrix):,} rows, but ids= has {len(all_ids):,} ids")
+        raise invalid_argument(f"the matrix has {len(matrix):,} rows, but ids= has {len(all_ids):,} IDs")
     return Items((new_item(number, id, matrix[number]) for number, id in enumerate(all_ids)), len(matrix))
 
 
 def _read_entries(entries: Iterable[Any]) -> Iterator[Item]:
     for number, entry in enumerate(entries):
         if _is_parquet(entry):
-            # Ids that are made of row numbers must not depend on the order of the files: a glob has none.
+            # Include the path in default IDs, so that they do not depend on the arbitrary order of a glob.
             yield from _read_parquet(entry, f"{Path(entry).as_posix()}#").items
         else:
             yield _to_item(number, entry)
@@ -141,40 +144,43 @@ def _to_item(number: int, entry: Any) -> Item:
     match entry:
         case str() | os.PathLike():
             return Item(Path(entry).as_posix(), entry)
-        case (image_id, picture):
-            return new_item(number, image_id, picture)
-        case (image_id, picture, attributes) if attributes is None or hasattr(attributes, "keys"):
-            return new_item(number, image_id, picture, {} if attributes is None else attributes)
+        case (image_id, content):
+            return new_item(number, image_id, content)
+        case (image_id, content, attributes) if attributes is None or hasattr(attributes, "keys"):
+            return new_item(number, image_id, content, {} if attributes is None else attributes)
         case Mapping():
             return _row_to_item(number, entry)
-    expected = "a path, (id, picture), (id, picture, attributes) or a dict; enumerate(pictures) numbers pictures"
+
+    expected = "a path, (id, image), (id, image, attributes) or a dict; use enumerate(images) to generate IDs"
     raise invalid_argument(f"entry {number} of the source is of type {type(entry).__name__}, but must be {expected}")
 
 
-def new_item(number: int | str, image_id: Any, picture: Any, attributes: Mapping[str, Any] | None = None) -> Item:
-    """Turns the id into a text. An item without a usable one has an error, and is named by its `number`."""
+def new_item(number: int | str, image_id: Any, content: Any, attributes: Mapping[str, Any] | None = None) -> Item:
+    """Creates an item with a string ID. If the ID is invalid, the item has an error and is identified by `number`."""
     if is_missing(image_id):
-        return Item(f"entry {number}", None, error="it has no id")
+        return Item(f"entry {number}", None, error="it has no ID")
     if isinstance(image_id, bytes):
-        return Item(f"entry {number}", None, error="its id is bytes, and must be a text or an integer")
+        return Item(f"entry {number}", None, error="its ID is bytes, and must be a string or an integer")
     # pandas turns integers into floats if one of them is missing.
     is_integer = isinstance(image_id, float) and image_id.is_integer()
-    return Item(str(int(image_id) if is_integer else image_id), picture, attributes)
+    return Item(str(int(image_id) if is_integer else image_id), content, attributes)
 
 
-def _row_to_item(number: int | str, row: Mapping[Any, Any], picture_column: str | None = None) -> Item:
-    column = picture_column or next((name for name in _PICTURE_COLUMNS if not is_missing(row.get(name))), None)
-    if column is None and embeddings_in(row):
+def _row_to_item(number: int | str, row: Mapping[Any, Any], image_column: str | None = None) -> Item:
+    column = image_column or next((name for name in _IMAGE_COLUMNS if not is_missing(row.get(name))), None)
+    if column is None and extract_embeddings(row):
         return new_item(number, row.get("id", number), None, {name: value for name, value in row.items() if name != "id"})
     if column is None:
-        return Item(str(row.get("id", number)), None, error=f"no picture in the columns {', '.join(_PICTURE_COLUMNS)}")
-    picture = row[column]
-    path = picture.get("path") if isinstance(picture, Mapping) else picture
+        return Item(str(row.get("id", number)), None, error=f"no image in the columns {', '.join(_IMAGE_COLUMNS)}")
+
+    content = row[column]
+    path = content.get("path") if isinstance(content, Mapping) else content
     default_id = path if isinstance(path, (str, os.PathLike)) else number
     attributes = {name: value for name, value in row.items() if name not in ("id", column)}
-    item = new_item(number, row.get("id", default_id), picture, attributes)
+    item = new_item(number, row.get("id", default_id), content, attributes)
+
     try:
-        return replace(item, picture=to_embedding(picture)) if column == "embedding" else item
+        return replace(item, content=to_embedding(content)) if column == "embedding" else item
     except InvalidArgumentError as error:
         return replace(item, error=error.message)
 
@@ -182,14 +188,13 @@ def _row_to_item(number: int | str, row: Mapping[Any, Any], picture_column: str 
 def _read_table(table: Any) -> Items:
     table = with_id_column(table)
     columns = [str(name) for name in table.columns]
-    if not set(columns) & {*_PICTURE_COLUMNS, "embeddings"}:
+    if not set(columns) & {*_IMAGE_COLUMNS, "embeddings"}:
         others = [name for name in columns if name != "id"]
-        hint = (
-            f"if one has pictures, rename it: table.rename(columns={{{others[0]!r}: 'path'}})" if others else "it has none"
-        )
+        hint = f"if one has images, rename it: table.rename(columns={{{others[0]!r}: 'path'}})" if others else "it has none"
         if "id" in columns:
             hint = f"to change the attributes of stored images, use update_many(table); or {hint}"
-        raise invalid_argument(f"the table needs one of the columns {', '.join(_PICTURE_COLUMNS)}; {hint}")
+        raise invalid_argument(f"the table needs one of the columns {', '.join(_IMAGE_COLUMNS)}; {hint}")
+
     rows = (dict(zip(columns, row, strict=True)) for row in table.itertuples(index=False, name=None))
     return Items((_row_to_item(number, row) for number, row in enumerate(rows)), len(table))
 
@@ -201,21 +206,25 @@ def _is_parquet(entry: Any) -> bool:
 def _read_parquet(path: str | os.PathLike[str], number_prefix: str = "") -> Items:
     from omma import _parquet
 
-    total, columns, pictures = _parquet.describe(path)
-    picture_column = pictures[0] if pictures and not {*columns} & {"picture", "image", "embedding"} else None
+    total, columns, image_columns = _parquet.describe(path)
+    image_column = image_columns[0] if image_columns and not {*columns} & {"image", "embedding"} else None
     if len({*columns}) < len(columns):
         raise invalid_argument(f"{path} has several columns with one name: {', '.join(columns)}")
-    if not (picture_column or {*columns} & {*_PICTURE_COLUMNS, "embeddings"}):
-        raise invalid_argument(f"{path} needs one of the columns {', '.join(_PICTURE_COLUMNS)}; it has {', '.join(columns)}")
+    if not (image_column or {*columns} & {*_IMAGE_COLUMNS, "embeddings"}):
+        raise invalid_argument(f"{path} needs one of the columns {', '.join(_IMAGE_COLUMNS)}; it has {', '.join(columns)}")
 
     def items() -> Iterator[Item]:
         for number, (row, attributes, embeddings) in enumerate(_parquet.rows(path)):
             if embeddings:
                 row["embeddings"] = embeddings
-            item = _row_to_item(f"{number_prefix}{number}", row, picture_column)
+            item = _row_to_item(f"{number_prefix}{number}", row, image_column)
             attributes = {**(item.attributes or {}), **({"embeddings": None} if embeddings else {}), **attributes}
             if isinstance(attributes.get("embedding"), memoryview):
-                yield Item(item.id, None, error="it has a picture and an embedding; your own go into the struct embeddings")
+                yield Item(
+                    item.id,
+                    None,
+                    error="it has an image and an embedding; put supplied embeddings in the struct column `embeddings`",
+                )
             else:
                 yield replace(item, attributes=attributes, embeddings=embeddings)
 
@@ -223,11 +232,12 @@ def _read_parquet(path: str | os.PathLike[str], number_prefix: str = "") -> Item
 
 
 def _read_dataset(dataset: Any) -> Items:
-    """Reads a Hugging Face dataset. Pictures are not decoded, and labels become their names."""
+    """Reads a Hugging Face dataset. Images are not decoded, and labels become their names."""
     features = dataset.features or {}
-    picture_column = next((name for name, feature in features.items() if type(feature).__name__ == "Image"), None)
-    if picture_column:
-        dataset = dataset.cast_column(picture_column, type(features[picture_column])(decode=False))
+    image_column = next((name for name, feature in features.items() if type(feature).__name__ == "Image"), None)
+    if image_column:
+        dataset = dataset.cast_column(image_column, type(features[image_column])(decode=False))
+
     label_names: dict[str, Callable[[int], str]] = {n: f.int2str for n, f in features.items() if hasattr(f, "int2str")}
 
     def items() -> Iterator[Item]:
@@ -235,29 +245,30 @@ def _read_dataset(dataset: Any) -> Items:
             for column, to_name in label_names.items():
                 # An unknown label is None or -1.
                 row[column] = to_name(row[column]) if row[column] is not None and row[column] >= 0 else None
-            yield _row_to_item(number, row, picture_column)
+            yield _row_to_item(number, row, image_column)
 
     return Items(items(), len(dataset) if hasattr(dataset, "__len__") else None)
 
 
 def _read_folder(root: Path) -> Items:
     listing = list_folder(root)
-    if not listing.pictures and not listing.unreadable:
-        warnings.warn(f"the folder {root} has no pictures", stacklevel=2)
+    if not listing.images and not listing.unreadable:
+        warnings.warn(f"the folder {root} has no images", stacklevel=2)
+
     failures = [
         Item(name, None, error=f"it cannot be read: {error.strerror}", reason="FILE_NOT_READABLE")
         for name, error in listing.unreadable
     ]
-    items = chain(failures, (_file_to_item(root, name) for name in listing.pictures))
-    return Items(items, len(failures) + len(listing.pictures), listing.skipped, has_made_ids=True)
+    items = chain(failures, (_file_to_item(root, name) for name in listing.images))
+    return Items(items, len(failures) + len(listing.images), listing.skipped, has_derived_ids=True)
 
 
 def _file_to_item(root: Path, name: str) -> Item:
-    if extension(name) in UNSUPPORTED:
+    if extension(name) in UNSUPPORTED_EXTENSIONS:
         return Item(name, None, error=f"{extension(name).upper()} is not supported", reason="UNSUPPORTED_IMAGE")
     path = root / name
-    # Unlike the methods of Path, these functions raise nothing for a file that may not be seen.
+    # Unlike the methods of Path, these functions do not raise PermissionError.
     if os.path.exists(path) and not os.path.isfile(path):  # noqa: PTH110, PTH113
-        # Reading a pipe could last for ever.
+        # Reading a pipe could block forever.
         return Item(name, None, error="it is not a regular file", reason="FILE_NOT_READABLE")
     return Item(name, path)

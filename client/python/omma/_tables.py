@@ -11,33 +11,36 @@ if TYPE_CHECKING:
     import pandas
 
 
-def to_frame(records: Iterable[Mapping[str, Mapping[str, Any]]], always: Sequence[str]) -> pandas.DataFrame:
-    """Returns a row for each record, and a column for each value that some record has. The columns `always` come first.
+def to_frame(records: Iterable[Mapping[str, Mapping[str, Any]]], required_columns: Sequence[str]) -> pandas.DataFrame:
+    """Builds a DataFrame with one row per record. `required_columns` come first, followed by all other non-empty
+    columns.
 
-    A record has its values in parts, such as `{"": {"id": …}, "attribute": {…}}`. If an earlier part has a name in any
-    record, the column of a later one begins with its part: `attribute_id`. None is no value.
+    A record groups its values by namespace, as in `{"": {"id": …}, "attribute": {…}}`. If a name is already used by an
+    earlier namespace, its column gets the namespace as a prefix: `attribute_id`. None values are ignored.
     """
     try:
         import pandas
     except ImportError as error:
         raise ImportError("to_pandas needs pandas: pip install 'omma[pandas]'") from error
 
-    parts: dict[str, dict[str, dict[int, Any]]] = {"": {name: {} for name in always}}
+    namespaces: dict[str, dict[str, dict[int, Any]]] = {"": {name: {} for name in required_columns}}
     rows = [*records]
     for row, record in enumerate(rows):
-        for part, values in record.items():
-            of_part = parts.setdefault(part, {})
+        for namespace, values in record.items():
+            cells_by_name = namespaces.setdefault(namespace, {})
             for name, value in values.items():
                 if value is not None:
-                    of_part.setdefault(name, {})[row] = value
+                    cells_by_name.setdefault(name, {})[row] = value
+
     columns: dict[str, Any] = {}
-    names = {name for of_part in parts.values() for name in of_part}
-    for part, of_part in parts.items():
-        for name, cells in of_part.items():
-            column = f"{part}_{name}" if name in columns else name
+    names = {name for cells_by_name in namespaces.values() for name in cells_by_name}
+    for namespace, cells_by_name in namespaces.items():
+        for name, cells in cells_by_name.items():
+            column = f"{namespace}_{name}" if name in columns else name
             while column != name and (column in names or column in columns):
                 column += "_"
-            # pandas would make floats of integers with gaps, and so change the large ones.
+
+            # pandas would convert integer columns with missing values to floats, which rounds large integers.
             has_gaps = 0 < len(cells) < len(rows) and all(type(cell) is int for cell in cells.values())
             kinds = {type(cell) for cell in cells.values()}
             would_round = float in kinds and any(type(cell) is int and abs(cell) > 2**53 for cell in cells.values())
@@ -47,8 +50,9 @@ def to_frame(records: Iterable[Mapping[str, Mapping[str, Any]]], always: Sequenc
 
 
 def with_id_column(table: Any) -> Any:
-    """Returns a DataFrame whose index has become a column, if it is called `id`. Raises InvalidArgumentError if two columns
-    have one name, because one of them would be lost.
+    """Returns the DataFrame with an index named `id` converted to a column.
+
+    Raises InvalidArgumentError for duplicate column names, because one of the columns would be lost.
     """
     columns = [*map(str, table.columns)]
     if len({*columns}) < len(columns):

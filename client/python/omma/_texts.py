@@ -1,4 +1,4 @@
-"""The texts of images: what a search has found in them, and the lines that OCR has read."""
+"""Result types for keyword matches and OCR."""
 
 from __future__ import annotations
 
@@ -10,27 +10,27 @@ from omma._proto import api_pb2 as pb
 
 @dataclass(frozen=True)
 class TextMatch:
-    """The words of a query in one text of an image."""
+    """The query words that matched in one attribute or field of an image."""
 
     attribute: str
-    """The name of the attribute or field; `id` for the image's id."""
+    """The name of the attribute or field; `id` for the image's ID."""
     words: tuple[str, ...]
-    """As they are written there."""
-    fit: str
-    """That of the word that fits least: `exact`, `prefix` or `typo`."""
+    """The matched words, as they are spelled in the attribute."""
+    kind: str
+    """The weakest kind of match among the words: `exact`, `prefix` or `typo`."""
 
     def __str__(self) -> str:
         return f"{self.attribute}: {' '.join(self.words)}"
 
     @staticmethod
     def _from_proto(match: pb.TextMatch) -> TextMatch:
-        fits = {number: name.removeprefix("TEXT_MATCH_KIND_").lower() for name, number in pb.TextMatchKind.items()}
-        return TextMatch(match.attribute, tuple(match.words), fits.get(match.fit, ""))
+        kinds = {number: name.removeprefix("TEXT_MATCH_KIND_").lower() for name, number in pb.TextMatchKind.items()}
+        return TextMatch(match.attribute, tuple(match.words), kinds.get(match.kind, ""))
 
 
 @dataclass(frozen=True)
 class TextLine:
-    """A line of text in a picture."""
+    """A line of text in an image."""
 
     text: str
     box: Box

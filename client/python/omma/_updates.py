@@ -1,4 +1,4 @@
-"""Creates the updates of attributes from dicts and tables."""
+"""Builds attribute updates from dicts and tables."""
 
 from __future__ import annotations
 
@@ -13,33 +13,37 @@ from omma._values import attributes_to_proto, check_names, is_missing
 from omma.errors import invalid_argument
 
 _MAX_UPDATES = 1000
-# The server takes 4 MiB.
+# Stays below the server's limit of 4 MiB.
 _MAX_BYTES = 3 << 20
 
 
-def change(attributes: Mapping[str, Any] | None, remove: str | Iterable[str]) -> dict[str, Any]:
-    """Returns the fields `set` and `remove` of a request. A missing value is an error: it may mean either."""
-    given = {} if attributes is None else attributes
-    values = attributes_to_proto(given)
-    if missing := _missing(given):
+def build_change(attributes: Mapping[str, Any] | None, remove: str | Iterable[str]) -> dict[str, Any]:
+    """Returns the `set` and `remove` fields of a request. Rejects None and NaN, which could mean either "keep" or
+    "remove".
+    """
+    new_attributes = {} if attributes is None else attributes
+    values = attributes_to_proto(new_attributes)
+    if missing := _names_without_value(new_attributes):
         raise invalid_argument(f"the attribute {missing[0]!r} has no value; to remove it, pass remove={missing!r}")
     return {"set": values, "remove": check_names("remove=", remove)}
 
 
-def _missing(attributes: Mapping[Any, Any]) -> list[str]:
+def _names_without_value(attributes: Mapping[Any, Any]) -> list[str]:
     return [str(name) for name, value in attributes.items() if is_missing(value)]
 
 
 def read(source: Any, remove_missing: bool, report: Report) -> Iterator[pb.AttributeUpdate]:
-    """Yields the update for each row of the argument of `update_many`. Rows without one go to the report."""
+    """Yields an update for each row of an `update_many` source. Invalid and empty rows are recorded in `report`."""
     for number, row in enumerate(_rows(source)):
         if not (isinstance(row, (tuple, list)) and len(row) == 2 and hasattr(row[1], "items")):
-            raise invalid_argument(f"each id needs a dict, as in {{'a.jpg': {{'price': 5}}}}; entry {number} is {row!r:.60}")
-        item, attributes = new_item(number, row[0], None), row[1]
+            raise invalid_argument(f"each ID needs a dict, as in {{'a.jpg': {{'price': 5}}}}; entry {number} is {row!r:.60}")
+
+        item = new_item(number, row[0], None)
+        attributes = row[1]
         try:
             if item.error:
                 raise invalid_argument(item.error)
-            remove = _missing(attributes) if remove_missing else []
+            remove = _names_without_value(attributes) if remove_missing else []
             if (values := attributes_to_proto(attributes)) or remove:
                 yield pb.AttributeUpdate(id=item.id, set=values, remove=remove)
             else:
@@ -54,27 +58,31 @@ def _rows(source: Any) -> Iterable[Any]:
             raise invalid_argument("a Series needs the attribute's name: series.rename('cluster')")
         source = source.to_frame()
     if hasattr(source, "itertuples"):
-        # Numbers in an index are mostly just those of the rows, and could hit other images.
-        has_texts = source.index.inferred_type == "string" and "id" not in source.columns
-        table = with_id_column(source.rename_axis("id") if has_texts else source)
+        # A numeric index usually holds row numbers. Using them as IDs could update the wrong images.
+        has_string_index = source.index.inferred_type == "string" and "id" not in source.columns
+        table = with_id_column(source.rename_axis("id") if has_string_index else source)
         if "id" not in table.columns:
-            raise invalid_argument("the table needs a column id; if its index has the ids, pass table.rename_axis('id')")
+            raise invalid_argument("the table needs a column id; if its index has the IDs, pass table.rename_axis('id')")
         rows = (dict(zip(table.columns, row, strict=True)) for row in table.itertuples(index=False, name=None))
         return ((row.pop("id"), row) for row in rows)
     if not isinstance(source, Iterable):
-        raise invalid_argument(f"pass a table, or a dict from ids to attributes, not {source!r:.60}")
+        raise invalid_argument(f"pass a table, or a dict from IDs to attributes, not {source!r:.60}")
     return source.items() if isinstance(source, Mapping) else source
 
 
 def batches(updates: Iterable[pb.AttributeUpdate]) -> Iterator[list[pb.AttributeUpdate]]:
-    """Splits updates into batches that fit into one call. A repeated id begins a new one, so that its last update wins."""
+    """Splits updates into batches that fit into one request. A repeated ID begins a new one, so that its last update
+    wins.
+    """
     batch: dict[str, pb.AttributeUpdate] = {}
     size = 0
     for update in updates:
         if batch and (update.id in batch or len(batch) == _MAX_UPDATES or size + update.ByteSize() > _MAX_BYTES):
             yield [*batch.values()]
-            batch, size = {}, 0
+            batch = {}
+            size = 0
         batch[update.id] = update
         size += update.ByteSize()
+
     if batch:
         yield [*batch.values()]

@@ -18,8 +18,8 @@ Value: TypeAlias = str | int | float | bool | datetime | list[str]
 
 MAX_DIMENSION = 8192
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-_INTEGERS = range(-(2**63), 2**63)
-_NUMBERS = (
+_INT64_RANGE = range(-(2**63), 2**63)
+_NUMBER_LIST_ADVICE = (
     "to filter by its members, pass [str(n) for n in numbers]; for ranges, use one attribute for each number; to only keep "
     "it, pass json.dumps(numbers); for an embedding, use add_field(name, dimension=…) and embeddings={name: numbers}"
 )
@@ -34,29 +34,29 @@ def is_missing(value: Any) -> bool:
     return is_scalar and bool(value != value)
 
 
-def check_text(name: str, value: Any) -> str:
-    """Returns a text unchanged. Raises InvalidArgumentError for other types."""
+def check_string(name: str, value: Any) -> str:
+    """Returns a string unchanged. Raises InvalidArgumentError for other types."""
     if not isinstance(value, str):
-        raise invalid_argument(f"{name} must be a text, not {value!r:.60}")
+        raise invalid_argument(f"{name} must be a string, not {value!r:.60}")
     return value
 
 
 def check_ids(ids: Any) -> list[str]:
-    """Returns a list of ids. Raises InvalidArgumentError for other types, and for a single id."""
+    """Returns a list of IDs. Raises InvalidArgumentError for other types, and for a single ID."""
     if isinstance(ids, str) or not hasattr(ids, "__iter__"):
-        raise invalid_argument(f"pass a list of ids, not {ids!r:.60}")
-    return [check_text("an id", id) for id in ids]
+        raise invalid_argument(f"pass a list of IDs, not {ids!r:.60}")
+    return [check_string("an ID", id) for id in ids]
 
 
-def check_names(what: str, names: Any) -> list[str]:
-    """Returns a list of one name or of several. Raises InvalidArgumentError for other types."""
-    is_several = isinstance(names, Iterable) and not isinstance(names, str)
-    return [check_text(f"each of {what}", name) for name in (names if is_several else [names])]
+def check_names(argument: str, names: Any) -> list[str]:
+    """Converts one name or several names to a list. Raises InvalidArgumentError for other types."""
+    is_iterable = isinstance(names, Iterable) and not isinstance(names, str)
+    return [check_string(f"each of {argument}", name) for name in (names if is_iterable else [names])]
 
 
 def flatten_ids(ids: Iterable[str | Iterable[str]]) -> list[str]:
-    """Returns one list of arguments that are ids, or lists of them. Raises InvalidArgumentError for other types."""
-    return [id for some in ids for id in ([some] if isinstance(some, str) else check_ids(some))]
+    """Flattens IDs and lists of IDs into one list. Raises InvalidArgumentError for other types."""
+    return [id for entry in ids for id in ([entry] if isinstance(entry, str) else check_ids(entry))]
 
 
 def check_number(name: str, value: Any, maximum: int) -> int:
@@ -75,7 +75,7 @@ def to_proto(name: str, value: Any) -> pb.AttributeValue:
             return value
         case bool():
             return pb.AttributeValue(bool_value=value)
-        case int() if value in _INTEGERS:
+        case int() if value in _INT64_RANGE:
             return pb.AttributeValue(integer_value=value)
         case float() | Decimal() if math.isfinite(value):
             return pb.AttributeValue(float_value=float(value))
@@ -88,19 +88,21 @@ def to_proto(name: str, value: Any) -> pb.AttributeValue:
         case date():
             return _datetime_to_proto(datetime.combine(value, time()))
         case list() | tuple() | set() | frozenset() if all(isinstance(text, str) for text in value):
-            texts = value if isinstance(value, (list, tuple)) else sorted(value)
-            return pb.AttributeValue(string_list_value=pb.StringList(values=texts))
+            strings = value if isinstance(value, (list, tuple)) else sorted(value)
+            return pb.AttributeValue(string_list_value=pb.StringList(values=strings))
         case list() | tuple() | set() | frozenset() if all(isinstance(number, Number) for number in value):
             raise invalid_argument(
-                f"the attribute {name!r} is a list of numbers, but lists can only have texts", advice=_NUMBERS
+                f"the attribute {name!r} is a list of numbers, but lists can only have strings", advice=_NUMBER_LIST_ADVICE
             )
-    supported = "texts, finite numbers of 64 bits, booleans, times and lists of texts"
-    raise invalid_argument(f"the attribute {name!r} has the value {value!r:.60}; supported are {supported}")
+
+    supported = "strings, finite numbers of 64 bits, booleans, times and lists of strings"
+    raise invalid_argument(f"the attribute {name!r} has the value {value!r:.60}; the supported types are {supported}")
 
 
 def _from_numpy(value: Any) -> Any:
-    """Returns a plain value, or `value` itself if there is none. `tolist` alone makes integers of durations and of times
-    that are too fine or too late for a datetime.
+    """Converts a NumPy value to a built-in type, or returns it unchanged if there is no equivalent.
+
+    `tolist` alone would return integers for durations, and for timestamps beyond the precision or range of datetime.
     """
     kind = getattr(getattr(value, "dtype", None), "kind", None)
     if kind not in ("M", "m"):
@@ -137,14 +139,15 @@ def attributes_from_proto(attributes: Mapping[str, pb.AttributeValue]) -> dict[s
     return {name: from_proto(attributes[name]) for name in sorted(attributes)}
 
 
-def to_datetime(moment: Any) -> datetime:
+def to_datetime(timestamp: Any) -> datetime:
     """Converts a protobuf Timestamp to a datetime in UTC, with microseconds."""
-    return _EPOCH + timedelta(seconds=moment.seconds, microseconds=moment.nanos // 1000)
+    return _EPOCH + timedelta(seconds=timestamp.seconds, microseconds=timestamp.nanos // 1000)
 
 
 def _datetime_to_proto(value: datetime) -> pb.AttributeValue:
     # `omma index` also treats times without a time zone as UTC.
-    since = (value if value.tzinfo else value.replace(tzinfo=UTC)) - _EPOCH
+    since_epoch = (value if value.tzinfo else value.replace(tzinfo=UTC)) - _EPOCH
     time = pb.AttributeValue()
-    time.timestamp_value.seconds, time.timestamp_value.nanos = since.days * 86_400 + since.seconds, since.microseconds * 1000
+    time.timestamp_value.seconds = since_epoch.days * 86_400 + since_epoch.seconds
+    time.timestamp_value.nanos = since_epoch.microseconds * 1000
     return time

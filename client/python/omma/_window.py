@@ -1,4 +1,4 @@
-"""Tracks the images of an ingest that were read and are not done."""
+"""The sliding window of an ingest: images that have been read but not yet stored."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from omma._settings import new_request_id
 
 _MAX_IMAGES = 256
 _MAX_BYTES = 32 << 20
-# Approximate size of ids, attributes and framing.
+# Approximate size of IDs, attributes and framing.
 _OVERHEAD_BYTES = 512
 
 
@@ -21,29 +21,32 @@ class Entry:
 
     request: pb.IngestImagesRequest
     replaces_attributes: bool
-    """Whether to drop the attributes of a stored image with the same id."""
+    """Whether to drop the attributes of a stored image with the same ID."""
     size: int
-    given: frozenset[str] = frozenset()
-    """Names of the attributes that the caller gave. A lookup adds those of the stored image."""
+    supplied_attributes: frozenset[str] = frozenset()
+    """The names of the attributes that the caller supplied, as opposed to those merged from the stored image."""
     lookups: int = 1
     rejections: int = 0
-    refused_at: float | None = None
-    """When the server refused the image for the first time."""
+    first_rejected_at: float | None = None
+    """When the server rejected the image for the first time."""
 
 
 class Window:
-    """An image is first looked up (`push`, `take`), then sent (`send`, `next_request`), and then removed. Callers pass the
-    current time as `now`, in seconds.
+    """A bounded set of in-flight images.
+
+    Each image is looked up (`push`, `take`), sent (`send`, `next_request`), and finally removed. Times are in seconds.
     """
 
     def __init__(self, max_images: int = _MAX_IMAGES, max_bytes: int = _MAX_BYTES) -> None:
-        self._max_images, self._max_bytes = max_images, max_bytes
+        self._max_images = max_images
+        self._max_bytes = max_bytes
         self._images = self._bytes = self._last_sequence = 0
-        self._read: deque[Entry] = deque()
-        # Ids of the images that were taken and are not done.
+        self._lookup_queue: deque[Entry] = deque()
+
+        # The IDs of the images between `take` and `remove`.
         self._busy_ids: set[str] = set()
-        self.unanswered: dict[int, Entry] = {}
-        """Images to send, and sent ones, by sequence number."""
+        self.unacknowledged: dict[int, Entry] = {}
+        """Queued and sent images that await a response, by sequence number."""
         self._send_queue: deque[int] = deque()
         self._retry_queue: list[tuple[float, int]] = []
 
@@ -52,11 +55,11 @@ class Window:
         return not self._images
 
     def has_room(self) -> bool:
-        """Whether another image fits. One always does, so that images larger than the window can be sent."""
+        """Whether another image fits. An empty window accepts an image of any size."""
         return not self._images or (self._images < self._max_images and self._bytes < self._max_bytes)
 
     def is_drained(self) -> bool:
-        """Whether a quarter of a full window is free again. Filling it in bursts costs less than image by image."""
+        """Whether at least a quarter of the window is free. Refilling it in bursts is cheaper than one image at a time."""
         return self._images <= self._max_images * 3 // 4 and self._bytes <= self._max_bytes * 3 // 4
 
     def push(self, collection: str, image: pb.NewImage, replaces_attributes: bool = False) -> None:
@@ -65,26 +68,26 @@ class Window:
         request = pb.IngestImagesRequest(
             collection=collection, sequence=self._last_sequence, image=image, request_id=new_request_id()
         )
-        size = len(image.picture) + 4 * len(image.embedding.values) + _OVERHEAD_BYTES
-        self._read.append(Entry(request, replaces_attributes, size, frozenset(image.attributes)))
+        size = len(image.content) + 4 * len(image.embedding.values) + _OVERHEAD_BYTES
+        self._lookup_queue.append(Entry(request, replaces_attributes, size, frozenset(image.attributes)))
         self._images += 1
         self._bytes += size
 
     def can_take(self) -> bool:
         """Whether `take` returns any images."""
-        return bool(self._read) and self._read[0].request.image.id not in self._busy_ids
+        return bool(self._lookup_queue) and self._lookup_queue[0].request.image.id not in self._busy_ids
 
     def take(self, max_images: int) -> list[Entry]:
-        """Returns the next images to look up. One waits until others with its id are done, so that the last one wins."""
+        """Returns the next images to look up. Writes to the same ID are serialized, so that the last one wins."""
         entries: list[Entry] = []
         while self.can_take() and len(entries) < max_images:
-            entries.append(self._read.popleft())
+            entries.append(self._lookup_queue.popleft())
             self._busy_ids.add(entries[-1].request.image.id)
         return entries
 
     def send(self, entry: Entry) -> None:
         """Adds an image to the send queue."""
-        self.unanswered[entry.request.sequence] = entry
+        self.unacknowledged[entry.request.sequence] = entry
         self._send_queue.append(entry.request.sequence)
 
     def next_request(self, now: float) -> pb.IngestImagesRequest | None:
@@ -92,8 +95,8 @@ class Window:
         while self._retry_queue and self._retry_queue[0][0] <= now:
             self._send_queue.append(heapq.heappop(self._retry_queue)[1])
         while self._send_queue:
-            # A server that answers an image twice may have left it in the queue.
-            if entry := self.unanswered.get(self._send_queue.popleft()):
+            # The queue may contain a stale entry if the server responded twice for one image.
+            if entry := self.unacknowledged.get(self._send_queue.popleft()):
                 return entry.request
         return None
 
@@ -102,29 +105,34 @@ class Window:
         return self._retry_queue[0][0] if self._retry_queue else None
 
     def retry_at(self, entry: Entry, time: float) -> None:
-        """Schedules a retry of an image that the server refused."""
+        """Schedules a retry of an image that the server rejected."""
         entry.rejections += 1
         heapq.heappush(self._retry_queue, (time, entry.request.sequence))
 
     def look_up_again(self, entry: Entry) -> None:
-        """Takes back an image that another client has changed since its lookup. It stays ahead of others with its id."""
-        request, image = entry.request, entry.request.image
-        del self.unanswered[request.sequence]
+        """Requeues an image that another client has changed since its lookup, ahead of later writes to the same ID."""
+        request = entry.request
+        image = entry.request.image
+        del self.unacknowledged[request.sequence]
         self._busy_ids.remove(image.id)
-        for name in set(image.attributes) - entry.given:
+
+        for name in set(image.attributes) - entry.supplied_attributes:
             del image.attributes[name]
+
         self._last_sequence += 1
-        request.sequence, request.request_id = self._last_sequence, new_request_id()
+        request.sequence = self._last_sequence
+        request.request_id = new_request_id()
         entry.lookups += 1
-        self._read.appendleft(entry)
+        self._lookup_queue.appendleft(entry)
 
     def remove(self, entry: Entry) -> None:
         """Removes an image that is done."""
-        self.unanswered.pop(entry.request.sequence, None)
+        self.unacknowledged.pop(entry.request.sequence, None)
         self._busy_ids.remove(entry.request.image.id)
         self._images -= 1
         self._bytes -= entry.size
 
     def requeue_all(self) -> None:
-        """Queues all unanswered images in their original order, for a new stream. They keep their request ids."""
-        self._send_queue, self._retry_queue = deque(sorted(self.unanswered)), []
+        """Queues all unacknowledged images in their original order, for a new stream. They keep their request IDs."""
+        self._send_queue = deque(sorted(self.unacknowledged))
+        self._retry_queue = []

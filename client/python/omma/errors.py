@@ -1,7 +1,7 @@
-"""The errors of calls.
+"""The exceptions that the client raises.
 
-Every error of a call is an `OmmaError`. Its text says what went wrong and what to do. `reason` is stable: use it in
-programs. Each class lists its reasons. `results.Failure` has the same ones.
+All of them derive from `OmmaError`. The message says what went wrong and what to do. Programs should check `reason`,
+which is stable. Each class lists its reasons, and `results.Failure` uses the same values.
 
 ```python
 try:
@@ -23,12 +23,12 @@ from google.protobuf.message import DecodeError
 
 from omma._proto import api_pb2 as pb
 
-# What the API reference shows.
+# The names that appear in the API reference.
 __all__ = [
     "AccessError",
     "AlreadyExistsError",
     "DeadlineError",
-    "FieldProblem",
+    "FieldViolation",
     "InvalidArgumentError",
     "NotFoundError",
     "OmmaError",
@@ -39,11 +39,11 @@ __all__ = [
 ]
 
 _DOMAIN = "omma"
-_DETAILS = "grpc-status-details-bin"
+_DETAILS_KEY = "grpc-status-details-bin"
 
 FILE_NOT_FOUND = "FILE_NOT_FOUND"
 CONNECTION_FAILED = "CONNECTION_FAILED"
-# What proxies, and servers that shut down, send in place of an answer.
+# Status codes that proxies and stopping servers return without Omma's error details.
 _CONNECTION_CODES = frozenset({"ABORTED", "CANCELLED", "INTERNAL", "RESOURCE_EXHAUSTED", "UNAVAILABLE", "UNKNOWN"})
 
 _ADVICE = {
@@ -56,13 +56,13 @@ _ADVICE = {
     "FIELD_NOT_FOUND": "info().fields lists the models of a collection, and add_model(…) adds one",
     "FIELD_IN_USE": "add another model and wait for it, or choose another default with update(default_field=…)",
     "MODEL_NOT_READY": "the nodes are still loading the model; try again shortly",
-    "SUBSCRIPTION_NOT_FOUND": "subscriptions.list() lists those of a collection",
+    "SUBSCRIPTION_NOT_FOUND": "subscriptions.list() lists the collection's subscriptions",
     "JOB_NOT_FOUND": "list all with db.jobs.list()",
-    "VECTOR_SPACE_MISMATCH": "send embeddings of the collection's own vector space, or use a collection for pictures",
+    "VECTOR_SPACE_MISMATCH": "send embeddings of the collection's own vector space, or use a collection for images",
     "NOT_CALIBRATED": "use min_score= instead, or give the model a calibration.json",
     "NO_ENCODER": "send embeddings, or start the nodes with a model that can encode this",
     "UNSUPPORTED_IMAGE": "convert it to JPEG or PNG",
-    "IMAGE_TOO_LARGE": "send it smaller; with Pillow installed, pictures are scaled down to the default limits",
+    "IMAGE_TOO_LARGE": "send it smaller; with Pillow installed, images are scaled down to the default limits",
     "MESSAGE_TOO_LARGE": "send it smaller, or in smaller parts",
     "NOT_LEADER": "the cluster may be electing a leader; try again shortly",
     "UNKNOWN_GROUP": "the cluster may be electing a leader; try again shortly",
@@ -72,7 +72,7 @@ _ADVICE = {
     "CLUSTER_FORMING": "the cluster has just started; try again shortly",
     "SHUTTING_DOWN": "try again when the server is back",
     "UNAUTHENTICATED": "set an API key: connect(api_key=…) or OMMA_API_KEY",
-    "PERMISSION_DENIED": "use an API key that may do this",
+    "PERMISSION_DENIED": "use an API key with the required permission",
     "OVERLOADED": "slow down and try again",
     "INDEX_BEHIND": "slow down and try again",
     "MEMORY_FULL": "give the server more memory, or delete collections",
@@ -81,17 +81,17 @@ _ADVICE = {
     "DEADLINE_EXCEEDED": "allow more time with connect(timeout=…); a write may still take effect",
     "DATA_LOSS": "see the server's log",
     "INTERNAL": "see the server's log",
-    "UNIMPLEMENTED": "the server does not know this call: is it an Omma server of the same version?",
+    "UNIMPLEMENTED": "the server does not implement this RPC: is it an Omma server of the same version?",
 }
 
-_WRONG_PORT = "if the web page and the REST API are at this port, connect to that of the gRPC API, 7700 by default"
+_WRONG_PORT_ADVICE = "if the web UI and the REST API are at this port, connect to the gRPC port, 7700 by default"
 
-# Parts of the messages of failed connections, with advice.
-_CONNECTION = (
+# Advice for connection errors, keyed by a fragment of gRPC's message.
+_CONNECTION_ADVICE = (
     ("refused", "is an Omma server running there? omma.local(folder) starts one"),
     ("name not found", "check the server's name, or give its address"),
-    ("http1", _WRONG_PORT),
-    ("Socket closed", f"try again if the server is restarting; {_WRONG_PORT}"),
+    ("http1", _WRONG_PORT_ADVICE),
+    ("Socket closed", f"try again if the server is restarting; {_WRONG_PORT_ADVICE}"),
     (
         "andshake",
         "check that the server uses TLS, with a certificate from a trusted authority; connect(ca=FILE) names another",
@@ -102,12 +102,12 @@ _CONNECTION = (
 
 
 @dataclass(frozen=True)
-class FieldProblem:
-    """A wrong field of a request."""
+class FieldViolation:
+    """An invalid field in a request."""
 
     field: str
     """The path of the field, such as `images[2].id`."""
-    problem: str
+    description: str
     """What is wrong with it."""
 
 
@@ -116,7 +116,7 @@ class OmmaError(Exception):
 
     - `INTERNAL`: a bug in Omma.
     - `DATA_LOSS`: stored data is damaged.
-    - `UNIMPLEMENTED`: the server does not know the call, because it is older or no Omma server.
+    - `UNIMPLEMENTED`: the server does not implement the RPC, because it is outdated or not an Omma server.
     """
 
     message: str
@@ -125,8 +125,8 @@ class OmmaError(Exception):
     """The gRPC code, such as `NOT_FOUND`."""
     reason: str
     """A stable identifier, such as `INVALID_IMAGE`. The class of the error lists them."""
-    fields: tuple[FieldProblem, ...]
-    """The wrong fields of the request."""
+    fields: tuple[FieldViolation, ...]
+    """The invalid fields of the request."""
     retry_after: float | None
     """Seconds after which a retry may help; None if it will not."""
     metadata: Mapping[str, str]
@@ -140,18 +140,22 @@ class OmmaError(Exception):
         *,
         code: str = "UNKNOWN",
         reason: str | None = None,
-        fields: tuple[FieldProblem, ...] = (),
+        fields: tuple[FieldViolation, ...] = (),
         retry_after: float | None = None,
         metadata: Mapping[str, str] | None = None,
         advice: str | None = None,
     ) -> None:
         super().__init__(message)
-        self.message, self.code, self.reason, self.fields = message, code, reason or code, fields
-        self.retry_after, self.metadata = retry_after, metadata or {}
+        self.message = message
+        self.code = code
+        self.reason = reason or code
+        self.fields = fields
+        self.retry_after = retry_after
+        self.metadata = metadata or {}
         self.advice = advice or _ADVICE.get(self.reason) or _ADVICE.get(code)
 
     def __str__(self) -> str:
-        fields = "".join(f"; {f.field} {f.problem}" for f in self.fields if f.field not in self.message)
+        fields = "".join(f"; {f.field} {f.description}" for f in self.fields if f.field not in self.message)
         advice = f": {self.advice}" if self.advice else ""
         return f"{self.message}{fields} [{self.reason}]{advice}"
 
@@ -159,24 +163,25 @@ class OmmaError(Exception):
 class InvalidArgumentError(OmmaError, ValueError):
     """The request is invalid.
 
-    - `INVALID_ARGUMENT`: for example a mistake in a filter, or a number out of range. `fields` may say which field is wrong.
-    - `INVALID_IMAGE`: this is no picture, or a damaged one.
-    - `UNSUPPORTED_IMAGE`: the format of the picture is not supported.
-    - `IMAGE_TOO_LARGE`: the picture has too many bytes or pixels.
-    - `MESSAGE_TOO_LARGE`: the request or its answer has too many bytes.
+    - `INVALID_ARGUMENT`: for example a mistake in a filter, or a number out of range. `fields` may say which field is
+      wrong.
+    - `INVALID_IMAGE`: the file is damaged or not an image.
+    - `UNSUPPORTED_IMAGE`: the format of the image is not supported.
+    - `IMAGE_TOO_LARGE`: the image has too many bytes or pixels.
+    - `MESSAGE_TOO_LARGE`: the request or its response has too many bytes.
     - `INVALID_EMBEDDING`: the embedding has the wrong dimension, or only zeros.
     - `FILE_NOT_FOUND`, `FILE_NOT_READABLE`: there is no file at the path, or it cannot be read.
-    - `ID_CONFLICT`: `ingest` has kept another picture that has the id of a folder's file.
+    - `ID_CONFLICT`: `ingest` skipped a file because a different image is already stored under its ID.
     """
 
 
 class NotFoundError(OmmaError, LookupError):
-    """Something does not exist.
+    """The requested resource does not exist.
 
     - `IMAGE_NOT_FOUND`, `COLLECTION_NOT_FOUND`, `ALIAS_NOT_FOUND`, `JOB_NOT_FOUND`
-    - `SUBSCRIPTION_NOT_FOUND`: the collection has none of this name, or the cursor is of another one.
-    - `FIELD_NOT_FOUND`: the collection has no model of this name.
-    - `MODEL_NOT_FOUND`: the cluster has no model of this name, and this machine has none to hand to it.
+    - `SUBSCRIPTION_NOT_FOUND`: the subscription does not exist, or the cursor belongs to a different subscription.
+    - `FIELD_NOT_FOUND`: the collection has no field with this name.
+    - `MODEL_NOT_FOUND`: the model is neither in the cluster nor on this machine.
     - `NOT_FOUND`: the image has no thumbnail.
     """
 
@@ -192,17 +197,18 @@ class AlreadyExistsError(OmmaError):
 
 
 class PreconditionError(OmmaError):
-    """The server cannot do this.
+    """The request is valid, but the current state of the cluster does not allow it.
 
-    - `NO_ENCODER`: the server has no model for this, for example none that supports text.
-    - `VECTOR_SPACE_MISMATCH`: the collection has embeddings of another model, or your own.
-    - `NOT_CALIBRATED`: `min_relevance` cannot be used, because it is not known what the model's scores mean.
-    - `IMAGE_CHANGED`: another client has written the image since it was read. See `CollectionWrites.put_if`.
-    - `CONDITION_NOT_MET`: the image does not satisfy the `condition` of an update.
-    - `IMAGE_HAS_CONTENT`: an embedding would replace a picture, whose thumbnail would be lost.
+    - `NO_ENCODER`: no model can encode the input, for example because none supports text.
+    - `VECTOR_SPACE_MISMATCH`: the collection's embeddings come from a different model, or are supplied by clients.
+    - `NOT_CALIBRATED`: `min_relevance` requires a model with calibrated scores.
+    - `IMAGE_CHANGED`: another client has written the image since it was read. See `CollectionWrites.upsert_if`.
+    - `CONDITION_NOT_MET`: the image does not match the `condition` of an update.
+    - `IMAGE_HAS_CONTENT`: an embedding would replace an image, whose thumbnail would be lost.
     - `COLLECTION_IN_USE`: the collection has an alias, and cannot be deleted.
-    - `FIELD_IN_USE`: a learned model or a subscription needs the model, or it is the default and no other one is ready.
-    - `QUOTA_EXCEEDED`: the tenant or the cluster has as much of something as it may. The message names the limit.
+    - `FIELD_IN_USE`: a projection or subscription depends on the field, or it is the default and no other field is
+      ready.
+    - `QUOTA_EXCEEDED`: the tenant or the cluster has reached a limit, which the message names.
     - `UNUSABLE_MODEL`: a node cannot run the model, or has too little memory for it.
     - `JOB_ENDED`: the job is done or cancelled.
     - `JOB_FAILED`: the job that was waited for has made no progress for too long. `Jobs.resume` starts it again.
@@ -210,7 +216,7 @@ class PreconditionError(OmmaError):
 
 
 class AccessError(OmmaError):
-    """The caller may not do this.
+    """Authentication or authorization failed.
 
     - `UNAUTHENTICATED`: the API key is missing, unknown or expired.
     - `PERMISSION_DENIED`: the API key has no permission for the call.
@@ -220,22 +226,22 @@ class AccessError(OmmaError):
 class UnavailableError(OmmaError):
     """The server cannot be reached, or is temporarily unavailable.
 
-    - `CONNECTION_FAILED`: no Omma server answered.
+    - `CONNECTION_FAILED`: no Omma server responded.
     - `SERVER_STOPPED`: the clients of `omma.local` were closed, and so its server was stopped.
-    - `GROUP_UNAVAILABLE`, `NODE_UNREACHABLE`, `NOT_LEADER`, `UNKNOWN_GROUP`, `SLOTS_MOVED`: a part of the cluster does not
-      answer, or is moving. This mostly passes within seconds.
-    - `PARTIAL_RESULT`: some shard groups did not answer, and the search did not have `allow_partial=True`.
+    - `GROUP_UNAVAILABLE`, `NODE_UNREACHABLE`, `NOT_LEADER`, `UNKNOWN_GROUP`, `SLOTS_MOVED`: a part of the cluster does
+      not respond, or data is being moved. This usually resolves within seconds.
+    - `PARTIAL_RESULT`: some shard groups did not respond, and the search did not have `allow_partial=True`.
     - `CLUSTER_FORMING`, `SHUTTING_DOWN`: the server is starting or stopping.
     - `COLLECTION_DELETING`: an old collection with this name is still being deleted.
-    - `SCHEMA_CHANGED`: the collection got another field during the write.
+    - `SCHEMA_CHANGED`: a field was added during the write.
     - `MODEL_NOT_READY`: no node has loaded the model yet.
-    - `WORKER_KILLED`: the process that worked on a picture was killed, as when memory is short.
+    - `WORKER_KILLED`: the process that was decoding the image was killed, for example for lack of memory.
     - `OUTCOME_UNKNOWN`: the write may have taken effect.
     """
 
 
 class OverloadedError(OmmaError):
-    """Something is full. A later attempt may succeed.
+    """A server resource is exhausted. A later attempt may succeed.
 
     - `OVERLOADED`: the server has too many requests, or could not do this one within the timeout.
     - `INDEX_BEHIND`: too many new images wait to be indexed.
@@ -245,7 +251,7 @@ class OverloadedError(OmmaError):
 
 
 class DeadlineError(OmmaError):
-    """The server did not answer in time: `DEADLINE_EXCEEDED`. A write may still take effect."""
+    """The server did not respond in time: `DEADLINE_EXCEEDED`. A write may still take effect."""
 
 
 class ServerStartError(OmmaError):
@@ -268,16 +274,14 @@ _CLASSES: dict[str, type[OmmaError]] = {
 
 
 def invalid_argument(message: str, *, reason: str | None = None, advice: str | None = None) -> InvalidArgumentError:
-    """Creates the error for an argument that was rejected before anything was sent. It has the reason that the server would
-    give.
-    """
+    """Creates a client-side validation error, with the reason that the server would return."""
     return InvalidArgumentError(message, code="INVALID_ARGUMENT", reason=reason, advice=advice)
 
 
 def missing_file(path: object, advice: str | None = None) -> InvalidArgumentError:
-    """Creates the error for a path that does not exist. It names the current folder, which surprises many in notebooks."""
-    place = "" if Path(str(path)).is_absolute() else f" in the folder {Path.cwd()}"
-    return invalid_argument(f"{str(path)!r} does not exist{place}", reason=FILE_NOT_FOUND, advice=advice)
+    """Creates the error for a missing path. It includes the working directory, which is often unexpected in notebooks."""
+    location = "" if Path(str(path)).is_absolute() else f" in the folder {Path.cwd()}"
+    return invalid_argument(f"{str(path)!r} does not exist{location}", reason=FILE_NOT_FOUND, advice=advice)
 
 
 def start_error(message: str, advice: str) -> ServerStartError:
@@ -297,33 +301,40 @@ def from_rpc_error(error: grpc.RpcError, target: str) -> OmmaError:
     """Converts the error of a call to `target`."""
     call = cast(Any, error)
     code = call.code().name
-    details = [value for name, value in call.trailing_metadata() or () if name == _DETAILS]
+    details = [value for name, value in call.trailing_metadata() or () if name == _DETAILS_KEY]
     try:
         status = pb.Status.FromString(b"".join(details))
     except DecodeError:
         status = pb.Status()
+
     if status.code != 0:
         return _from_details(code, status)
-    said, reason = call.details() or f"the server returned {code}", _foreign_reason(code)
-    if code == "RESOURCE_EXHAUSTED" and "message larger than max" in said:
-        # gRPC itself has refused it, with a code that would mean "try again".
-        return invalid_argument(said, reason="MESSAGE_TOO_LARGE")
+
+    message = call.details() or f"the server returned {code}"
+    reason = _transport_reason(code)
+    if code == "RESOURCE_EXHAUSTED" and "message larger than max" in message:
+        # gRPC rejected the message with a status code that would otherwise be retried.
+        return invalid_argument(message, reason="MESSAGE_TOO_LARGE")
     if code != "UNAVAILABLE":
-        return _CLASSES.get(code, OmmaError)(said, code=code, reason=reason)
-    advice = next(advice for part, advice in _CONNECTION if part in said)
+        return _CLASSES.get(code, OmmaError)(message, code=code, reason=reason)
+
+    advice = next(advice for part, advice in _CONNECTION_ADVICE if part in message)
     # gRPC puts the cause at the end of a long message.
-    cause = said.removesuffix(": OK").rsplit(": ", 1)[-1].rstrip("]")
+    cause = message.removesuffix(": OK").rsplit(": ", 1)[-1].rstrip("]")
     return UnavailableError(f"cannot reach {target}: {cause}", code=code, reason=reason, retry_after=0, advice=advice)
 
 
-def _foreign_reason(code: str) -> str:
+def _transport_reason(code: str) -> str:
     """Returns the reason of an error that does not come from Omma."""
     return CONNECTION_FAILED if code in _CONNECTION_CODES else code
 
 
 def _from_details(code: str, status: pb.Status) -> OmmaError:
-    info, request, retry = pb.ErrorInfo(), pb.BadRequest(), pb.RetryInfo()
+    info = pb.ErrorInfo()
+    request = pb.BadRequest()
+    retry = pb.RetryInfo()
     retry_after = None
+
     for detail in status.details:
         # These are types of google.rpc. `generate` explains why their package has another name here.
         match detail.type_url.rsplit(".", 1)[-1]:
@@ -334,11 +345,12 @@ def _from_details(code: str, status: pb.Status) -> OmmaError:
             case "RetryInfo":
                 retry.ParseFromString(detail.value)
                 retry_after = retry.retry_delay.seconds + retry.retry_delay.nanos / 1e9
+
     return _CLASSES.get(code, OmmaError)(
         status.message,
         code=code,
-        reason=info.reason if info.domain == _DOMAIN else _foreign_reason(code),
-        fields=tuple(FieldProblem(v.field, v.description) for v in request.field_violations),
+        reason=info.reason if info.domain == _DOMAIN else _transport_reason(code),
+        fields=tuple(FieldViolation(v.field, v.description) for v in request.field_violations),
         retry_after=retry_after,
         metadata=dict(info.metadata),
     )

@@ -1,4 +1,4 @@
-"""The results of calls."""
+"""The result types of the client's methods."""
 
 from __future__ import annotations
 
@@ -11,15 +11,15 @@ from datetime import datetime
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, SupportsIndex, TypeVar, overload
 
-from omma._boxes import Box, box_of
+from omma._boxes import Box, box_from_proto
 from omma._evaluation import Evaluation
 from omma._facets import Facet
 from omma._info import CollectionInfo, Field, Job, Node, Quantization, Status
-from omma._learned import Event, Learned, Method, Quality, Subscription
+from omma._learning import Event, LearnResult, ProjectionMethod, RankingMetrics, Subscription
 from omma._matrices import Classification, Embeddings
 from omma._proto import api_pb2 as pb
 from omma._relations import Duplicate, DuplicateCount, DuplicateGroup, DuplicateImage, DuplicateKind, Relation
-from omma._reports import Effect, Failure, WriteResult, Report
+from omma._reports import Effect, Failure, Report, WriteResult
 from omma._tables import to_frame
 from omma._texts import TextLine, TextMatch
 from omma._values import Value, attributes_from_proto, to_datetime
@@ -30,11 +30,11 @@ if TYPE_CHECKING:
 
     import pandas
 
-    from omma._thumbnails import Thumbnails
+    from omma._thumbnails import ThumbnailLoader
 
-# What the API reference shows.
+# The names that appear in the API reference.
 __all__ = [
-    "Answers",
+    "BatchHits",
     "Box",
     "Classification",
     "CollectionInfo",
@@ -56,31 +56,31 @@ __all__ = [
     "Image",
     "Images",
     "Job",
-    "Learned",
-    "Method",
+    "LearnResult",
     "Node",
-    "WriteResult",
-    "Quality",
+    "ProjectionMethod",
     "Quantization",
+    "RankingMetrics",
     "Relation",
     "Report",
     "Status",
     "Subscription",
     "TextLine",
     "TextMatch",
-    "_Displayed",  # The reference links to it.
+    "WriteResult",
+    "_Displayable",  # The reference links to it.
 ]
 
-# Most pictures that a notebook displays for one result.
+# The maximum number of images that a notebook displays for one result.
 _MAX_DISPLAYED = 60
 
 
-class _Displayed:
-    """A record that fetches its thumbnail when a notebook displays it. That is no field, so `asdict` omits it."""
+class _Displayable:
+    """A record that fetches its thumbnail when a notebook displays it. The loader is not a dataclass field."""
 
-    _thumbnails: Thumbnails | None = None
+    _thumbnails: ThumbnailLoader | None = None
 
-    def _fetching(self, thumbnails: Thumbnails) -> Self:
+    def _with_thumbnail_loader(self, thumbnails: ThumbnailLoader) -> Self:
         object.__setattr__(self, "_thumbnails", thumbnails)
         return self
 
@@ -89,7 +89,7 @@ class _Displayed:
 
 
 @dataclass(frozen=True)
-class Hit(_Displayed):
+class Hit(_Displayable):
     """An image that a search found."""
 
     id: str
@@ -97,75 +97,91 @@ class Hit(_Displayed):
     """Cosine similarity to the query, from -1 to 1. What is a good score depends on the model and the kind of query."""
     attributes: dict[str, Value]
     relevance: float | None = None
-    """The score on a scale that is the same for all models and queries, from 0 to 1: images that match have 0.5 or more.
-    None if the model is not calibrated, and for your own embeddings."""
+    """The score on a scale that is the same for all models and queries, from 0 to 1: images that match have 0.5 or
+    more. None if the model is not calibrated, and for your own embeddings.
+    """
     file_attributes: dict[str, Value] = field(default_factory=dict, repr=False)
     """See `Image.file_attributes`."""
     box: Box | None = None
-    """The part of the image that has the score: a region, or a view of a long picture. None for the whole image."""
+    """The best-matching part of the image: a region, or a crop of a very wide or tall image. None for the whole image."""
     verified: bool = False
-    """Whether geometric verification has found the query's own picture in the image. `box` is then exactly where. Such
-    hits come first."""
+    """Whether geometric verification located the query image within this image, at `box`. Verified hits rank first."""
     seed_id: str = ""
-    """For a recommendation: the id of the liked image that it is for."""
+    """For a recommendation: the ID of the liked image that led to this hit."""
     fields: dict[str, Value] = field(default_factory=dict, repr=False)
     """See `Image.fields`."""
     scores: dict[str, float] = field(default_factory=dict, repr=False)
-    """The cosine by each field that has scored the image, if the search has used several."""
+    """The cosine similarity for each field, if the search used several fields."""
     thumbnail: bytes | None = field(default=None, repr=False)
     """See `Image.thumbnail`."""
     matches: tuple[TextMatch, ...] = ()
-    """Where its id, title, keywords or other texts have words of the query. They raise the score, also above 1."""
+    """The keyword matches in the ID, title, keywords and other text. They increase the score, which can then exceed 1."""
 
     def __getitem__(self, name: str) -> Value:
-        """Returns an attribute: your own, or else a field's or the file's. Raises KeyError if the image does not have it."""
+        """Looks up `name` in the attributes, the computed fields and the file metadata, in this order. Raises KeyError."""
         return (self.file_attributes | self.fields | self.attributes)[name]
 
     def _row(self) -> dict[str, Mapping[str, Any]]:
-        own = {"id": self.id, "score": self.score, "relevance": self.relevance, "seed_id": self.seed_id or None}
-        place = {"box": self.box, "verified": self.verified if self.box else None, "thumbnail": self.thumbnail}
-        own["matched"] = "; ".join(map(str, self.matches)) or None
+        cells = {"id": self.id, "score": self.score, "relevance": self.relevance, "seed_id": self.seed_id or None}
+        position = {"box": self.box, "verified": self.verified if self.box else None, "thumbnail": self.thumbnail}
+        cells["matched"] = "; ".join(map(str, self.matches)) or None
         scores = {f"score_{name}": score for name, score in sorted(self.scores.items())}
-        return {"": own | place | scores, "attribute": self.attributes, "field": self.fields, "file": self.file_attributes}
+        return {
+            "": cells | position | scores,
+            "attribute": self.attributes,
+            "field": self.fields,
+            "file": self.file_attributes,
+        }
 
     @staticmethod
     def _from_proto(hit: pb.Hit) -> Hit:
         relevance = hit.relevance if hit.HasField("relevance") else None
-        own, of_file = attributes_from_proto(hit.attributes), attributes_from_proto(hit.file_attributes)
-        fields, scores = attributes_from_proto(hit.fields), dict(hit.scores)
-        small, matches = hit.thumbnail or None, tuple(map(TextMatch._from_proto, hit.matches))
-        place = box_of(hit), hit.verified
-        return Hit(hit.id, hit.score, own, relevance, of_file, *place, hit.seed_id, fields, scores, small, matches)
+        return Hit(
+            id=hit.id,
+            score=hit.score,
+            attributes=attributes_from_proto(hit.attributes),
+            relevance=relevance,
+            file_attributes=attributes_from_proto(hit.file_attributes),
+            box=box_from_proto(hit),
+            verified=hit.verified,
+            seed_id=hit.seed_id,
+            fields=attributes_from_proto(hit.fields),
+            scores=dict(hit.scores),
+            thumbnail=hit.thumbnail or None,
+            matches=tuple(map(TextMatch._from_proto, hit.matches)),
+        )
 
 
 @dataclass(frozen=True)
-class Image(_Displayed):
-    """A stored image. Omma does not keep the original picture."""
+class Image(_Displayable):
+    """A stored image. Omma does not keep the original file."""
 
     id: str
     attributes: dict[str, Value]
     digest: bytes = field(repr=False)
-    """BLAKE3-256 of the picture file; empty for embeddings."""
+    """BLAKE3-256 of the image file; empty for embeddings."""
     thumbnail: bytes | None = field(default=None, repr=False)
     """The thumbnail, if it was requested and exists: a JPEG whose shorter side has at most 512 pixels."""
     created: datetime | None = field(default=None, repr=False)
-    """When an image with this id was first stored."""
+    """When an image with this ID was first stored."""
     etag: str = field(default="", repr=False)
-    """Changes with the picture and the attributes. See `CollectionWrites.put_if`."""
+    """Changes whenever the content or the attributes change. See `CollectionWrites.upsert_if`."""
     embeddings: dict[str, Sequence[float]] = field(default_factory=dict, repr=False)
-    """By the names of their fields, if they were requested. Each is normalised to length 1."""
+    """The unit-length embeddings by field name, if they were requested."""
     needs_content: bool = field(default=False, repr=False)
-    """Whether a model has not seen the image, and no thumbnail will do: put its picture again."""
+    """Whether the file must be uploaded again, because a field cannot be computed from the thumbnail."""
     file_attributes: dict[str, Value] = field(default_factory=dict, repr=False)
-    """What its file knows, such as `taken`, `camera`, `width`, `keywords`. Filters use each one that `attributes` lacks."""
+    """File metadata, such as `taken`, `camera` and `width`. In filters, `attributes` with the same name take
+    precedence.
+    """
     fields: dict[str, Value] = field(default_factory=dict, repr=False)
-    """What Omma has computed: the values of all fields but vectors, such as `tags` and `map.x`. Filters know them."""
+    """The values of computed fields other than vectors, such as `tags` and `map.x`. They can be used in filters."""
     lines: tuple[TextLine, ...] = field(default=(), repr=False)
-    """What OCR has read in the picture."""
+    """The lines of text that OCR recognized."""
 
     @property
     def embedding(self) -> Sequence[float] | None:
-        """The only one of `embeddings`; None if there is none. Raises InvalidArgumentError if there are several."""
+        """The image's only embedding, or None. Raises InvalidArgumentError if it has several."""
         if len(self.embeddings) > 1:
             raise invalid_argument(
                 f"the image has several embeddings: use embeddings[…] with {' or '.join(self.embeddings)}"
@@ -173,26 +189,30 @@ class Image(_Displayed):
         return next(iter(self.embeddings.values()), None)
 
     def __getitem__(self, name: str) -> Value:
-        """Returns an attribute: your own, or else a field's or the file's. Raises KeyError if the image does not have it."""
+        """Looks up `name` in the attributes, the computed fields and the file metadata, in this order. Raises KeyError."""
         return (self.file_attributes | self.fields | self.attributes)[name]
 
     def _row(self) -> dict[str, Mapping[str, Any]]:
         import numpy as np
 
-        own: dict[str, Any] = {"id": self.id, "thumbnail": self.thumbnail}
-        own |= {f"embedding_{name}": np.asarray(values) for name, values in self.embeddings.items()}
-        return {"": own, "attribute": self.attributes, "field": self.fields, "file": self.file_attributes}
+        cells: dict[str, Any] = {"id": self.id, "thumbnail": self.thumbnail}
+        cells |= {f"embedding_{name}": np.asarray(values) for name, values in self.embeddings.items()}
+        return {"": cells, "attribute": self.attributes, "field": self.fields, "file": self.file_attributes}
 
     @staticmethod
     def _from_proto(image: pb.Image) -> Image:
-        attributes = attributes_from_proto(image.attributes)
-        created = to_datetime(image.create_time) if image.HasField("create_time") else None
-        embeddings: dict[str, Sequence[float]] = {name: array("f", e.values) for name, e in sorted(image.embeddings.items())}
-        digest, thumbnail = image.content_digest, image.thumbnail or None
-        needs_content, of_file = image.needs_content, attributes_from_proto(image.file_attributes)
-        fields, lines = attributes_from_proto(image.fields), tuple(map(TextLine._from_proto, image.lines))
         return Image(
-            image.id, attributes, digest, thumbnail, created, image.etag, embeddings, needs_content, of_file, fields, lines
+            id=image.id,
+            attributes=attributes_from_proto(image.attributes),
+            digest=image.content_digest,
+            thumbnail=image.thumbnail or None,
+            created=to_datetime(image.create_time) if image.HasField("create_time") else None,
+            etag=image.etag,
+            embeddings={name: array("f", vector.values) for name, vector in sorted(image.embeddings.items())},
+            needs_content=image.needs_content,
+            file_attributes=attributes_from_proto(image.file_attributes),
+            fields=attributes_from_proto(image.fields),
+            lines=tuple(map(TextLine._from_proto, image.lines)),
         )
 
 
@@ -200,13 +220,13 @@ _Record = TypeVar("_Record", bound=Hit | Image)
 
 
 class Gallery(list[_Record]):
-    """A list of hits or images. Notebooks display it as pictures."""
+    """A list of hits or images. Notebooks display it as a grid of thumbnails."""
 
-    def __init__(self, records: Iterable[_Record] = (), thumbnails: Thumbnails | None = None) -> None:
+    def __init__(self, records: Iterable[_Record] = (), thumbnails: ThumbnailLoader | None = None) -> None:
         super().__init__(records)
         if thumbnails:
             for record in self:
-                record._fetching(thumbnails)
+                record._with_thumbnail_loader(thumbnails)
 
     @overload
     def __getitem__(self, index: SupportsIndex) -> _Record: ...
@@ -227,92 +247,98 @@ class Gallery(list[_Record]):
     def to_pandas(self) -> pandas.DataFrame:
         """Returns a row for each record. Requires pandas.
 
-        It has each of these columns for which some record has a value:
+        The following columns are included if at least one record has a value:
 
         - `id` and `thumbnail`;
-        - of hits: `score`, `relevance`, `seed_id`, `box`, `verified`, `matched`, and `score_NAME` for several fields;
-        - of images: `embedding`, or `embedding_NAME` for each of several fields;
-        - the attributes, the computed fields, and the attributes of the files. One whose name is taken is in a column such
-          as `attribute_id` or `file_width`.
+        - for hits: `score`, `relevance`, `seed_id`, `box`, `verified`, `matched`, and `score_NAME` for several fields;
+        - for images: `embedding`, or `embedding_NAME` for each of several fields;
+        - attributes, computed fields and file metadata. Conflicting names get a prefix, as in `attribute_id` or
+          `file_width`.
 
-        Only what Omma notes for its own use is left out: `digest`, `etag`, `created` and `needs_content`.
+        `digest`, `etag`, `created` and `needs_content` are omitted.
         """
         table = to_frame((record._row() for record in self), ["id", "score"] if isinstance(self, Hits) else ["id"])
-        if any(_place(record) for record in self):
+        if any(_format_box(record) for record in self):
             table["verified"] = table["verified"].eq(True)
-        embedded = {name for record in self if isinstance(record, Image) for name in record.embeddings}
-        is_single = len(embedded) == 1 and "embedding" not in table
-        return table.rename(columns={f"embedding_{embedded.pop()}": "embedding"}) if is_single else table
+        embedding_fields = {name for record in self if isinstance(record, Image) for name in record.embeddings}
+        is_single = len(embedding_fields) == 1 and "embedding" not in table
+        return table.rename(columns={f"embedding_{embedding_fields.pop()}": "embedding"}) if is_single else table
 
     def __repr__(self) -> str:
-        """One line for each image, for terminals. Notebooks display pictures instead."""
-        lines = [_line(record) for record in self[:_MAX_DISPLAYED]] or ["no images"]
+        """One line for each image, for terminals. Notebooks display thumbnails instead."""
+        lines = [_format_line(record) for record in self[:_MAX_DISPLAYED]] or ["no images"]
         return "\n".join(lines + ([f"… and {len(self) - _MAX_DISPLAYED:,} more"] if len(self) > _MAX_DISPLAYED else []))
 
     def _repr_html_(self) -> str:
         displayed = self[:_MAX_DISPLAYED]
-        # The records may be of several collections.
-        missing = [(r._thumbnails, r.id) for r in displayed if r._thumbnails and not r.thumbnail]
-        fetched: dict[Thumbnails | None, Mapping[str, bytes]] = {
-            source: source.fetch([id for own, id in missing if own is source]) for source in dict(missing)
+        # The records may come from several collections.
+        missing = [(record._thumbnails, record.id) for record in displayed if record._thumbnails and not record.thumbnail]
+        fetched: dict[ThumbnailLoader | None, Mapping[str, bytes]] = {
+            source: source.fetch([id for loader, id in missing if loader is source]) for source in dict(missing)
         }
         rest = f"<p>… and {len(self) - _MAX_DISPLAYED:,} more</p>" if len(self) > _MAX_DISPLAYED else ""
         cards = (
-            "".join(_card(r, r.thumbnail or fetched.get(r._thumbnails, {}).get(r.id)) for r in displayed)
+            "".join(
+                _render_card(record, record.thumbnail or fetched.get(record._thumbnails, {}).get(record.id))
+                for record in displayed
+            )
             or "<p>No images.</p>"
         )
         notes = "".join(f"<p>⚠ {html.escape(note)}</p>" for note in self._notes())
         return f'{notes}<div style="display:flex;flex-wrap:wrap;gap:12px">{cards}</div>{rest}'
 
     def _notes(self) -> list[str]:
-        """What is missing in this result."""
+        """Returns the warnings to display above the result."""
         return []
 
 
 def unknown_words_message(words: Iterable[str]) -> str:
-    """Explains unexpected hits: a misspelled word is a common reason."""
+    """Returns the warning about query words outside the model's vocabulary, which are often typos."""
     advice = "`omma model get siglip2` fetches a model that understands whole sentences, and add_model('siglip2') adds it"
     return f"the model does not know these words, and ignored them: {', '.join(words)}. {advice}"
 
 
-def _relevance(record: object) -> list[str]:
+def _format_relevance(record: object) -> list[str]:
     """The relevance of a hit for display; empty if it has none."""
     return [f"relevance {record.relevance:.2f}"] if isinstance(record, Hit) and record.relevance is not None else []
 
 
-def _reason(record: object) -> list[str]:
-    """The like that a hit is for, for display; empty if it is no recommendation."""
+def _format_seed(record: object) -> list[str]:
+    """The liked image that led to a hit, for display; empty unless the hit is a recommendation."""
     return [f"because of {record.seed_id}"] if isinstance(record, Hit) and record.seed_id else []
 
 
-def _place(record: object) -> list[str]:
+def _format_box(record: object) -> list[str]:
     """The box of a hit for display; empty if it has none."""
     if not (isinstance(record, Hit) and record.box):
         return []
     return [f"{'exactly' if record.verified else 'around'} ({', '.join(f'{number:.2f}' for number in record.box)})"]
 
 
-def _line(record: Hit | Image) -> str:
+def _format_line(record: Hit | Image) -> str:
     score = f"{record.score:.3f}  " if isinstance(record, Hit) else ""
     details = [f"{name}={value}" for name, value in record.attributes.items()]
-    return "  ".join([f"{score}{record.id}", *_relevance(record), *_reason(record), *_place(record), *details])
+    return "  ".join(
+        [f"{score}{record.id}", *_format_relevance(record), *_format_seed(record), *_format_box(record), *details]
+    )
 
 
-def _card(record: Hit | Image, thumbnail: bytes | None) -> str:
+def _render_card(record: Hit | Image, thumbnail: bytes | None) -> str:
     title = html.escape(record.id)
     box = record.box if isinstance(record, Hit) else None
-    # An outline needs an element that is just as large as the picture.
+    # An outline needs an element that is just as large as the image.
     style = "display:block;max-height:140px;max-width:260px" if box else "height:140px;max-width:260px;object-fit:contain"
     source = base64.b64encode(thumbnail or b"").decode()
-    picture = f'<img alt="{title}" style="{style}" src="data:image/jpeg;base64,{source}">' if thumbnail else ""
-    if picture and box:
-        place = ";".join(f"{side}:{share:.1%}" for side, share in box._asdict().items())
-        outline = f'<div style="position:absolute;{place};border-radius:3px;box-shadow:0 0 0 1px #fffc,0 0 0 2px #0005">'
-        picture = f'<div style="position:relative;width:fit-content">{picture}{outline}</div></div>'
-    details = [f"{record.score:.3f}", *_relevance(record), *_reason(record)] if isinstance(record, Hit) else []
+    image_html = f'<img alt="{title}" style="{style}" src="data:image/jpeg;base64,{source}">' if thumbnail else ""
+    if image_html and box:
+        position = ";".join(f"{side}:{fraction:.1%}" for side, fraction in box._asdict().items())
+        outline = f'<div style="position:absolute;{position};border-radius:3px;box-shadow:0 0 0 1px #fffc,0 0 0 2px #0005">'
+        image_html = f'<div style="position:relative;width:fit-content">{image_html}{outline}</div></div>'
+
+    details = [f"{record.score:.3f}", *_format_relevance(record), *_format_seed(record)] if isinstance(record, Hit) else []
     details += [f"{name}: {value}" for name, value in list(record.attributes.items())[:4]]
     text = html.escape(" · ".join(details))
-    return f'<figure style="margin:0;max-width:260px">{picture}<figcaption><b>{title}</b><br>{text}</figcaption></figure>'
+    return f'<figure style="margin:0;max-width:260px">{image_html}<figcaption><b>{title}</b><br>{text}</figcaption></figure>'
 
 
 class Images(Gallery[Image]):
@@ -323,48 +349,57 @@ class Images(Gallery[Image]):
 
 
 class Hits(Gallery[Hit]):
-    """The hits of a search, the verified ones first, by descending score and then by id, unless they are diverse or
-    recommended.
+    """Search results: verified hits first, then by descending score, then by ID. Diversification and recommendations
+    use a different order.
     """
 
     unknown_words: tuple[str, ...] = ()
     """Words of the query that the model does not know. They were ignored."""
     date_filter: str = ""
-    """The filter that `parse_dates=True` has made of a date in the query text, such as `text="dog 2019"`."""
+    """The filter that `parse_dates=True` derived from a date in the query text, such as `text="dog 2019"`."""
     negated: str = ""
-    """What follows "without" or "no" among the words. Models find just that, so give it a negative weight instead."""
+    """The query text after "without" or "no". Models ignore negation, so use a target with a negative weight instead."""
     complete: bool = True
-    """Whether all shard groups answered. Always True unless the search accepted partial answers."""
+    """Whether all shard groups responded. Always True unless the search allowed partial results."""
     seconds: float = 0.0
-    """How long the server took, without the way to it."""
+    """The server-side latency, excluding the network."""
     fields: tuple[str, ...] = ()
     """The fields that were compared."""
     missing_counts: Mapping[str, int] = MappingProxyType({})
-    """For each field that the search has used, the number of images that lack it, if any do. It could not find them by
-    that."""
+    """For each searched field that is incomplete, the number of images that have no value and could not be matched."""
     next_page: str = ""
     """Pass it to `Collection.search` as `after` to get the next hits. Empty after the last ones."""
 
     def _notes(self) -> list[str]:
-        unknown = [unknown_words_message(self.unknown_words)] if self.unknown_words else []
-        unseen = [f"{name} has not seen {count:,} of the images yet" for name, count in sorted(self.missing_counts.items())]
-        read = [f"the date among the words is the filter {self.date_filter}"] if self.date_filter else []
-        read += [f"models ignore negations: give {self.negated!r} a negative weight instead"] if self.negated else []
-        partial = [] if self.complete else ["some shard groups did not answer: images may be missing"]
-        return unknown + read + unseen + partial
+        notes = []
+        if self.unknown_words:
+            notes.append(unknown_words_message(self.unknown_words))
+        if self.date_filter:
+            notes.append(f"the date in the query was converted to the filter {self.date_filter}")
+        if self.negated:
+            notes.append(f"models ignore negations: give {self.negated!r} a negative weight instead")
+
+        for name, count in sorted(self.missing_counts.items()):
+            notes.append(f"{name} has no value for {count:,} of the images yet")
+        if not self.complete:
+            notes.append("some shard groups did not respond: images may be missing")
+        return notes
 
     @staticmethod
-    def _from_proto(response: pb.SearchResponse, thumbnails: Thumbnails) -> Hits:
+    def _from_proto(response: pb.SearchResponse, thumbnails: ThumbnailLoader) -> Hits:
         hits = Hits(map(Hit._from_proto, response.hits), thumbnails)
-        hits.unknown_words, hits.next_page = tuple(response.unknown_words), response.next_page_token
-        hits.date_filter, hits.negated = response.reading.filter, response.reading.negated
-        hits.fields, hits.missing_counts = tuple(response.fields), dict(response.missing_counts)
+        hits.unknown_words = tuple(response.unknown_words)
+        hits.next_page = response.next_page_token
+        hits.date_filter = response.parsed_query.filter
+        hits.negated = response.parsed_query.negated
+        hits.fields = tuple(response.fields)
+        hits.missing_counts = dict(response.missing_counts)
         hits.complete = response.coverage.total_groups == response.coverage.successful_groups
         hits.seconds = response.timings.total.seconds + response.timings.total.nanos / 1e9
         return hits
 
 
-class Answers(list[Hits]):
+class BatchHits(list[Hits]):
     """The hits of each query of `Collection.search_many`."""
 
     def to_pandas(self) -> pandas.DataFrame:

@@ -24,12 +24,13 @@ def photos(db: omma.Client, request: pytest.FixtureRequest) -> omma.Collection:
 
 @pytest.fixture(scope="session")
 def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A folder with 12 pictures, and files that cannot be stored."""
-    root = tmp_path_factory.mktemp("pictures")
+    """A folder with 12 images, and files that cannot be stored."""
+    root = tmp_path_factory.mktemp("images")
     (root / "2024").mkdir()
     for number in range(12):
         name = f"2024/{number}.jpg" if number == 0 else f"{number}.jpg"
         (root / name).write_bytes(jpeg(draw(number)))
+
     (root / "broken.png").write_bytes(b"\x89PNG, or not")
     (root / "notes.txt").write_text("no picture")
     os.mkfifo(root / "pipe.jpg")

@@ -1,4 +1,4 @@
-"""Runs the scenarios of integration-tests/tests/cluster/clients: each line of JSON is a call, and gets an answer."""
+"""The driver for the scenarios in integration-tests/tests/cluster/clients. Reads and writes one JSON object per line."""
 
 import json
 import os
@@ -9,12 +9,14 @@ from typing import Any
 import omma
 
 
-def content(given: dict[str, Any]) -> Any:
-    return given.get("picture") or given["embedding"]
+def content(spec: dict[str, Any]) -> Any:
+    return spec.get("picture") or spec["embedding"]
 
 
 def search(images: omma.Collection, command: dict[str, Any]) -> list[str]:
-    filter, ids, after = omma.where(command.get("filter"), **command.get("parameters", {})), [], ""
+    filter = omma.where(command.get("filter"), **command.get("parameters", {}))
+    ids = []
+    after = ""
     for _ in range(command["pages"]):
         hits = images.search(content(command), k=command["k"], filter=filter, after=after)
         ids += [hit.id for hit in hits]
@@ -23,7 +25,7 @@ def search(images: omma.Collection, command: dict[str, Any]) -> list[str]:
     return ids
 
 
-def answer(db: omma.Client, command: dict[str, Any]) -> dict[str, Any]:
+def execute(db: omma.Client, command: dict[str, Any]) -> dict[str, Any]:
     images = db.collection(command["collection"])
     match command:
         case {"op": "create"}:
@@ -31,9 +33,9 @@ def answer(db: omma.Client, command: dict[str, Any]) -> dict[str, Any]:
             return {}
         case {"op": "put", "image": image}:
             parts = (image["id"], content(image), image.get("attributes"))
-            return {"effect": images.put_if(None, *parts) if command.get("if_absent") else images.put(*parts)}
+            return {"effect": images.upsert_if(None, *parts) if command.get("if_absent") else images.upsert(*parts)}
         case {"op": "upload"}:
-            report = images.ingest((one["id"], content(one), one.get("attributes")) for one in command["images"])
+            report = images.ingest((entry["id"], content(entry), entry.get("attributes")) for entry in command["images"])
             if report.failed:
                 return {"error": report.failed[0].reason, "message": report.failed[0].message}
             return {"created": report.created, "count": report.processed}
@@ -49,7 +51,7 @@ def answer(db: omma.Client, command: dict[str, Any]) -> dict[str, Any]:
         case {"op": "search"}:
             return {"ids": search(images, command)}
         case {"op": "list", "page_size": size}:
-            return {"ids": [one.id for one in images.list(page_size=size)]}
+            return {"ids": [entry.id for entry in images.list(page_size=size)]}
         case {"op": "events", "subscription": name, "cursor": cursor, "count": count}:
             events = [*islice(images.subscriptions.events(name, cursor), count)]
             return {"ids": [event.image_id for event in events], "cursor": events[-1].cursor}
@@ -60,7 +62,7 @@ if __name__ == "__main__":
     client = omma.connect(f"https://{os.environ['OMMA_ADDRESS']}", timeout=120)
     for line in sys.stdin:
         try:
-            result = answer(client, json.loads(line))
+            result = execute(client, json.loads(line))
         except omma.OmmaError as error:
             result = {"error": error.reason, "message": str(error)}
         print(json.dumps(result), flush=True)

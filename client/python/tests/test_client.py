@@ -20,17 +20,18 @@ from omma._sync._connection import Connection
 from tests.drawing import draw, jpeg
 
 
-def any_of(message: Message) -> Any:
+def pack_any(message: Message) -> Any:
     packed = any_pb2.Any()
     packed.Pack(message)
     return packed
 
 
-def test_a_first_search(photos: omma.Collection) -> None:
+def test_upsert_and_search(photos: omma.Collection) -> None:
     for number in range(5):
-        assert photos.put(f"{number}.jpg", draw(number), {"number": number, "even": number % 2 == 0}) == "created"
-    assert photos.put("0.jpg", draw(0), {"number": 0, "even": True}) == "unchanged"
-    assert photos.put("0.jpg", draw(0), {"number": 0.5, "even": True}) == "replaced"
+        assert photos.upsert(f"{number}.jpg", draw(number), {"number": number, "even": number % 2 == 0}) == "created"
+    assert photos.upsert("0.jpg", draw(0), {"number": 0, "even": True}) == "unchanged"
+    assert photos.upsert("0.jpg", draw(0), {"number": 0.5, "even": True}) == "updated"
+
     hits = photos.search(jpeg(draw(3), quality=90), k=3)
     assert (hits[0].id, hits[0]["number"], len(hits)) == ("3.jpg", 3, 3)
     assert hits[0].score > hits[1].score + 0.05
@@ -43,13 +44,14 @@ def test_a_first_search(photos: omma.Collection) -> None:
     assert photos.search_many([{"text": "a zebra"}], min_relevance=0.5) == [[]]
 
 
-def test_pictures_in_every_form(photos: omma.Collection) -> None:
+def test_search_accepts_all_image_input_types(photos: omma.Collection) -> None:
     data = jpeg(draw(1), quality=95)
-    photos.put("a", data)
+    photos.upsert("a", data)
     with io.BytesIO(data) as file:
         forms: list[Any] = [data, bytearray(data), file, Image.open(io.BytesIO(data)), draw(1), draw(1) / 255.0]
         for form in forms:
             assert photos.search(form)[0].score > 0.9, type(form)
+
     embedding = photos.get("a", embeddings=True).embedding
     assert embedding is not None
     for vector in (embedding, list(embedding), np.asarray(embedding)):
@@ -61,42 +63,48 @@ def test_pictures_in_every_form(photos: omma.Collection) -> None:
         photos.search()
 
 
-def test_queries_of_several_parts(photos: omma.Collection) -> None:
+def test_queries_with_several_targets(photos: omma.Collection) -> None:
     for number in range(6):
-        photos.put(str(number), draw(number), {"product": str(number // 2)})
-    towards = photos.search(more=["1", "2"], less=["3"], k=10)
-    assert {hit.id for hit in towards} == {"0", "4", "5"}
-    weighted = photos.search(terms=[{"image_id": "1"}, {"image_id": "2"}, {"image_id": "3", "weight": -0.5}])
-    assert [hit.id for hit in weighted] == [hit.id for hit in towards]
+        photos.upsert(str(number), draw(number), {"product": str(number // 2)})
+
+    by_examples = photos.search(more=["1", "2"], less=["3"], k=10)
+    assert {hit.id for hit in by_examples} == {"0", "4", "5"}
+    weighted = photos.search(targets=[{"image_id": "1"}, {"image_id": "2"}, {"image_id": "3", "weight": -0.5}])
+    assert [hit.id for hit in weighted] == [hit.id for hit in by_examples]
+
     grouped = photos.search(draw(1), group_by="product")
     assert sorted(str(hit["product"]) for hit in grouped) == ["0", "1", "2"]
-    many = photos.search_many(({"image_id": str(number)} for number in range(6)), k=1)
-    assert len(many) == 6 and all(len(hits) == 1 for hits in many)
+    batch_hits = photos.search_many(({"image_id": str(number)} for number in range(6)), k=1)
+    assert len(batch_hits) == 6 and all(len(hits) == 1 for hits in batch_hits)
+
     queries: list[omma.Query] = [{"image_id": "1", "more": ["2"], "filter": {"product": "0"}, "k": 5}, {"text": "a cat"}]
     assert [len(hits) for hits in photos.search_many(queries, k=2)] == [1, 2]
-    with pytest.raises(errors.InvalidArgumentError, match="a query has no field 'limit'; its fields are picture"):
+    with pytest.raises(errors.InvalidArgumentError, match="a query has no field 'limit'; its fields are image"):
         photos.search_many([{"image_id": "1", "limit": 5}])
     with pytest.warns(UserWarning, match="no image has an attribute 'produkt'"):
         assert len(photos.search(image_id="1", group_by="produkt", accuracy=4)) == 5
+
     hits = photos.search(text="a cat")
     assert 0 < hits.seconds < 30 and hits.complete and hits.unknown_words == ()
 
 
 def test_attributes_keep_their_types(photos: omma.Collection) -> None:
     taken = datetime(2024, 5, 1, 12, 30, 0, 250, UTC)
-    given = {"text": "x", "int": 2**62, "float": 0.5, "yes": True, "taken": taken, "tags": ["b", "a"], "odd name": 1}
-    photos.put("a", draw(1), {**given, "missing": None, "nan": float("nan"), "day": date(2024, 5, 1), "numpy": np.int64(3)})
+    attributes = {"text": "x", "int": 2**62, "float": 0.5, "yes": True, "taken": taken, "tags": ["b", "a"], "odd name": 1}
+    photos.upsert(
+        "a", draw(1), {**attributes, "missing": None, "nan": float("nan"), "day": date(2024, 5, 1), "numpy": np.int64(3)}
+    )
     stored = photos.get("a").attributes
-    assert stored == {**given, "day": datetime(2024, 5, 1, tzinfo=UTC), "numpy": 3}
+    assert stored == {**attributes, "day": datetime(2024, 5, 1, tzinfo=UTC), "numpy": 3}
     assert type(stored["yes"]) is bool and type(stored["int"]) is int
     with pytest.raises(errors.InvalidArgumentError, match=r"the attribute 'bad' has the value {}"):
-        photos.put("a", draw(1), {"bad": {}})
+        photos.upsert("a", draw(1), {"bad": {}})
 
 
-def test_reading_counting_deleting(photos: omma.Collection) -> None:
+def test_list_count_and_delete(photos: omma.Collection) -> None:
     colors = ["red", "red", "blue"]
     for number, color in enumerate(colors):
-        photos.put(f"{number}", draw(number), {"color": color, "price": 10 - number})
+        photos.upsert(f"{number}", draw(number), {"color": color, "price": 10 - number})
     assert [image.id for image in photos.list(order_by="price")] == ["2", "1", "0"]
     assert [image.id for image in photos.list("color = 'red'", order_by="-price")] == ["0", "1"]
     assert [image.id for image in photos.get_many(["2", "gone", "0"])] == ["2", "0"]
@@ -106,6 +114,7 @@ def test_reading_counting_deleting(photos: omma.Collection) -> None:
     assert photos.facet("color", limit=1).truncated
     with pytest.raises(errors.InvalidArgumentError, match="matches all 3 images"):
         photos.delete(filter="prize != 3")
+
     page = photos.page({"color": ["red", "blue"]}, size=2, order_by="price")
     assert [
         image.id for image in [*page, *photos.page({"color": ["red", "blue"]}, after=page.next_page, order_by="price")]
@@ -122,8 +131,8 @@ def test_reading_counting_deleting(photos: omma.Collection) -> None:
     assert raised.value.reason == "IMAGE_NOT_FOUND"
 
 
-def test_a_misspelled_attribute_is_said(photos: omma.Collection) -> None:
-    photos.put("a", draw(1), {"odd name": 1, "price": 5})
+def test_facet_and_order_warn_about_unknown_attributes(photos: omma.Collection) -> None:
+    photos.upsert("a", draw(1), {"odd name": 1, "price": 5})
     assert photos.get("a").attributes == {"odd name": 1, "price": 5}
     with pytest.warns(UserWarning, match="no image has an attribute 'prize'"):
         assert photos.facet("prize") == []
@@ -131,17 +140,18 @@ def test_a_misspelled_attribute_is_said(photos: omma.Collection) -> None:
         assert photos.page(order_by="-prize") == []
 
 
-def test_errors_say_what_to_do(db: omma.Client, photos: omma.Collection) -> None:
+def test_errors_include_advice(db: omma.Client, photos: omma.Collection) -> None:
     with pytest.raises(errors.InvalidArgumentError) as raised:
-        photos.put("a", b"these bytes are no picture")
+        photos.upsert("a", b"these bytes are no picture")
     assert raised.value.reason == "INVALID_IMAGE"
     with pytest.raises(errors.NotFoundError, match=r"create=True"):
         db.collection("nowhere").count()
     with pytest.raises(errors.InvalidArgumentError, match=r"k must be a number from 1 to 1000, not 2000"):
         photos.search(draw(1), k=2000)
     with pytest.raises(errors.InvalidArgumentError) as field:
-        photos.put("a\n", draw(1))
+        photos.upsert("a\n", draw(1))
     assert field.value.fields and "id" in field.value.fields[0].field
+
     with (
         pytest.raises(errors.UnavailableError, match=r"cannot reach 127.0.0.1:1: .*refused.*omma.local"),
         omma.connect("127.0.0.1:1"),
@@ -157,85 +167,91 @@ def test_errors_say_what_to_do(db: omma.Client, photos: omma.Collection) -> None
         omma.connect("127.0.0.1:1").collection("photos").ingest([("a", draw(1))])
 
 
-def test_collections_of_own_embeddings(db: omma.Client) -> None:
+def test_collection_with_supplied_embeddings(db: omma.Client) -> None:
     vectors = db.collection("vectors", create=True, dimension=3, vector_space="mine", image_url="https://example.com/{id}")
     assert db.collection("precise", create=True, dimension=3, quantization="i16").info().quantization == "i16"
-    vectors.put("x", [1.0, 0.0, 0.0])
+    vectors.upsert("x", [1.0, 0.0, 0.0])
     assert [(hit.score, hit.relevance) for hit in vectors.search([2.0, 0.0, 0.0])] == [(1, None)]
     with pytest.raises(errors.PreconditionError, match=r"not calibrated"):
         vectors.search([2.0, 0.0, 0.0], min_relevance=0.5)
+
     info = vectors.info()
     assert (info.dimension, info.vector_space, info.image_url) == (3, "mine", "https://example.com/{id}")
-    assert "vectors" in [listed.name for listed in db.collections()]
+    assert "vectors" in [entry.name for entry in db.collections()]
     with pytest.raises(errors.InvalidArgumentError, match=r"with dimension 3, not 4"):
         db.collection("vectors", create=True, dimension=4)
     with pytest.raises(errors.PreconditionError):
-        vectors.put("picture", draw(1))
+        vectors.upsert("picture", draw(1))
+
     db.delete_collection("vectors")
-    assert "vectors" not in [listed.name for listed in db.collections()]
+    assert "vectors" not in [entry.name for entry in db.collections()]
     assert db.status().healthy and db.status().nodes[0].device == "cpu"
 
 
-def test_results_show_themselves(photos: omma.Collection) -> None:
-    photos.put("<a>", draw(1), {"color": "red"})
+def test_results_render_as_html_text_and_tables(photos: omma.Collection) -> None:
+    photos.upsert("<a>", draw(1), {"color": "red"})
     hits = photos.search(draw(1))
-    shown = hits._repr_html_()
-    assert "data:image/jpeg;base64,/9j/" in shown and "&lt;a&gt;" in shown and "<a>" not in shown
+    html = hits._repr_html_()
+    assert "data:image/jpeg;base64,/9j/" in html and "&lt;a&gt;" in html and "<a>" not in html
     assert repr(hits) == f"{hits[0].score:.3f}  <a>  relevance 0.99  color=red" and repr(hits[:0]) == "no images"
     table = hits.to_pandas()
     assert list(table.columns) == ["id", "score", "relevance", "color", "omma.colors", *hits[0].file_attributes]
     assert "data:image/jpeg" in photos.get_many(["<a>"])[:1]._repr_html_()
 
 
-def test_queries_that_a_busy_server_refused_are_sent_again(photos: omma.Collection, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_overloaded_batch_queries_are_retried(photos: omma.Collection, monkeypatch: pytest.MonkeyPatch) -> None:
     for number in range(6):
-        photos.put(str(number), draw(number))
-    call, sizes = Connection.call, []
+        photos.upsert(str(number), draw(number))
 
-    def answer_two(connection: Any, method: str, request: Any, *more: Any) -> Any:
-        response: Any = call(connection, method, request, *more)
+    call = Connection.call
+    sizes = []
+
+    def reject_after_two(connection: Any, method: str, request: Any, *args: Any) -> Any:
+        response: Any = call(connection, method, request, *args)
         sizes.append(len(request.queries))
         for result in response.results[2:]:
             result.error.CopyFrom(
                 pb.Status(
                     code=8,
                     message="busy",
-                    details=[any_of(pb.ErrorInfo(reason="OVERLOADED", domain="omma")), any_of(pb.RetryInfo())],
+                    details=[pack_any(pb.ErrorInfo(reason="OVERLOADED", domain="omma")), pack_any(pb.RetryInfo())],
                 )
             )
         return response
 
-    monkeypatch.setattr(Connection, "call", answer_two)
-    hits = photos.search_many([{"picture": draw(number)} for number in range(6)], k=1)
-    assert ([found[0].id for found in hits], sizes) == ([*"012345"], [6, 4, 2])
+    monkeypatch.setattr(Connection, "call", reject_after_two)
+    hits = photos.search_many([{"image": draw(number)} for number in range(6)], k=1)
+    assert ([result[0].id for result in hits], sizes) == ([*"012345"], [6, 4, 2])
+
     monkeypatch.undo()
     with pytest.raises(errors.NotFoundError) as raised:
         photos.search_many([{"image_id": "0"}, {"image_id": "gone"}])
     assert raised.value.__notes__ == ["Query 1 failed."]
 
 
-def test_misspelled_attributes_are_said(photos: omma.Collection) -> None:
-    assert photos.count("colur = 'red'") == 0, "in an empty collection, there is nothing to say"
-    photos.put("a", draw(1), {"color": "red"})
+def test_filters_warn_about_unknown_attributes(photos: omma.Collection) -> None:
+    assert photos.count("colur = 'red'") == 0, "an empty collection causes no warning"
+    photos.upsert("a", draw(1), {"color": "red"})
     calls: list[Callable[[], Any]] = [
         lambda: photos.search(draw(1), filter="colur = 'red'"),
-        lambda: photos.search_many([{"image_id": "a"}, {"picture": draw(1), "filter": {"colur": "red"}}]),
+        lambda: photos.search_many([{"image_id": "a"}, {"image": draw(1), "filter": {"colur": "red"}}]),
         lambda: photos.count("colur = 'red'"),
         lambda: photos.page("colur = 'red'", order_by="price"),
         lambda: [*photos.list("colur = 'red'")],
         lambda: photos.delete(filter="colur = 'red'"),
         lambda: photos.facet("colur"),
     ]
+
     for call in calls:
-        with pytest.warns(UserWarning, match="^no image has an attribute 'colur'$") as warned:
+        with pytest.warns(UserWarning, match="^no image has an attribute 'colur'$") as caught:
             call()
-        assert len(warned) == 1
+        assert len(caught) == 1
     assert photos.count("color = 'blue'") == 0
 
 
 def test_a_date_in_the_text_is_a_filter_only_on_request(photos: omma.Collection) -> None:
     for year in (2019, 2020):
-        photos.put(str(year), draw(year), {"taken": datetime(year, 7, 1, tzinfo=UTC)})
+        photos.upsert(str(year), draw(year), {"taken": datetime(year, 7, 1, tzinfo=UTC)})
     with pytest.warns(UserWarning, match="july"):
         literal = photos.search(text="a dog July 2019")
     assert (len(literal), literal.date_filter) == (2, "")
@@ -244,45 +260,45 @@ def test_a_date_in_the_text_is_a_filter_only_on_request(photos: omma.Collection)
     assert "the filter taken" in hits._repr_html_()
 
 
-def test_unknown_words_are_said(db: omma.Client, photos: omma.Collection) -> None:
-    photos.put("a", draw(1))
-    with pytest.warns(UserWarning, match=r"ignored them: zzqx\. `omma model get siglip2`") as warned:
+def test_search_warns_about_unknown_words(db: omma.Client, photos: omma.Collection) -> None:
+    photos.upsert("a", draw(1))
+    with pytest.warns(UserWarning, match=r"ignored them: zzqx\. `omma model get siglip2`") as caught:
         hits = photos.search(text="dog zzqx")
-    assert warned[0].filename == __file__, "the warning names the caller's line"
+    assert caught[0].filename == __file__, "the warning names the caller's line"
     assert hits.unknown_words == ("zzqx",) and len(hits) == 1
     assert "ignored them: zzqx. " in hits._repr_html_()
-    with pytest.warns(UserWarning, match="ignored them: zzqx, grblfx[.]") as warned:
+    with pytest.warns(UserWarning, match="ignored them: zzqx, grblfx[.]") as caught:
         photos.search_many([{"text": "dog zzqx"}, {"text": "cat grblfx"}, {"text": "bird zzqx"}])
-    assert (len(warned), warned[0].filename) == (1, __file__)
+    assert (len(caught), caught[0].filename) == (1, __file__)
 
     async def search() -> None:
-        async with omma.aio.connect(db.address) as other:
-            await (await other.collection(photos.name)).search(text="dog zzqx")
+        async with omma.aio.connect(db.address) as client:
+            await (await client.collection(photos.name)).search(text="dog zzqx")
 
-    with pytest.warns(UserWarning, match="zzqx") as warned:
+    with pytest.warns(UserWarning, match="zzqx") as caught:
         asyncio.run(search())
-    assert warned[0].filename == __file__
+    assert caught[0].filename == __file__
     assert "ignored" not in photos.search(text="dog")._repr_html_()
 
 
-def test_the_same_with_await(db: omma.Client, photos: omma.Collection) -> None:
-    async def all_of_it() -> None:
-        async with omma.aio.connect(db.address) as other:
-            same = await other.collection(photos.name)
-            await asyncio.gather(*(same.put(str(number), draw(number), {"number": number}) for number in range(8)))
-            report = await same.ingest((str(number), draw(number)) for number in range(8, 12))
+def test_async_upsert_ingest_and_search(db: omma.Client, photos: omma.Collection) -> None:
+    async def run_async() -> None:
+        async with omma.aio.connect(db.address) as client:
+            collection = await client.collection(photos.name)
+            await asyncio.gather(*(collection.upsert(str(number), draw(number), {"number": number}) for number in range(8)))
+            report = await collection.ingest((str(number), draw(number)) for number in range(8, 12))
             assert report.created == 4
-            assert (await same.search(draw(5)))[0].id == "5"
-            assert [image.id async for image in same.list("number < 2")] == ["0", "1"]
-            assert (await same.search(draw(5)))._repr_html_().count("<img") == 10
+            assert (await collection.search(draw(5)))[0].id == "5"
+            assert [image.id async for image in collection.list("number < 2")] == ["0", "1"]
+            assert (await collection.search(draw(5)))._repr_html_().count("<img") == 10
             with pytest.raises(errors.NotFoundError):
-                await same.get("gone")
+                await collection.get("gone")
 
-    asyncio.run(all_of_it())
+    asyncio.run(run_async())
     assert photos.count() == 12
 
 
-def test_pictures_are_not_read_in_the_event_loop(db: omma.Client, photos: omma.Collection) -> None:
+def test_images_are_not_read_in_the_event_loop(db: omma.Client, photos: omma.Collection) -> None:
     readers = set()
 
     class File(io.BytesIO):
@@ -290,14 +306,14 @@ def test_pictures_are_not_read_in_the_event_loop(db: omma.Client, photos: omma.C
             readers.add(threading.current_thread())
             return super().read(size)
 
-    async def use() -> None:
-        async with omma.aio.connect(db.address) as other:
-            same = await other.collection(photos.name)
-            assert await same.put("a", File(jpeg(draw(1)))) == "created"
-            assert [hit.id for hit in await same.search(File(jpeg(draw(1))))] == ["a"]
-            assert [len(hits) for hits in await same.search_many([{"picture": File(jpeg(draw(1)))}])] == [1]
+    async def run_async() -> None:
+        async with omma.aio.connect(db.address) as client:
+            collection = await client.collection(photos.name)
+            assert await collection.upsert("a", File(jpeg(draw(1)))) == "created"
+            assert [hit.id for hit in await collection.search(File(jpeg(draw(1))))] == ["a"]
+            assert [len(hits) for hits in await collection.search_many([{"image": File(jpeg(draw(1)))}])] == [1]
 
-    asyncio.run(use())
+    asyncio.run(run_async())
     assert readers and threading.main_thread() not in readers
 
 
@@ -305,27 +321,30 @@ def test_aliases_expiry_and_the_order_of_insertion(db: omma.Client) -> None:
     for name in ("spring", "summer"):
         db.collection(name, create=True, dimension=1, expiry_attribute="expires")
     assert (db.set_alias("current", "spring"), db.aliases()) == (None, {"current": "spring"})
+
     images = db.collection("current")
     for number in (2, 1, 3):
-        images.put(str(number), [1.0], {"price": number})
-    images.put("old", [1.0], {"expires": datetime(2024, 1, 1, tzinfo=UTC)})
+        images.upsert(str(number), [1.0], {"price": number})
+
+    images.upsert("old", [1.0], {"expires": datetime(2024, 1, 1, tzinfo=UTC)})
     assert [image.id for image in images.list(order="newest")] == ["3", "1", "2"]
     assert [image.id for image in images.page(order="oldest", size=2)] == ["2", "1"]
     assert isinstance(images.get("1").created, datetime)
     assert db.collection("spring").update(expiry_attribute="").expiry_attribute == ""
     assert db.set_alias("current", "summer") == "spring" and images.count() == 0
     assert db.get_alias("current") == "summer"
+
     db.delete_alias("current")
     with pytest.raises(errors.NotFoundError, match="ALIAS_NOT_FOUND"):
         db.get_alias("current")
     assert db.aliases() == {}
 
 
-def test_a_collection_has_a_target_and_a_measured_recall(db: omma.Client) -> None:
-    few = db.collection("recall", create=True, dimension=2, target_recall=0.9)
-    few.put("a", [1, 0])
-    assert (few.info().target_recall, list(few.info().recalls.values())) == (0.9, [1.0])
-    assert few.update(image_url="").target_recall == 0.9
-    assert few.update(target_recall=0.99).target_recall == 0.99
+def test_target_recall_and_measured_recall(db: omma.Client) -> None:
+    collection = db.collection("recall", create=True, dimension=2, target_recall=0.9)
+    collection.upsert("a", [1, 0])
+    assert (collection.info().target_recall, list(collection.info().recalls.values())) == (0.9, [1.0])
+    assert collection.update(image_url="").target_recall == 0.9
+    assert collection.update(target_recall=0.99).target_recall == 0.99
     with pytest.raises(errors.InvalidArgumentError, match="target_recall"):
-        few.update(target_recall=1.0)
+        collection.update(target_recall=1.0)

@@ -20,17 +20,17 @@ from tests.drawing import draw, jpeg
 HERE = Path(__file__).resolve().parents[1]
 
 
-def test_a_data_set_of_hugging_face(photos: omma.Collection) -> None:
-    # Two classes, and one mislabeled picture.
+def test_hugging_face_dataset(photos: omma.Collection) -> None:
+    # Two classes, and one mislabeled image.
     stripes = [
         np.broadcast_to((np.arange(96) // 6 % 2 * (90 + 10 * n)).astype(np.uint8)[:, None, None], (96, 128, 3))
         for n in range(12)
     ]
-    pictures = [stripes[number] if number % 2 else draw(number) for number in range(12)]
+    images = [stripes[number] if number % 2 else draw(number) for number in range(12)]
     labels = [number % 2 for number in range(12)]
     labels[3] = 0
     features = datasets.Features(image=datasets.Image(), label=datasets.ClassLabel(names=["plain", "striped"]))
-    data = datasets.Dataset.from_dict({"image": pictures, "label": labels}, features=features)
+    data = datasets.Dataset.from_dict({"image": images, "label": labels}, features=features)
     with pytest.raises(omma.errors.InvalidArgumentError, match=r"pass one of them: data\['train'\]"):
         photos.ingest(datasets.DatasetDict(train=data))
     assert photos.ingest(data).created == 12
@@ -39,9 +39,9 @@ def test_a_data_set_of_hugging_face(photos: omma.Collection) -> None:
     assert photos.ingest(data.to_iterable_dataset(), prefix="streamed/").created == 12
 
 
-def test_the_backend_of_fiftyone(db: omma.Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Uses stand-ins for FiftyOne, which takes minutes to install. `test_fiftyone.py` uses the real one."""
-    stand_ins: Any = ModuleType("fiftyone.brain.similarity")
+def test_fiftyone_backend_with_stubs(db: omma.Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Uses stubs for FiftyOne, which takes minutes to install. `test_fiftyone.py` uses the real one."""
+    stubs: Any = ModuleType("fiftyone.brain.similarity")
 
     class Config:
         def __init__(self, patches_field: str | None = None) -> None:
@@ -52,7 +52,8 @@ def test_the_backend_of_fiftyone(db: omma.Client, monkeypatch: pytest.MonkeyPatc
             self.config = config
 
     class Index:
-        has_view, current_sample_ids = False, ["a"]
+        has_view = False
+        current_sample_ids = ["a"]
 
         def __init__(self, samples: Any, config: Any, brain_key: str, backend: Any = None) -> None:
             self.config = config
@@ -60,20 +61,24 @@ def test_the_backend_of_fiftyone(db: omma.Client, monkeypatch: pytest.MonkeyPatc
         def reload(self) -> None:
             pass
 
-    stand_ins.SimilarityConfig, stand_ins.Similarity, stand_ins.SimilarityIndex = Config, Similarity, Index
+    stubs.SimilarityConfig = Config
+    stubs.Similarity = Similarity
+    stubs.SimilarityIndex = Index
     monkeypatch.setitem(sys.modules, "fiftyone", ModuleType("fiftyone"))
     monkeypatch.setitem(sys.modules, "fiftyone.brain", ModuleType("fiftyone.brain"))
-    monkeypatch.setitem(sys.modules, "fiftyone.brain.similarity", stand_ins)
+    monkeypatch.setitem(sys.modules, "fiftyone.brain.similarity", stubs)
     from examples import fiftyone_backend
 
     config = fiftyone_backend.OmmaSimilarityConfig(endpoint=db.address)
     index: Any = fiftyone_backend.OmmaSimilarity(config).initialize(None, "Test_1")
     assert index.total_index_size == 0
+
     vectors = np.eye(3, 4) + 0.1
     index.add_to_index(vectors, np.array(["a", "b", "c"]))
     assert index._kneighbors("b", k=1, return_dists=True) == (["b"], None, [pytest.approx(1)])
     assert index._kneighbors(vectors[:2], k=1) == ([["a"], ["b"]], None)
     assert sorted(index._kneighbors(vectors[:2], k=2, aggregation="mean")[0]) == ["a", "b"]
+
     index.has_view = True
     assert index._kneighbors("b") == (["a"], None)
     index.remove_from_index(["a"])
@@ -81,6 +86,7 @@ def test_the_backend_of_fiftyone(db: omma.Client, monkeypatch: pytest.MonkeyPatc
     assert (embeddings.shape, list(samples)) == ((2, 4), ["b", "c"])
     with pytest.raises(ValueError, match="in the index already"):
         index.add_to_index(vectors[:1], ["b"], allow_existing=False)
+
     index.cleanup()
     assert index.total_index_size == 0
 
@@ -88,8 +94,9 @@ def test_the_backend_of_fiftyone(db: omma.Client, monkeypatch: pytest.MonkeyPatc
 # Checks that run at the end of each notebook.
 NOTEBOOKS = {
     "duplicates": "assert (len(copies), [len(group) for group in groups]) == (3, [4, 4, 4]), (copies, groups)",
-    "explore": "assert [table.id.iloc[0] for table in (doubts, odd, dark)] == ['cat-7', 'rocket', 'cup-3'], (doubts, odd)",
-    "shop": "assert (by_photo[0].id, by_words[0].id) == ('coffee.png', 'chelsea.png'), (by_photo, by_words)",
+    "explore": "assert [table.id.iloc[0] for table in (suspects, outliers, dark)] == ['cat-7', 'rocket', 'cup-3'], "
+    "(suspects, outliers)",
+    "shop": "assert (by_photo[0].id, by_text[0].id) == ('coffee.png', 'chelsea.png'), (by_photo, by_text)",
 }
 
 
@@ -98,30 +105,35 @@ def test_notebooks_run(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     # The notebook must import this version of the package.
     monkeypatch.setenv("PYTHONPATH", os.pathsep.join([str(HERE), os.environ.get("PYTHONPATH", "")]))
     notebook = nbformat.reads((HERE / f"notebooks/{name}.ipynb").read_text(), as_version=4)
-    assert not any(cell.get("outputs") for cell in notebook.cells), "commit notebooks without what they show"
-    # Left by an earlier run: pictures whose files are gone, or were in another folder.
+    assert not any(cell.get("outputs") for cell in notebook.cells), "commit notebooks without outputs"
+
+    # Simulate an earlier run that stored images whose files no longer exist.
     with omma.local(tmp_path / "omma-data") as db:
         assert db.collection("duplicates", create=True).ingest((f"{n}.png", draw(1)) for n in range(3)).created == 3
+
     notebook.cells.append(nbformat.v4.new_code_cell(NOTEBOOKS[name]))
     nbclient.NotebookClient(notebook, timeout=120, resources={"metadata": {"path": str(tmp_path)}}).execute()
-    shown = json.dumps([cell.get("outputs") for cell in notebook.cells])
-    assert "data:image/jpeg;base64" in shown
+    outputs = json.dumps([cell.get("outputs") for cell in notebook.cells])
+    assert "data:image/jpeg;base64" in outputs
 
 
-def test_the_duplicates_of_a_folder_of_ones_own(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    own = tmp_path / "Meine Bilder für Jürgen"
-    own.mkdir()
+def test_duplicates_notebook_with_custom_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    folder = tmp_path / "Meine Bilder für Jürgen"
+    folder.mkdir()
     for name, seed, quality in (("a.jpg", 1, 95), ("a (1).jpg", 1, 95), ("recompressed.jpg", 1, 100), ("other.jpg", 2, 95)):
-        (own / name).write_bytes(jpeg(draw(seed), quality))
+        (folder / name).write_bytes(jpeg(draw(seed), quality))
+
     cells = json.loads((HERE / "notebooks/duplicates.ipynb").read_text())["cells"]
     code = "\n".join("".join(cell["source"]) for cell in cells if cell["cell_type"] == "code")
-    assert 'Path("pictures")  # or' in code
+    assert 'Path("images")  # or' in code
+
     monkeypatch.chdir(tmp_path)
-    names: dict[str, Any] = {}
-    exec(code.replace('Path("pictures")  # or', f"Path({str(own)!r})  # or"), names)
-    assert (names["copies"], names["groups"]) == (["a (1).jpg"], [["a.jpg", "recompressed.jpg"]])
-    assert len([*own.iterdir()]) == 4, "nothing is written or deleted there"
-    # Only identical files have a line that deletes them, for whoever wants to run it.
+    namespace: dict[str, Any] = {}
+    exec(code.replace('Path("images")  # or', f"Path({str(folder)!r})  # or"), namespace)
+    assert (namespace["copies"], namespace["groups"]) == (["a (1).jpg"], [["a.jpg", "recompressed.jpg"]])
+    assert len([*folder.iterdir()]) == 4, "nothing is written or deleted there"
+
+    # The notebook has one commented-out deletion, which must only affect identical files.
     (delete,) = [line for line in code.splitlines() if "unlink" in line]
-    exec(delete.partition(": ")[2], names)
-    assert sorted(path.name for path in own.iterdir()) == ["a.jpg", "other.jpg", "recompressed.jpg"]
+    exec(delete.partition(": ")[2], namespace)
+    assert sorted(path.name for path in folder.iterdir()) == ["a.jpg", "other.jpg", "recompressed.jpg"]

@@ -19,13 +19,14 @@ def samples() -> Iterator[Any]:
         angle = number / 20 * np.pi / 2
         embedding = np.array([np.cos(angle), np.sin(angle), 0.1])
         dataset.add_sample(
-            fo.Sample(f"/pictures/{number}.jpg", number=number, boxes=fo.Detections(detections=boxes), embedding=embedding)
+            fo.Sample(f"/images/{number}.jpg", number=number, boxes=fo.Detections(detections=boxes), embedding=embedding)
         )
+
     yield dataset
     dataset.delete()
 
 
-def test_the_backend_with_fiftyone_itself(db: omma.Client, samples: Any) -> None:
+def test_backend_with_real_fiftyone(db: omma.Client, samples: Any) -> None:
     import fiftyone.brain as fob
 
     from examples.fiftyone_backend import OmmaSimilarityConfig
@@ -34,18 +35,22 @@ def test_the_backend_with_fiftyone_itself(db: omma.Client, samples: Any) -> None
         samples, backend=OmmaSimilarityConfig, brain_key="omma", embeddings="embedding", endpoint=db.address
     )
     assert db.collection("fiftyone-omma").count() == 20
+
     query = samples.match(fo.ViewField("number") == 7).first().id
     nearest = samples.sort_by_similarity(query, k=3, brain_key="omma", dist_field="similarity")
     assert nearest.first().number == 7 and {sample.number for sample in nearest} == {6, 7, 8}
     assert nearest.first().similarity == pytest.approx(1, abs=1e-3)
-    # A view, a vector as the query, and an index that is loaded again from the database.
+
+    # Search a view by vector, with an index that was reloaded from the database.
     samples.clear_cache()
     even = samples.match(fo.ViewField("number") % 2 == 0)
     assert [sample.number for sample in even.sort_by_similarity(np.array([1.0, 0.0, 0.1]), k=2, brain_key="omma")] == [0, 2]
+
     index = samples.load_brain_results("omma")
     assert index.total_index_size == 20
     index.remove_from_index(sample_ids=[query])
     assert index.total_index_size == 19
+
     index.cleanup()
     assert "fiftyone-omma" not in {collection.name for collection in db.collections()}
 
@@ -68,4 +73,5 @@ def test_patches(db: omma.Client, samples: Any) -> None:
     query = patches.match(fo.ViewField("boxes.label") == "dog").first().id
     nearest = patches.sort_by_similarity(query, k=20, brain_key="patches")
     assert {patch.boxes.label for patch in nearest} == {"dog"}
+
     samples.load_brain_results("patches").cleanup()

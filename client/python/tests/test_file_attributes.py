@@ -1,4 +1,4 @@
-"""What a file knows."""
+"""Tests file metadata."""
 
 from __future__ import annotations
 
@@ -10,15 +10,18 @@ from PIL import Image
 import omma
 
 
-def test_the_server_reads_the_file_and_the_users_attributes_win(db: omma.Client) -> None:
-    exif, file = Image.Exif(), io.BytesIO()
-    exif[0x010F], exif[0x0110] = "Apple", "iPhone 15"
+def test_user_attributes_override_file_metadata(db: omma.Client) -> None:
+    exif = Image.Exif()
+    file = io.BytesIO()
+    exif[0x010F] = "Apple"
+    exif[0x0110] = "iPhone 15"
     exif.get_ifd(0x8769)[0x9003] = "2024:05:01 12:30:00"
     exif.get_ifd(0x8825).update({1: "S", 2: (33.0, 51.0, 36.0), 3: "E", 4: (151.0, 12.0, 0.0)})
     Image.radial_gradient("L").save(file, "JPEG", exif=exif)
     photos = db.collection("what-files-know", create=True, keep_gps=True)
+
     try:
-        photos.put("a", file.getvalue(), {"camera": "mine"})
+        photos.upsert("a", file.getvalue(), {"camera": "mine"})
         (hit,) = photos.search(file.getvalue(), filter="taken >= 2024-01-01 and place within 1 km of (-33.86, 151.2)")
         assert (hit.attributes, hit["camera"]) == ({"camera": "mine"}, "mine")
         assert hit.file_attributes["camera"] == "Apple iPhone 15"
@@ -27,10 +30,10 @@ def test_the_server_reads_the_file_and_the_users_attributes_win(db: omma.Client)
         db.delete_collection(photos.name)
 
 
-def test_a_picture_that_is_scaled_down_keeps_its_size(db: omma.Client) -> None:
+def test_downscaled_image_reports_its_original_size(db: omma.Client) -> None:
     photos = db.collection("sizes", create=True)
     try:
-        photos.put("large", Image.radial_gradient("L").resize((3000, 2500)))
+        photos.upsert("large", Image.radial_gradient("L").resize((3000, 2500)))
         assert (photos.get("large")["width"], photos.get("large")["height"]) == (3000, 2500)
     finally:
         db.delete_collection(photos.name)

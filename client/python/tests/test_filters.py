@@ -1,4 +1,4 @@
-"""Tests filters as texts and as dicts."""
+"""Tests filter expressions, dict filters and their composition."""
 
 from datetime import date, datetime
 from typing import Any
@@ -33,27 +33,28 @@ def images(db: omma.Client) -> omma.Collection:
     return collection
 
 
-def test_the_place_of_a_mistake_is_marked(images: omma.Collection) -> None:
+def test_syntax_error_shows_its_position(images: omma.Collection) -> None:
     with pytest.raises(errors.InvalidArgumentError) as raised:
         images.count("größe = rot")
     assert raised.value.message.endswith("\n  größe = rot\n          ^")
 
 
-def test_dicts_need_no_quotes(images: omma.Collection) -> None:
-    same: list[tuple[omma.Filter, str]] = [
+def test_dict_filters_equal_expressions(images: omma.Collection) -> None:
+    equivalents: list[tuple[omma.Filter, str]] = [
         ({"a": 1}, "a = 1"),
         ({"a": [1, "it's"]}, """a in (1, "it's")"""),
         ({"a": date(2024, 5, 1)}, "a = 2024-05-01"),
         ({"a": [date(2024, 5, 1), 3]}, "a in (2024-05-01, 3)"),
         ({"a": None, "sold": True}, "not exists(a) and sold = true"),
     ]
-    for given, text in same:
-        assert images.count(given) == images.count(text) > 0
-    with pytest.raises(errors.InvalidArgumentError, match=r"filter= must be a text, such as .*; this is a list"):
+
+    for dict_filter, text in equivalents:
+        assert images.count(dict_filter) == images.count(text) > 0
+    with pytest.raises(errors.InvalidArgumentError, match=r"filter= must be a string, such as .*; this is a list"):
         images.count(["a = 1"])  # type: ignore[arg-type]
 
 
-def test_filters_are_joined_without_pasting_texts(images: omma.Collection) -> None:
+def test_composed_filters_resist_injection(images: omma.Collection) -> None:
     def ids(filter: omma.Filter) -> str:
         return " ".join(image.id for image in images.list(filter))
 

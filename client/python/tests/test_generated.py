@@ -11,9 +11,9 @@ HERE = Path(__file__).resolve().parents[1]
 
 def test_generated_files_are_not_stale(tmp_path: Path) -> None:
     subprocess.run([sys.executable, HERE / "generate", tmp_path], check=True)
-    made = [path.relative_to(tmp_path) for path in tmp_path.rglob("*.py*")]
-    assert len(made) == 17
-    for path in made:
+    generated_files = [path.relative_to(tmp_path) for path in tmp_path.rglob("*.py*")]
+    assert len(generated_files) == 17
+    for path in generated_files:
         assert (HERE / path).read_text() == (tmp_path / path).read_text(), f"{path} is stale: run client/python/generate"
 
 
@@ -21,5 +21,5 @@ def test_the_oldest_allowed_versions_are_tested() -> None:
     allowed = tomllib.loads((HERE / "pyproject.toml").read_text())["project"]["dependencies"]
     oldest = dict(re.findall(r"^(\w+)==([\d.]+)$", (HERE / "requirements/oldest.txt").read_text(), re.MULTILINE))
     for name in ("grpcio", "protobuf"):
-        [least] = [re.split(">=|,", requirement)[1] for requirement in allowed if requirement.startswith(name)]
-        assert oldest[name].removesuffix(".0") == least, f"requirements/oldest.txt must name {name} {least}"
+        [minimum] = [re.split(">=|,", requirement)[1] for requirement in allowed if requirement.startswith(name)]
+        assert oldest[name].removesuffix(".0") == minimum, f"requirements/oldest.txt must name {name} {minimum}"

@@ -27,7 +27,7 @@ from omma._window import Entry, Window
 from tests.drawing import draw, jpeg
 
 
-def test_a_folder_again_and_again(photos: omma.Collection, folder: Path) -> None:
+def test_repeated_folder_ingest_is_incremental(photos: omma.Collection, folder: Path) -> None:
     report = photos.ingest(folder)
     assert (report.created, report.skipped) == (12, 2)
     assert {failure.id: failure.reason for failure in report.failed} == {
@@ -36,15 +36,17 @@ def test_a_folder_again_and_again(photos: omma.Collection, folder: Path) -> None
         "pipe.jpg": "FILE_NOT_READABLE",
     }
     assert "PSD is not supported: convert it to JPEG" in str(report) and "2 other files skipped" in str(report)
-    photos.put("1.jpg", (folder / "1.jpg").read_bytes(), {"price": 5})
+
+    photos.upsert("1.jpg", (folder / "1.jpg").read_bytes(), {"price": 5})
     assert photos.ingest(folder).unchanged == 12
     assert photos.get("1.jpg")["price"] == 5, "attributes stay"
-    again = photos.ingest(folder, attributes=lambda id: {"year": int(id[:4])} if "/" in id else {})
-    assert (again.replaced, again.unchanged) == (1, 11)
+
+    second_report = photos.ingest(folder, attributes=lambda id: {"year": int(id[:4])} if "/" in id else {})
+    assert (second_report.updated, second_report.unchanged) == (1, 11)
     assert photos.ingest(folder, prefix="other/", replace_attributes=True).created == 12
 
 
-def test_stored_pictures_are_only_sent_to_be_encoded_again(
+def test_unchanged_files_are_only_uploaded_for_reencoding(
     photos: omma.Collection, folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     sent: list[bool] = []
@@ -56,23 +58,23 @@ def test_stored_pictures_are_only_sent_to_be_encoded_again(
 
     assert photos.ingest(folder).created == 12
     monkeypatch.setattr(Window, "send", record)
-    assert (photos.ingest(folder).unchanged, sent) == (12, [False]), "only the broken picture is sent again"
-    assert photos.ingest(folder, reencode=True).unchanged == 12, "the same embeddings come out"
+    assert (photos.ingest(folder).unchanged, sent) == (12, [False]), "only the broken image is sent again"
+    assert photos.ingest(folder, reencode=True).unchanged == 12, "the embeddings are unchanged"
     assert sent[1:] == [True] * 13
 
 
-def test_an_ingest_undoes_no_write_of_another_client(
+def test_ingest_preserves_concurrent_writes(
     photos: omma.Collection, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    write_pictures(tmp_path, {"a.jpg": 1, "b.jpg": 2})
-    photos.put("a.jpg", tmp_path / "a.jpg", {"price": 5, "sold": False})
+    write_images(tmp_path, {"a.jpg": 1, "b.jpg": 2})
+    photos.upsert("a.jpg", tmp_path / "a.jpg", {"price": 5, "sold": False})
     look_up = _ingest.Ingest._look_up
-    meanwhile = {"a.jpg": (jpeg(draw(1)), {"price": 7}), "b.jpg": (jpeg(draw(3)), {})}
+    concurrent_writes = {"a.jpg": (jpeg(draw(1)), {"price": 7}), "b.jpg": (jpeg(draw(3)), {})}
 
     def look_up_and_write(ingest: _ingest.Ingest, ids: list[str]) -> Any:
         stored = look_up(ingest, ids)
-        for id in meanwhile.keys() & ids:
-            photos.put(id, *meanwhile.pop(id))
+        for id in concurrent_writes.keys() & ids:
+            photos.upsert(id, *concurrent_writes.pop(id))
         return stored
 
     monkeypatch.setattr(_ingest.Ingest, "_look_up", look_up_and_write)
@@ -80,58 +82,59 @@ def test_an_ingest_undoes_no_write_of_another_client(
     assert [(failure.id, failure.reason) for failure in report.failed] == [("b.jpg", "ID_CONFLICT")]
     assert (photos.get("a.jpg").attributes, photos.get("b.jpg").attributes) == ({"price": 7, "year": 2024}, {})
 
-    read = photos.get("a.jpg")
-    assert photos.put_if(read, "a.jpg", tmp_path / "a.jpg", {"price": 8}) == "replaced"
-    for stored in (read, None):
+    original = photos.get("a.jpg")
+    assert photos.upsert_if(original, "a.jpg", tmp_path / "a.jpg", {"price": 8}) == "updated"
+    for stored in (original, None):
         with pytest.raises(errors.PreconditionError, match="IMAGE_CHANGED"):
-            photos.put_if(stored, "a.jpg", tmp_path / "a.jpg", {"price": 9})
-    assert (photos.delete_if(read), photos.delete_if(photos.get("a.jpg"))) == (False, True)
+            photos.upsert_if(stored, "a.jpg", tmp_path / "a.jpg", {"price": 9})
+    assert (photos.delete_if(original), photos.delete_if(photos.get("a.jpg"))) == (False, True)
 
 
-def test_of_two_links_to_a_folder_the_first_in_order_is_read(tmp_path: Path) -> None:
-    write_pictures(tmp_path, {"disk/1.jpg": 1})
+def test_folder_with_two_symlinks_is_read_through_the_first(tmp_path: Path) -> None:
+    write_images(tmp_path, {"disk/1.jpg": 1})
     for name in ("a", "b"):
         (tmp_path / "f" / name).mkdir(parents=True)
         (tmp_path / "f" / name / "link").symlink_to(tmp_path / "disk")
-    assert _folders.list_folder(tmp_path / "f").pictures == ["a/link/1.jpg"], "as `omma index` does"
+    assert _folders.list_folder(tmp_path / "f").images == ["a/link/1.jpg"], "as `omma index` does"
 
 
-def write_pictures(root: Path, pictures: dict[str, int]) -> None:
-    for name, number in pictures.items():
+def write_images(root: Path, images: dict[str, int]) -> None:
+    for name, number in images.items():
         (root / name).parent.mkdir(parents=True, exist_ok=True)
         (root / name).write_bytes(jpeg(draw(number)))
 
 
-def test_another_folder_replaces_nothing_by_itself(photos: omma.Collection, tmp_path: Path) -> None:
-    write_pictures(tmp_path, {"a/logo.jpg": 0, "a/1.jpg": 1, "b/logo.jpg": 0, "b/1.jpg": 2})
+def test_conflicting_files_require_replace(photos: omma.Collection, tmp_path: Path) -> None:
+    write_images(tmp_path, {"a/logo.jpg": 0, "a/1.jpg": 1, "b/logo.jpg": 0, "b/1.jpg": 2})
     photos.ingest(tmp_path / "a")
     for source, unchanged in (("b", 1), ("b/1.jpg", 0)):
         report = photos.ingest(tmp_path / source)
-        assert (report.replaced, report.unchanged, [f.reason for f in report.failed]) == (0, unchanged, ["ID_CONFLICT"])
-    assert photos.ingest(tmp_path / "b", replace=True).replaced == 1
+        assert (report.updated, report.unchanged, [f.reason for f in report.failed]) == (0, unchanged, ["ID_CONFLICT"])
+    assert photos.ingest(tmp_path / "b", replace=True).updated == 1
 
 
 def test_links_and_unreadable_folders(photos: omma.Collection, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     names = ["f/z/a.jpg", "f/locked/b.jpg", "f/x.lrdata/c.jpg", "private/d.jpg", "disk/e.jpg"]
-    write_pictures(tmp_path, dict.fromkeys(names, 0))
+    write_images(tmp_path, dict.fromkeys(names, 0))
     for link, target in {"up": "..", "root": "/", "a": "z", "disk": "../disk", "loop": "loop"}.items():
         (tmp_path / "f" / link).symlink_to(target)
+
     scandir = os.scandir
 
-    # Permissions forbid nothing to root.
-    def refuse(folder: Path) -> Any:
+    # Simulate the error, because file permissions do not apply to root.
+    def reject(folder: Path) -> Any:
         if folder.name == "locked":
             raise PermissionError(13, "Permission denied")
         return scandir(folder)
 
     with monkeypatch.context() as patch:
-        patch.setattr(os, "scandir", refuse)
+        patch.setattr(os, "scandir", reject)
         report = photos.ingest(tmp_path / "f")
     assert [(failure.id, failure.reason) for failure in report.failed] == [("locked/", "FILE_NOT_READABLE")]
     assert [image.id for image in photos.list()] == ["disk/e.jpg", "z/a.jpg"]
 
 
-def test_an_ingest_stays_with_its_collection(db: omma.Client) -> None:
+def test_ingest_ignores_alias_switch(db: omma.Client) -> None:
     old, new = (db.collection(name, create=True, dimension=1) for name in ("stays-old", "stays-new"))
     db.set_alias("stays", old.name)
 
@@ -144,14 +147,14 @@ def test_an_ingest_stays_with_its_collection(db: omma.Client) -> None:
     assert (old.count(), new.count()) == (1, 0)
 
 
-def test_times_of_numpy_are_times(photos: omma.Collection) -> None:
+def test_numpy_datetimes_become_timestamps(photos: omma.Collection) -> None:
     units = ("D", "h", "s", "ms", "us", "ns")
     times: dict[str, Any] = {unit: np.datetime64("2020-01-01").astype(f"datetime64[{unit}]") for unit in units}
-    photos.put("a", draw(1), {**times, "never": np.datetime64("NaT", "ns"), "nothing": np.float32("nan")})
+    photos.upsert("a", draw(1), {**times, "never": np.datetime64("NaT", "ns"), "nothing": np.float32("nan")})
     assert photos.get("a").attributes == dict.fromkeys(units, datetime(2020, 1, 1, tzinfo=UTC))
     for value in (np.timedelta64(5, "ns"), np.datetime64("20000-01-01")):
         with pytest.raises(errors.InvalidArgumentError):
-            photos.put("b", draw(1), {"until": value})
+            photos.upsert("b", draw(1), {"until": value})
 
 
 def test_tables_and_iterables(photos: omma.Collection, folder: Path) -> None:
@@ -159,16 +162,18 @@ def test_tables_and_iterables(photos: omma.Collection, folder: Path) -> None:
     assert photos.ingest(table).created == 2
     assert photos.get("a").attributes == {"price": 1.5} and photos.get("b").attributes == {}
     assert photos.ingest([folder / "3.jpg", str(folder / "4.jpg")]).created == 2
+
     entries: list[Any] = [("c", draw(5)), ("d", draw(6), {"color": "red"}), {"id": "e", "image": draw(7), "color": "blue"}]
     report = photos.ingest([*entries, ("gone", folder / "gone.jpg"), ("\ud800", draw(1)), ("n", draw(1), {"n": object()})])
     assert (report.created, len(report.failed)) == (3, 3)
     assert sorted(photos.facet("color")) == [("blue", 1), ("red", 1)]
-    for nothing in (5, "no such folder", b"bytes", pandas.DataFrame({"x": [1]})):
+
+    for invalid_source in (5, "no such folder", b"bytes", pandas.DataFrame({"x": [1]})):
         with pytest.raises(errors.InvalidArgumentError):
-            photos.ingest(nothing)  # type: ignore[arg-type]
+            photos.ingest(invalid_source)  # type: ignore[arg-type]
 
 
-def test_each_bad_image_is_one_line(photos: omma.Collection) -> None:
+def test_report_has_one_line_per_failure(photos: omma.Collection) -> None:
     source = [(str(number), draw(number)) for number in range(20)]
     bad: list[Any] = [("line\nbreak", draw(1)), ("x" * 300, draw(1)), ("no picture", b"no"), ("attribute", draw(1), {"": 1})]
     report = photos.ingest([*source[:9], *bad[:2], *source[9:], *bad[2:]])
@@ -176,23 +181,23 @@ def test_each_bad_image_is_one_line(photos: omma.Collection) -> None:
     assert len(str(report).splitlines()) == 5
 
 
-def test_images_of_a_slow_source_do_not_wait_for_others(photos: omma.Collection) -> None:
+def test_slow_source_does_not_delay_earlier_images(photos: omma.Collection) -> None:
     def camera() -> Iterator[tuple[str, Any]]:
         yield "first", draw(1)
-        until = time.monotonic() + 60
+        deadline = time.monotonic() + 60
         while not photos.count():
-            assert time.monotonic() < until, "the first image waits for the second"
+            assert time.monotonic() < deadline, "the first image waits for the second"
         yield "second", draw(2)
 
     assert photos.ingest(camera()).created == 2
 
 
-def test_what_all_would_meet_ends_it(db: omma.Client, folder: Path) -> None:
+def test_missing_collection_aborts_ingest(db: omma.Client, folder: Path) -> None:
     with pytest.raises(errors.NotFoundError):
         db.collection("nowhere").ingest(folder)
 
 
-def test_a_source_that_fails_ends_it(photos: omma.Collection) -> None:
+def test_source_exception_aborts_ingest(photos: omma.Collection) -> None:
     def source() -> Iterator[tuple[str, np.ndarray[Any, Any]]]:
         yield "a", draw(1)
         raise KeyboardInterrupt
@@ -201,114 +206,119 @@ def test_a_source_that_fails_ends_it(photos: omma.Collection) -> None:
         photos.ingest(source())
 
 
-def test_a_cancelled_ingest_ends(db: omma.Client) -> None:
+def test_cancelled_ingest_stops_reading(db: omma.Client) -> None:
     db.collection("endless", create=True, dimension=1)
-    read = itertools.count()
+    counter = itertools.count()
 
     async def ingest() -> None:
-        async with omma.aio.connect(db.address) as other:
-            images = await other.collection("endless")
-            await asyncio.wait_for(images.ingest((str(number), [1.0]) for number in read), 0.5)
+        async with omma.aio.connect(db.address) as client:
+            images = await client.collection("endless")
+            await asyncio.wait_for(images.ingest((str(number), [1.0]) for number in counter), 0.5)
 
     # This waits until the threads have ended.
     with pytest.raises(TimeoutError):
         asyncio.run(ingest())
-    before = next(read)
+
+    before = next(counter)
     time.sleep(0.1)
-    assert next(read) == before + 1
+    assert next(counter) == before + 1
 
 
 @pytest.fixture
-def servers(tmp_path: Path) -> Iterator[Callable[[], tuple[str, subprocess.Popen[bytes]]]]:
+def start_server(tmp_path: Path) -> Iterator[Callable[[], tuple[str, subprocess.Popen[bytes]]]]:
     """Returns a function that starts a server, always with the same address and data."""
     client, shard = _server.free_ports(2)
     command = [find_binary(), "serve", "--data", str(tmp_path), "--listen", f"127.0.0.1:{client}", "--http", "off"]
     command += ["--shard-listen", f"127.0.0.1:{shard}", "--log", "error", "--exit-on-stdin-eof"]
-    started: list[subprocess.Popen[bytes]] = []
+    processes: list[subprocess.Popen[bytes]] = []
 
     def start() -> tuple[str, subprocess.Popen[bytes]]:
-        started.append(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
-        assert started[-1].stdout and started[-1].stdout.readline()
-        return f"127.0.0.1:{client}", started[-1]
+        processes.append(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
+        assert processes[-1].stdout and processes[-1].stdout.readline()
+        return f"127.0.0.1:{client}", processes[-1]
 
     yield start
-    for server in started:
+    for server in processes:
         server.communicate()
 
 
-def test_a_server_that_dies_costs_a_pause(servers: Callable[[], tuple[str, subprocess.Popen[bytes]]]) -> None:
-    address, server = servers()
+def test_ingest_survives_server_restart(start_server: Callable[[], tuple[str, subprocess.Popen[bytes]]]) -> None:
+    address, server = start_server()
     total = 800
 
-    def die_and_return() -> None:
+    def kill_and_restart() -> None:
         server.kill()
         server.wait()
         time.sleep(0.5)
-        servers()
+        start_server()
 
     def source() -> Iterator[tuple[str, list[float], dict[str, Any]]]:
-        for entry in numbered(total):
+        for entry in numbered_entries(total):
             if entry[0] == str(total // 2):
-                threading.Thread(target=die_and_return).start()
+                threading.Thread(target=kill_and_restart).start()
             yield entry
 
     with omma.connect(address) as db:
         images = db.collection("images", create=True, dimension=2)
         report = images.ingest(source())
-        assert (report.created, report.failed, report.replaced) == (total, [], 0)
+        assert (report.created, report.failed, report.updated) == (total, [], 0)
         assert images.facet("hundred") == [(hundred, 100) for hundred in range(total // 100)]
 
 
 PROGRAM = """
 import itertools, omma, sys, time
-from tests.test_ingest import numbered
+from tests.test_ingest import numbered_entries
 
 def source():
-    yield from itertools.islice(numbered(), int(sys.argv[2]))
+    yield from itertools.islice(numbered_entries(), int(sys.argv[2]))
     time.sleep(60)
 
 omma.connect(sys.argv[1]).collection("images").ingest(source())
 """
 
 
-def numbered(total: int = 800) -> Iterator[tuple[str, list[float], dict[str, Any]]]:
+def numbered_entries(total: int = 800) -> Iterator[tuple[str, list[float], dict[str, Any]]]:
     for number in range(total):
         yield str(number), [1.0, number / total], {"hundred": number // 100}
 
 
-def test_a_client_that_dies_goes_on_where_it_was(servers: Callable[[], tuple[str, subprocess.Popen[bytes]]]) -> None:
-    address, server = servers()
+def test_ingest_resumes_after_client_crash(start_server: Callable[[], tuple[str, subprocess.Popen[bytes]]]) -> None:
+    address, server = start_server()
     with omma.connect(address) as db:
         images = db.collection("images", create=True, dimension=2)
-        for most, server_dies in ((300, False), (600, True)):
-            program = [sys.executable, "-c", PROGRAM, address, str(most)]
+        for max_images, server_dies in ((300, False), (600, True)):
+            program = [sys.executable, "-c", PROGRAM, address, str(max_images)]
             client = subprocess.Popen(program, cwd=Path(__file__).parents[1])
-            enough = images.count() + 50
-            while images.count() < enough:
+            target_count = images.count() + 50
+            while images.count() < target_count:
                 assert client.poll() is None, "the client has failed"
             if server_dies:
                 server.kill()
                 server.wait()
-                servers()
+                start_server()
+
             client.kill()
             client.wait()
-        report = images.ingest(numbered())
-        assert (report.processed, report.failed, report.replaced) == (800, [], 0) and report.unchanged >= 100
+
+        report = images.ingest(numbered_entries())
+        assert (report.processed, report.failed, report.updated) == (800, [], 0) and report.unchanged >= 100
         assert images.facet("hundred") == [(hundred, 100) for hundred in range(8)]
 
 
 def image(id: str, size: int = 1) -> pb.NewImage:
-    return pb.NewImage(id=id, picture=b"x" * size)
+    return pb.NewImage(id=id, content=b"x" * size)
 
 
-def test_the_window_is_bounded_but_one_always_fits() -> None:
+def test_window_is_bounded_but_accepts_one_large_image() -> None:
     window = Window(2, 10_000)
     window.push("c", image("large", 20_000))
     assert not window.has_room()
+
     window.remove(*window.take(9))
     assert window.is_empty() and window.has_room()
     window.push("c", image("a"))
     assert window.has_room()
+
     window.push("c", image("b"))
     assert not window.has_room()
 
@@ -323,15 +333,15 @@ def test_images_with_the_same_id_wait_for_each_other() -> None:
     assert [entry.request.image.id for entry in window.take(9)] == ["a", "b"]
 
 
-def test_of_images_with_the_same_id_the_last_one_wins(photos: omma.Collection) -> None:
-    photos.put("a", draw(2))
+def test_last_write_to_an_id_wins(photos: omma.Collection) -> None:
+    photos.upsert("a", draw(2))
     report = photos.ingest([("a", draw(1)), ("a", draw(2))])
-    assert (report.replaced, report.failed) == (2, [])
+    assert (report.updated, report.failed) == (2, [])
     assert photos.ingest([("a", draw(2))]).unchanged == 1
 
 
 class FlakyServer:
-    """Refuses each image in turn for each of these reasons, and ends the stream after some answers."""
+    """A fake connection that rejects each image once per status code, and ends each stream after 50 responses."""
 
     rejections = ("UNAVAILABLE", "DEADLINE_EXCEEDED")
 
@@ -358,7 +368,7 @@ class FlakyServer:
         pass
 
 
-def test_what_is_sent_again_keeps_its_request_id() -> None:
+def test_retries_keep_their_request_id() -> None:
     settings = Settings.create("127.0.0.1:1", None, None, 1, "any")
     source = [(str(number), [1.0]) for number in range(40)]
     ingest = _ingest.Ingest(
@@ -372,10 +382,12 @@ def test_what_is_sent_again_keeps_its_request_id() -> None:
     assert len({ids[0] for ids in server.sent.values()}) == 40
 
 
-def test_rejections_wait_longer_each_time_but_not_for_ever() -> None:
+def test_rejection_backoff_grows_and_expires() -> None:
     error = errors.OverloadedError("full", code="RESOURCE_EXHAUSTED", reason="OVERLOADED", retry_after=0.1)
     assert [_outage.rejection_delay(error, n, 0) for n in (0, 2, 40)] == [0.1, 0.4, 2.0]
     assert _outage.rejection_delay(error, 0, 60) is None
     assert _outage.rejection_delay(errors.invalid_argument("no picture"), 0, 0) is None
-    late = errors.DeadlineError("not encoded before the deadline", code="DEADLINE_EXCEEDED", reason="DEADLINE_EXCEEDED")
-    assert (_outage.rejection_delay(late, 0, 0), _outage.rejection_delay(late, 0, 60)) == (0.01, None)
+    timeout_error = errors.DeadlineError(
+        "not encoded before the deadline", code="DEADLINE_EXCEEDED", reason="DEADLINE_EXCEEDED"
+    )
+    assert (_outage.rejection_delay(timeout_error, 0, 0), _outage.rejection_delay(timeout_error, 0, 60)) == (0.01, None)

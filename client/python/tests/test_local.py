@@ -15,7 +15,7 @@ import pytest
 import omma
 from omma import _server, errors
 
-# Its worker lives on for a while, like those of a process pool whose program was killed.
+# A program whose forked worker outlives it, as happens when a program with a process pool is killed.
 PROGRAM = """
 import omma, os, sys, time
 db = omma.local(sys.argv[1])
@@ -51,47 +51,50 @@ print("closed beside a worker:", server.returncode)
 """
 
 
-def answers(address: str) -> bool:
+def is_serving(address: str) -> bool:
     try:
         with omma.connect(address, timeout=5) as db:
-            return [listed.name for listed in db.collections()] == ["photos"]
+            return [info.name for info in db.collections()] == ["photos"]
     except errors.OmmaError:
         return False
 
 
 @pytest.mark.parametrize("end", [signal.SIGKILL, signal.SIGINT])
-def test_it_ends_with_its_program(tmp_path: Path, end: signal.Signals, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_server_exits_with_its_program(tmp_path: Path, end: signal.Signals, monkeypatch: pytest.MonkeyPatch) -> None:
     folder = str(tmp_path / "data")
     program = subprocess.Popen(
         [sys.executable, "-c", PROGRAM, folder], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True
     )
     assert program.stdout
+
     address, worker = program.stdout.readline().split()
-    assert answers(address)
+    assert is_serving(address)
     if end == signal.SIGINT:
         monkeypatch.setattr(_server, "_LOCK_TIMEOUT", 0.1)
         with pytest.raises(errors.ServerStartError, match=rf"is in use by another program.*omma.connect\('{address}'\)"):
             omma.local(folder)
         monkeypatch.undo()
+
     os.kill(program.pid, end)
     program.communicate()
-    until = time.monotonic() + 60
-    while answers(address):
-        assert time.monotonic() < until, "the server is still there"
+    deadline = time.monotonic() + 60
+    while is_serving(address):
+        assert time.monotonic() < deadline, "the server is still there"
         time.sleep(0.05)
+
     os.kill(int(worker), signal.SIGKILL)
     # The data is still there, and the lock of the previous server does not matter.
-    with omma.local(folder) as db, omma.local(folder) as again:
-        assert again.address == db.address, "the same program has the same server"
-        assert [listed.name for listed in db.collections()] == ["photos"]
+    with omma.local(folder) as db, omma.local(folder) as second_client:
+        assert second_client.address == db.address, "the same program has the same server"
+        assert [info.name for info in db.collections()] == ["photos"]
 
 
-def test_forked_workers_neither_end_nor_keep_the_server(tmp_path: Path) -> None:
+def test_forked_workers_do_not_affect_server_lifetime(tmp_path: Path) -> None:
     program = subprocess.run([sys.executable, "-c", WORKERS, tmp_path], capture_output=True, text=True, timeout=90)
     assert program.stdout.splitlines() == ["after a worker's end: None", "closed beside a worker: 0"], program.stderr
 
 
-def test_a_server_that_does_not_start_says_why(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_startup_errors_give_the_cause(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.raises(errors.ServerStartError, match="did not start"):
         omma.local(tmp_path, model=tmp_path / "nowhere")
     (tmp_path / "file").write_text("")
@@ -108,9 +111,10 @@ def kill(db: omma.Client) -> None:
     db._server._process.wait()
 
 
-def test_a_server_that_dies_starts_again(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_crashed_server_is_restarted(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     with omma.local(tmp_path) as db:
-        images, address = db.collection("images", create=True, dimension=2), db.address
+        images = db.collection("images", create=True, dimension=2)
+        address = db.address
 
         def source() -> Iterator[tuple[str, list[float], dict[str, int]]]:
             for number in range(900):
@@ -119,19 +123,18 @@ def test_a_server_that_dies_starts_again(tmp_path: Path, caplog: pytest.LogCaptu
                 yield str(number), [1.0, number / 900], {"hundred": number // 100}
 
         report = images.ingest(source())
-        assert (report.created, report.replaced, report.failed) == (900, 0, [])
+        assert (report.created, report.updated, report.failed) == (900, 0, [])
         assert images.facet("hundred") == [(hundred, 100) for hundred in range(9)]
+
         kill(db)
         assert images.count() == 900 and db.address == address
-        assert caplog.text.count("the server has ended and starts again: it was killed") == 3
+        assert caplog.text.count("the server exited and is being restarted: it was killed") == 3
     with pytest.raises(errors.UnavailableError, match=r"was stopped.*SERVER_STOPPED.*call omma.local again"):
         images.count()
 
 
 @pytest.mark.parametrize("restarts", [0, 5])
-def test_a_server_that_does_not_start_again_ends_calls(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, restarts: int
-) -> None:
+def test_failed_restart_fails_requests(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, restarts: int) -> None:
     with omma.local(tmp_path / "data") as db:
         images = db.collection("images", create=True, dimension=1)
         program = tmp_path / "omma"
@@ -139,52 +142,56 @@ def test_a_server_that_does_not_start_again_ends_calls(
         program.chmod(0o755)
         monkeypatch.setenv("OMMA_BINARY", str(program))
         monkeypatch.setattr(_server, "_MAX_RESTARTS", restarts)
-        message = "did not start: omma: the disk is broken" if restarts else "has ended 1 times: it was killed"
+        message = "did not start: omma: the disk is broken" if restarts else "has exited 1 times: it was killed"
 
         def source() -> Iterator[tuple[str, list[float]]]:
             yield "a", [1.0]
             kill(db)
-            # Endless: only the error ends it.
+            # This source is infinite, so only the error can end the ingest.
             yield from ((str(number), [1.0]) for number in iter(int, 1))
 
         with pytest.raises(errors.ServerStartError, match=rf"{message}.*: see .*data/omma.log"):
             images.ingest(source())
         with pytest.raises(errors.ServerStartError, match="see /"):
             images.count()
+
         monkeypatch.undo()
         with omma.local(tmp_path / "data"):
             assert images.count() <= 1, "another call of `local` starts it again"
 
 
-def test_other_arguments_are_not_ignored(tmp_path: Path) -> None:
+def test_running_server_rejects_different_arguments(tmp_path: Path) -> None:
     with omma.local(tmp_path), pytest.raises(errors.ServerStartError, match="already runs with other arguments"):
         omma.local(tmp_path, arguments=["--log", "error"])
 
 
-def test_asynchronous_clients_start_in_both_ways(tmp_path: Path) -> None:
+def test_async_clients_support_await_and_async_with(tmp_path: Path) -> None:
     async def start() -> None:
         async with omma.aio.local(tmp_path) as db:
-            again, other = await omma.aio.local(tmp_path), await omma.aio.connect(db.address)
-            assert db.address == again.address == other.address
-            await again.close()
-            await other.close()
+            second_client = await omma.aio.local(tmp_path)
+            remote_client = await omma.aio.connect(db.address)
+            assert db.address == second_client.address == remote_client.address
+            await second_client.close()
+            await remote_client.close()
             assert await db.collections() == []
 
     asyncio.run(start())
 
 
-def test_a_full_disk_is_said_at_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_full_disk_is_reported_immediately(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     program = tmp_path / "omma"
     program.write_text(
-        '#!/bin/sh\necho "2024-05-01T12:00:00Z ERROR omma::node: $SAYS why=69 MiB are free" >&2\nexec sleep 60'
+        '#!/bin/sh\necho "2024-05-01T12:00:00Z ERROR omma::node: $MESSAGE why=69 MiB are free" >&2\nexec sleep 60'
     )
     program.chmod(0o755)
     monkeypatch.setenv("OMMA_BINARY", str(program))
-    # The server writes this, and waits.
-    monkeypatch.setenv("SAYS", _server._WAITS_FOR_DISK)
-    assert _server._WAITS_FOR_DISK in (Path(__file__).parents[3] / "shard/src/node/stores.rs").read_text()
+
+    # The fake server logs this message, and then hangs.
+    monkeypatch.setenv("MESSAGE", _server._DISK_FULL_MESSAGE)
+    assert _server._DISK_FULL_MESSAGE in (Path(__file__).parents[3] / "shard/src/node/stores.rs").read_text()
     with pytest.raises(errors.ServerStartError, match=r"did not start: the node starts when .*why=69 MiB are free \["):
         omma.local(tmp_path / "data")
+
     monkeypatch.setattr("shutil.disk_usage", lambda _: shutil._ntuple_diskusage(1, 1, 0))
     with pytest.raises(errors.ServerStartError, match=r"the disk of .*data is full .*: free some space"):
         omma.local(tmp_path / "data")

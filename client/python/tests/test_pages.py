@@ -1,10 +1,10 @@
-"""Tests further pages of hits, what hits bring, and results that do not fit into one answer."""
+"""Tests pagination, the selection of hit contents, and results that span several responses."""
 
 import omma
 from tests.drawing import draw
 
 
-def test_pages_of_hits_bring_what_was_chosen(photos: omma.Collection) -> None:
+def test_pages_include_the_requested_data(photos: omma.Collection) -> None:
     photos.ingest((n, draw(n), {"price": n, "name": "x"}) for n in range(5))
     first = photos.search(draw(0), k=3, attributes=["price"], thumbnail=True)
     second = photos.search(draw(0), k=3, attributes=False, after=first.next_page)
@@ -15,12 +15,14 @@ def test_pages_of_hits_bring_what_was_chosen(photos: omma.Collection) -> None:
     assert sorted(hit.id for hit in first + photos.recommend(["0"], after=first.next_page)) == [*"1234"]
 
 
-def test_large_results_are_whole(db: omma.Client) -> None:
-    things, ids = db.collection("large-results", create=True, dimension=2), [f"{n:02}" for n in range(90)]
+def test_large_results_are_not_truncated(db: omma.Client) -> None:
+    collection = db.collection("large-results", create=True, dimension=2)
+    ids = [f"{n:02}" for n in range(90)]
     attributes = {f"a{n}": "x" * 1000 for n in range(55)}
-    assert things.ingest((id, [50.0, float(id)], attributes) for id in ids).created == 90
-    assert [image.id for image in things.get_many(ids)] == ids
-    hits = things.search([1.0, 0.0], k=85)
-    assert len(hits) == 85 and [hit.id for hit in hits + things.search([1.0, 0.0], after=hits.next_page)] == ids
-    assert [*map(len, things.search_many([{"image_id": "00", "k": k} for k in (85, 1)]))] == [85, 1]
-    assert len(things.recommend(["00"], k=85)) == 85
+    assert collection.ingest((id, [50.0, float(id)], attributes) for id in ids).created == 90
+    assert [image.id for image in collection.get_many(ids)] == ids
+
+    hits = collection.search([1.0, 0.0], k=85)
+    assert len(hits) == 85 and [hit.id for hit in hits + collection.search([1.0, 0.0], after=hits.next_page)] == ids
+    assert [*map(len, collection.search_many([{"image_id": "00", "k": k} for k in (85, 1)]))] == [85, 1]
+    assert len(collection.recommend(["00"], k=85)) == 85

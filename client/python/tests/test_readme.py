@@ -9,22 +9,27 @@ import pytest
 from tests.drawing import draw, jpeg
 
 
-def test_every_line_of_the_readme(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_readme_examples_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     text = (Path(__file__).resolve().parents[1] / "README.md").read_text()
     blocks = re.findall(r"```python\n(.*?)```", text, re.DOTALL)
     assert len(blocks) == 14
+
     monkeypatch.chdir(tmp_path)
     (tmp_path / "Pictures").mkdir()
     for number, name in enumerate(["Pictures/cat.jpg", "Pictures/dog.jpg", "Pictures/bird.jpg", "query.jpg"]):
         (tmp_path / name).write_bytes(jpeg(draw(number)))
-    names: dict[str, object] = {}
+
+    namespace: dict[str, object] = {}
     for block in blocks:
-        exec(compile(block, "README.md", "exec"), names)
-    photos, find = names["photos"], names["find"]
+        exec(compile(block, "README.md", "exec"), namespace)
+
+    photos = namespace["photos"]
+    find = namespace["find"]
     assert len(asyncio.run(find(photos._connection.settings.target))) == 1  # type: ignore[operator,attr-defined]
+
     photos._connection.settings.server.stop()  # type: ignore[attr-defined]
 
 
-def test_the_readme_has_no_links_that_only_work_in_the_repository() -> None:
+def test_readme_has_no_relative_links() -> None:
     text = (Path(__file__).resolve().parents[1] / "README.md").read_text()
-    assert not re.findall(r"\]\((?!https://|#)[^)]*\)", text), "they are dead where the package is published"
+    assert not re.findall(r"\]\((?!https://|#)[^)]*\)", text), "relative links break on PyPI"

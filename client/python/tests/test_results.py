@@ -1,4 +1,4 @@
-"""Tests that results and errors keep all that they have, as tables, copies and pickles."""
+"""Tests that results and errors lose no data when they are converted to tables, copied or pickled."""
 
 import base64
 import copy
@@ -11,26 +11,29 @@ import pytest
 
 import omma
 from omma import errors, results
-from omma._thumbnails import Thumbnails
+from omma._thumbnails import ThumbnailLoader
 from tests.drawing import draw
 
 
 def test_tables_keep_all_attributes(photos: omma.Collection) -> None:
-    photos.put("a", draw(1), {"id": 7, "score": 3, "attribute_score": 4, "color": "red", "width": 2**60 + 1})
+    photos.upsert("a", draw(1), {"id": 7, "score": 3, "attribute_score": 4, "color": "red", "width": 2**60 + 1})
     stored = photos.get("a")
     rest = stored.file_attributes | stored.fields | {"file_width": 128}
     rest |= {"width": 2**60 + 1, "attribute_score": 4, "color": "red"}
     (row,) = photos.search(draw(1)).to_pandas().to_dict("records")
     assert row.pop("score") > 0.99 and row.pop("relevance") > 0.9
     assert row == {"id": "a", "attribute_id": 7, "attribute_score_": 3, **rest}
+
     (row,) = photos.page().to_pandas().to_dict("records")
     assert row == {"id": "a", "attribute_id": 7, "score": 3, **rest}
-    photos.put("b", draw(1))
+    photos.upsert("b", draw(1))
     photos.add_field("sharpness")
-    table, b = photos.to_pandas(embeddings=True, thumbnail=True), photos.get("b", embeddings=True, thumbnail=True)
+    table = photos.to_pandas(embeddings=True, thumbnail=True)
+    b = photos.get("b", embeddings=True, thumbnail=True)
     assert (table["thumbnail"][1], table["sharpness"][1], int(table["width"][0])) == (b.thumbnail, b["sharpness"], 2**60 + 1)
     assert [*table["embedding"][1]] == [*(b.embedding or ())]
     assert photos.facet("color").to_pandas().to_dict("list") == {"value": ["red"], "count": [1]}
+
     photos.duplicates.find()
     copies = photos.duplicates.to_pandas()
     assert copies[["group", "id", "kind", "keep", "height"]].iloc[1].tolist() == ["a", "b", "identical", False, 96]
@@ -38,14 +41,14 @@ def test_tables_keep_all_attributes(photos: omma.Collection) -> None:
     assert list(photos.search(draw(1), filter="color = 'blue'").to_pandas().columns) == ["id", "score"]
 
 
-def test_records_show_their_pictures_wherever_they_end_up(db: omma.Client, photos: omma.Collection) -> None:
+def test_records_display_thumbnails_from_their_collection(db: omma.Client, photos: omma.Collection) -> None:
     others = db.collection("displayed", create=True)
-    photos.put("a", draw(1))
-    others.put("a", draw(2))
-    own, other = (base64.b64encode(one.thumbnail("a")).decode() for one in (photos, others))
-    assert own in photos.get("a")._repr_html_() and own in photos.search(draw(1))[0]._repr_html_()
-    both = omma.Images([*photos.list(), *others.get_many(["a"])])._repr_html_()
-    assert own in both and other in both
+    photos.upsert("a", draw(1))
+    others.upsert("a", draw(2))
+    thumbnail, other_thumbnail = (base64.b64encode(item.thumbnail("a")).decode() for item in (photos, others))
+    assert thumbnail in photos.get("a")._repr_html_() and thumbnail in photos.search(draw(1))[0]._repr_html_()
+    html = omma.Images([*photos.list(), *others.get_many(["a"])])._repr_html_()
+    assert thumbnail in html and other_thumbnail in html
 
 
 def through_pickle(value: Any) -> Any:
@@ -53,33 +56,35 @@ def through_pickle(value: Any) -> Any:
 
 
 def all_errors(base: type[errors.OmmaError] = errors.OmmaError) -> list[type[errors.OmmaError]]:
-    return [base, *(each for child in base.__subclasses__() for each in all_errors(child))]
+    return [base, *(descendant for child in base.__subclasses__() for descendant in all_errors(child))]
 
 
 @pytest.mark.parametrize("duplicate", [copy.copy, copy.deepcopy, through_pickle])
 def test_results_and_errors_can_be_copied(photos: omma.Collection, duplicate: Callable[[Any], Any]) -> None:
-    photos.put("a", draw(1), {"color": "red"})
+    photos.upsert("a", draw(1), {"color": "red"})
     with pytest.warns(UserWarning, match="zyxgrblfx"):
         hits = photos.search(draw(1), text="zyxgrblfx a cat")
-    found: list[Any] = [hits, photos.page(), photos.get("a", embeddings=True), photos.facet("color"), photos.info()]
-    for one in [*found, photos.ingest([("b", b"no picture")])]:
-        same = duplicate(one)
-        assert type(same) is type(one) and same == one
+
+    values: list[Any] = [hits, photos.page(), photos.get("a", embeddings=True), photos.facet("color"), photos.info()]
+    for item in [*values, photos.ingest([("b", b"no picture")])]:
+        clone = duplicate(item)
+        assert type(clone) is type(item) and clone == item
     assert duplicate(hits).unknown_words == ("zyxgrblfx",)
-    pictures = 0 if duplicate is through_pickle else 1
-    assert duplicate(hits)._repr_html_().count("<img") == pictures, "a pickle has no connection, and no API key"
+
+    thumbnail_count = 0 if duplicate is through_pickle else 1
+    assert duplicate(hits)._repr_html_().count("<img") == thumbnail_count, "a pickle has no connection, and no API key"
     for error_class in all_errors():
-        fields = (errors.FieldProblem("images[0].id", "is empty"),)
+        fields = (errors.FieldViolation("images[0].id", "is empty"),)
         error = error_class("message", code="NOT_FOUND", fields=fields, retry_after=1, metadata={"limit": "5"}, advice="x")
-        same = duplicate(error)
-        assert type(same) is error_class and (str(same), vars(same)) == (str(error), vars(error))
+        clone = duplicate(error)
+        assert type(clone) is error_class and (str(clone), vars(clone)) == (str(error), vars(error))
 
 
-def test_parts_of_a_result_keep_what_belongs_to_the_whole() -> None:
+def test_slices_and_copies_keep_result_metadata() -> None:
     hit = results.Hit("a", 1.0, {"taken": datetime(2024, 5, 1, tzinfo=UTC)})
-    hits = results.Hits([hit, hit], Thumbnails())
+    hits = results.Hits([hit, hit], ThumbnailLoader())
     hits.complete = False
-    assert "some shard groups did not answer" in hits._repr_html_()
+    assert "some shard groups did not respond" in hits._repr_html_()
     for part in (hits[:1], hits.copy()):
         assert isinstance(part, results.Hits) and not part.complete
 

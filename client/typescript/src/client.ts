@@ -4,24 +4,24 @@ import { toJson } from "./json.js";
 import { type Api, type CallOptions, type ClientOptions, data, pages, sleep, Transport, type WriteOptions } from "./transport.js";
 import type { Body, Job, Schemas } from "./types.js";
 
-/** A client of a cluster. It needs no closing. Its calls throw an `OmmaError` when retries do not help. */
+/** A client for an Omma cluster. It does not need to be closed. Methods throw an `OmmaError` if retries fail. */
 export class Omma {
-  /** The routes of the REST API with their types, and with this client's key, retries and errors. */
+  /** Typed access to the REST API, with this client's API key, retries and error handling. */
   readonly api: Api;
   readonly #transport: Transport;
 
-  /** `url` is that of the HTTP port, and may have a proxy's path. */
+  /** `url` is the server's HTTP address, and may include a reverse proxy's path prefix. */
   constructor(url = "http://127.0.0.1:8080", options: ClientOptions = {}) {
     this.#transport = new Transport(url, options);
     this.api = this.#transport.api;
   }
 
-  /** The collection with this name or alias. Makes no call. */
+  /** Returns the collection with this name or alias, without sending a request. */
   collection(name: string): Collection {
     return new Collection(this.#transport, name);
   }
 
-  /** Creates a collection, by default with the cluster's model. `COLLECTION_EXISTS` if the name is taken. */
+  /** Creates a collection, by default with the cluster's model. Throws `COLLECTION_EXISTS` if the name is taken. */
   async createCollection(
     collection: string,
     settings: Body<"CreateCollection"> = {},
@@ -40,22 +40,22 @@ export class Omma {
     });
   }
 
-  /** All collections that the key may see. */
+  /** Yields all collections that the API key has access to. */
   async *collections(options?: CallOptions): AsyncGenerator<Schemas["Collection"]> {
     const fetch = this.#transport.fetcher(options);
-    const read = (page_token: string) => data(this.api.GET("/v1/collections", { params: { query: { page_token } }, fetch }));
-    for await (const page of pages(read)) yield* page.collections;
+    const fetchPage = (page_token: string) => data(this.api.GET("/v1/collections", { params: { query: { page_token } }, fetch }));
+    for await (const page of pages(fetchPage)) yield* page.collections;
   }
 
-  /** Waits until a job is done, or `signal` is aborted. `JOB_STOPPED` if it fails or is cancelled. */
+  /** Waits until a job is done, or `signal` is aborted. Throws `JOB_STOPPED` if it fails or is cancelled. */
   async waitForJob(job_id: number, options?: CallOptions): Promise<Job> {
     const fetch = this.#transport.fetcher(options);
     for (;;) {
       const job = await data(this.api.GET("/v1/jobs/{job_id}", { params: { path: { job_id } }, fetch }));
       if (job.state === "done") return job;
       if (job.state === "failed" || job.state === "cancelled") {
-        const why = job.state === "failed" ? `has failed: ${job.last_error}` : "was cancelled";
-        throw clientError("FAILED_PRECONDITION", "JOB_STOPPED", `job ${job_id} ${why}`);
+        const outcome = job.state === "failed" ? `has failed: ${job.last_error}` : "was cancelled";
+        throw clientError("FAILED_PRECONDITION", "JOB_STOPPED", `job ${job_id} ${outcome}`);
       }
       await sleep(500, options?.signal);
     }

@@ -1,15 +1,15 @@
-import { clientError, only } from "./error.js";
-import { batches, store } from "./ingest.js";
+import { clientError, unwrapSingle } from "./error.js";
+import { batches, upsertBatch } from "./ingest.js";
 import { toJson } from "./json.js";
 import { type Api, type CallOptions, data, pages, type ReadOptions, type Transport, type WriteOptions } from "./transport.js";
 import type { AttributeUpdate, Body, EventQuery, Hit, Image, Job, NewImage, WriteResult, Query, Schemas } from "./types.js";
 
 const PATH = "/v1/collections/{collection}";
-const SUBSCRIPTION = `${PATH}/subscriptions/{subscription}` as const;
+const SUBSCRIPTION_PATH = `${PATH}/subscriptions/{subscription}` as const;
 
-type Parts = Omit<Body<"BatchGetImages">, "ids">;
+type IncludeOptions = Omit<Body<"BatchGetImages">, "ids">;
 
-/** The images of a collection. Ids travel in bodies, because a path cannot have each of them. */
+/** A collection of images. Image IDs are sent in request bodies, because not every ID is valid in a URL path. */
 export class Collection {
   readonly name: string;
   readonly #transport: Transport;
@@ -21,33 +21,34 @@ export class Collection {
     this.#api = transport.api;
   }
 
-  #call(options: WriteOptions = {}) {
+  #requestInit(options: WriteOptions = {}) {
     return { params: { path: { collection: this.name } }, fetch: this.#transport.fetcher(options) };
   }
 
-  #read(options: ReadOptions = {}) {
-    const { params, fetch } = this.#call(options);
+  #readInit(options: ReadOptions = {}) {
+    const { params, fetch } = this.#requestInit(options);
     return { params: { ...params, query: { consistency: options.consistency } }, fetch };
   }
 
-  /** Its settings, fields and sizes. */
+  /** Returns the collection's settings, fields and sizes. */
   info(options?: CallOptions): Promise<Schemas["Collection"]> {
-    return data(this.#api.GET(PATH, this.#call(options)));
+    return data(this.#api.GET(PATH, this.#requestInit(options)));
   }
 
-  /** Stores an image, or replaces the one with its id. The next search can find it. */
-  async put(image: NewImage, options?: WriteOptions): Promise<WriteResult> {
-    return only(await this.putMany([image], options));
+  /** Stores an image, or replaces the one with its ID. The next search can find it. */
+  async upsert(image: NewImage, options?: WriteOptions): Promise<WriteResult> {
+    return unwrapSingle(await this.upsertMany([image], options));
   }
 
-  /** Stores 1 to 256 images. The results have the same order, and each an `effect` or an `error`. */
-  async putMany(images: readonly NewImage[], options?: WriteOptions): Promise<WriteResult[]> {
-    return (await data(this.#api.POST(`${PATH}/images`, { ...this.#call(options), body: await toJson({ images }) }))).results;
+  /** Upserts 1 to 256 images. Returns one result per image, in order, with either an `effect` or an `error`. */
+  async upsertMany(images: readonly NewImage[], options?: WriteOptions): Promise<WriteResult[]> {
+    return (await data(this.#api.POST(`${PATH}/images`, { ...this.#requestInit(options), body: await toJson({ images }) }))).results;
   }
 
   /**
-   * Stores any number of images, which it reads in batches of up to 64. A bad image fails alone, and is in `failed`. It goes on after
-   * a broken connection, and throws if the server does not answer for `timeout`. `onResult` gets each result, in order.
+   * Upserts any number of images in batches of up to 64. Invalid images are returned in `failed`, and do not affect the
+   * others. Resumes after a lost connection, and throws if the server does not respond within `timeout`. Calls
+   * `onResult` for each result, in order.
    */
   async ingest(
     images: Iterable<NewImage> | AsyncIterable<NewImage>,
@@ -55,7 +56,7 @@ export class Collection {
   ): Promise<{ stored: number; failed: WriteResult[] }> {
     const report = { stored: 0, failed: [] as WriteResult[] };
     for await (const batch of batches(images)) {
-      for (const result of await store(batch, (some, requestId) => this.putMany(some, { ...options, requestId }))) {
+      for (const result of await upsertBatch(batch, (subset, requestId) => this.upsertMany(subset, { ...options, requestId }))) {
         if (result.error) report.failed.push(result);
         else report.stored++;
         options.onResult?.(result);
@@ -64,99 +65,106 @@ export class Collection {
     return report;
   }
 
-  /** Sets and removes attributes of an image. `IMAGE_NOT_FOUND`, or with a condition `IMAGE_CHANGED` or `CONDITION_NOT_MET`. */
+  /**
+   * Sets and removes attributes of an image. Throws `IMAGE_NOT_FOUND`, or for a conditional update `IMAGE_CHANGED` or
+   * `CONDITION_NOT_MET`.
+   */
   async update(update: AttributeUpdate, options?: WriteOptions): Promise<WriteResult> {
-    return only(await this.updateMany([update], options));
+    return unwrapSingle(await this.updateMany([update], options));
   }
 
-  /** Makes 1 to 1000 updates. The results have the same order, and each an `effect` or an `error`. */
+  /** Applies 1 to 1000 updates. Returns one result per update, in order, with either an `effect` or an `error`. */
   async updateMany(updates: readonly AttributeUpdate[], options?: WriteOptions): Promise<WriteResult[]> {
-    return (await data(this.#api.POST(`${PATH}/update`, { ...this.#call(options), body: await toJson({ updates }) }))).results;
+    return (await data(this.#api.POST(`${PATH}/update`, { ...this.#requestInit(options), body: await toJson({ updates }) }))).results;
   }
 
-  /** Starts a job that updates the images that satisfy a filter: see `Omma.waitForJob`. */
+  /** Starts a job that updates the images that match a filter: see `Omma.waitForJob`. */
   async updateMatching(request: Body<"UpdateMatchingImages">, options?: WriteOptions): Promise<Job> {
-    return (await data(this.#api.POST(`${PATH}/update-matching`, { ...this.#call(options), body: await toJson(request) })))
+    return (await data(this.#api.POST(`${PATH}/update-matching`, { ...this.#requestInit(options), body: await toJson(request) })))
       .job as Job;
   }
 
-  /** Deletes 1 to 1000 images, and returns how many of them there were. */
+  /** Deletes 1 to 1000 images, and returns how many of them existed. */
   async delete(ids: readonly string[], options?: WriteOptions): Promise<number> {
-    return (await data(this.#api.POST(`${PATH}/delete`, { ...this.#call(options), body: await toJson({ ids }) }))).deleted_count;
+    return (await data(this.#api.POST(`${PATH}/delete`, { ...this.#requestInit(options), body: await toJson({ ids }) }))).deleted_count;
   }
 
-  /** Starts a job that deletes the images that satisfy a filter: see `Omma.waitForJob`. */
+  /** Starts a job that deletes the images that match a filter: see `Omma.waitForJob`. */
   async deleteMatching(request: Body<"DeleteMatchingImages">, options?: WriteOptions): Promise<Job> {
-    return (await data(this.#api.POST(`${PATH}/delete-matching`, { ...this.#call(options), body: await toJson(request) })))
+    return (await data(this.#api.POST(`${PATH}/delete-matching`, { ...this.#requestInit(options), body: await toJson(request) })))
       .job as Job;
   }
 
-  /** The image with this id, if there is one. */
-  async get(id: string, parts?: Parts, options?: ReadOptions): Promise<Image | undefined> {
-    return (await this.getMany([id], parts, options))[0];
+  /** Returns the image with this ID, if there is one. */
+  async get(id: string, include?: IncludeOptions, options?: ReadOptions): Promise<Image | undefined> {
+    return (await this.getMany([id], include, options))[0];
   }
 
-  /** Those of up to 1000 images that exist, in the same order. */
-  async getMany(ids: readonly string[], parts?: Parts, options?: ReadOptions): Promise<Image[]> {
+  /** Returns up to 1000 images in the order of `ids`, omitting those that do not exist. */
+  async getMany(ids: readonly string[], include?: IncludeOptions, options?: ReadOptions): Promise<Image[]> {
     if (ids.length === 0) return [];
-    const answer = await data(this.#api.POST(`${PATH}/get`, { ...this.#read(options), body: await toJson({ ...parts, ids }) }));
-    return [...answer.images, ...(await this.getMany(answer.remaining_ids ?? [], parts, options))];
+    const response = await data(this.#api.POST(`${PATH}/get`, { ...this.#readInit(options), body: await toJson({ ...include, ids }) }));
+    return [...response.images, ...(await this.getMany(response.remaining_ids ?? [], include, options))];
   }
 
-  /** All images, or those that satisfy a filter; by default in the order of their ids. */
+  /** Yields all images that match an optional filter, ordered by ID by default. */
   async *list(request: Body<"ListImagesByBody"> = {}, options?: ReadOptions): AsyncGenerator<Image> {
-    const read = async (page_token: string) =>
-      data(this.#api.POST(`${PATH}/list`, { ...this.#read(options), body: await toJson({ ...request, page_token }) }));
-    for await (const page of pages(read, request.page_token)) yield* page.images;
+    const fetchPage = async (page_token: string) =>
+      data(this.#api.POST(`${PATH}/list`, { ...this.#readInit(options), body: await toJson({ ...request, page_token }) }));
+    for await (const page of pages(fetchPage, request.page_token)) yield* page.images;
   }
 
   /** Counts images, in total and for each value of some attributes. */
   async count(request: Body<"CountImagesByBody"> = {}, options?: ReadOptions): Promise<Schemas["CountImagesResponse"]> {
-    return data(this.#api.POST(`${PATH}/count`, { ...this.#read(options), body: await toJson(request) }));
+    return data(this.#api.POST(`${PATH}/count`, { ...this.#readInit(options), body: await toJson(request) }));
   }
 
   /**
-   * A page of `k` hits, the best first; fewer if it is `truncated` at 4 MiB. For the next page, repeat the query with this one's
-   * `next_page_token` as `page_token`. That is empty after the last page.
+   * Returns a page of `k` hits, best first. The page has fewer hits if it is `truncated` at 4 MiB. To get the next
+   * page, repeat the query with `next_page_token` as `page_token`. The token is empty on the last page.
    */
   async search(query: Query, options?: ReadOptions): Promise<Schemas["SearchResponse"]> {
-    return data(this.#api.POST(`${PATH}/search`, { ...this.#read(options), body: await toJson<Schemas["Query"]>(query) }));
+    return data(this.#api.POST(`${PATH}/search`, { ...this.#readInit(options), body: await toJson<Schemas["Query"]>(query) }));
   }
 
-  /** The hits of page after page, until you leave the loop. `INVALID_ARGUMENT` beyond 10,000 hits. */
+  /** Yields all hits, and fetches pages as needed. Throws `INVALID_ARGUMENT` after 10,000 hits. */
   async *hits(query: Query, options?: ReadOptions): AsyncGenerator<Hit> {
     for await (const page of pages((page_token) => this.search({ ...query, page_token }, options), query.page_token))
       yield* page.hits;
   }
 
-  /** A page of hits for somebody who has liked some images, and disliked others. */
+  /** Returns a page of recommendations, given a user's liked and disliked images. */
   async recommend(request: Body<"Recommend">, options?: ReadOptions): Promise<Schemas["RecommendResponse"]> {
-    return data(this.#api.POST(`${PATH}/recommend`, { ...this.#read(options), body: await toJson(request) }));
+    return data(this.#api.POST(`${PATH}/recommend`, { ...this.#readInit(options), body: await toJson(request) }));
   }
 
-  /** The embeddings of 1 to 64 pictures or texts, each with its own outcome. Stores nothing. */
+  /** Embeds 1 to 64 images or texts without storing them. Each input succeeds or fails independently. */
   async embed(request: Body<"Embed">, options?: CallOptions): Promise<Schemas["EmbedResponse"]> {
-    return data(this.#api.POST(`${PATH}/embed`, { ...this.#call(options), body: await toJson(request) }));
+    return data(this.#api.POST(`${PATH}/embed`, { ...this.#requestInit(options), body: await toJson(request) }));
   }
 
-  /** Stores a query. From then on, each write of a matching image makes one event. `SUBSCRIPTION_EXISTS` if the name is taken. */
+  /**
+   * Creates a subscription, which emits an event for each write of a matching image. Throws `SUBSCRIPTION_EXISTS` if
+   * the name is taken.
+   */
   async subscribe(
     subscription: string,
     query: Body<"CreateSubscription">,
     options?: WriteOptions,
   ): Promise<Schemas["Subscription"]> {
     const params = { path: { collection: this.name, subscription } };
-    return data(this.#api.PUT(SUBSCRIPTION, { ...this.#call(options), params, body: await toJson(query) }));
+    return data(this.#api.PUT(SUBSCRIPTION_PATH, { ...this.#requestInit(options), params, body: await toJson(query) }));
   }
 
   /** Deletes a subscription and its events. */
   async unsubscribe(subscription: string, options?: WriteOptions): Promise<void> {
-    await this.#api.DELETE(SUBSCRIPTION, { ...this.#call(options), params: { path: { collection: this.name, subscription } } });
+    await this.#api.DELETE(SUBSCRIPTION_PATH, { ...this.#requestInit(options), params: { path: { collection: this.name, subscription } } });
   }
 
   /**
-   * The events after `cursor`, or all that are kept, and then each new one. It goes on after an outage that is shorter than
-   * `timeout`. If events after the cursor are not kept any more, it calls `onMissed`, or else throws `EVENTS_MISSED`.
+   * Yields the retained events after `cursor`, and then waits for new ones. Survives outages that are shorter than
+   * `timeout`. If events after the cursor have expired, it calls `onMissed` if given, and otherwise throws
+   * `EVENTS_MISSED`.
    */
   async *events(
     subscription: string,
@@ -164,17 +172,17 @@ export class Collection {
     options: CallOptions & { onMissed?: () => void } = {},
   ): AsyncGenerator<Schemas["Event"]> {
     const path = { collection: this.name, subscription };
-    // The first call does not wait, so that a retry has a cursor.
+    // The first request returns immediately, so that later retries have a cursor to resume from.
     let query = { ...from, wait: 0 };
     for (;;) {
-      // Both the attempt before an outage and the one after it may wait.
+      // Allow for a full long poll both before and after an outage.
       const timeout = (options.timeout ?? this.#transport.timeout) + 2000 * query.wait;
       const page = await data(
-        this.#api.GET(`${SUBSCRIPTION}/events`, { ...this.#call({ ...options, timeout }), params: { path, query } }),
+        this.#api.GET(`${SUBSCRIPTION_PATH}/events`, { ...this.#requestInit({ ...options, timeout }), params: { path, query } }),
       );
       if (page.missed) {
         if (!options.onMissed)
-          throw clientError("OUT_OF_RANGE", "EVENTS_MISSED", "some events are not kept any more: pass onMissed to go on");
+          throw clientError("OUT_OF_RANGE", "EVENTS_MISSED", "some events have expired: pass onMissed to continue");
         options.onMissed();
       }
       yield* page.events;

@@ -1,21 +1,23 @@
 import type { Schemas } from "./types.js";
 
-/** The reasons of the server, and those that only this client gives. Empty for errors of a proxy, or of HTTP itself. */
+/** The server's error reasons, and the three that this client adds. Empty for proxy errors and plain HTTP errors. */
 export type Reason = Schemas["Reason"] | "CONNECTION_FAILED" | "EVENTS_MISSED" | "JOB_STOPPED" | "";
 
 /** Whether the same request may succeed later. */
-export function isTemporary(failure?: { code: string }): boolean {
+export function isTransient(failure?: { code: string }): boolean {
   return ["UNAVAILABLE", "RESOURCE_EXHAUSTED", "ABORTED"].includes(failure?.code ?? "");
 }
 
-/** Why a call has failed, after all retries. A write that has run out of time or lost its connection may have taken effect. */
+/**
+ * A request that failed after all retries. A write may still have taken effect after a timeout or a lost connection.
+ */
 export class OmmaError extends Error {
   override readonly name = "OmmaError";
   /** The name of a gRPC code, such as `NOT_FOUND`. */
   readonly code: string;
-  /** A stable name for programs, such as `IMAGE_NOT_FOUND`. */
+  /** A stable identifier, such as `IMAGE_NOT_FOUND`. */
   readonly reason: Reason;
-  /** The fields of the request that are wrong. */
+  /** The invalid fields of the request. */
   readonly fields: Schemas["FieldFailure"][];
 
   constructor(failure: Schemas["Failure"], options?: { cause?: unknown }) {
@@ -34,25 +36,25 @@ export function clientError(code: string, reason: Reason, message: string, cause
   return new OmmaError({ code, reason, message, fields: [] }, cause ? { cause } : {});
 }
 
-export function invalid(message: string): OmmaError {
+export function invalidArgument(message: string): OmmaError {
   return clientError("INVALID_ARGUMENT", "INVALID_ARGUMENT", message);
 }
 
-/** The error that an answer stands for. */
-export function errorOf(status: number, body: string): OmmaError {
+/** Converts an HTTP error response. */
+export function errorFromResponse(status: number, body: string): OmmaError {
   try {
     const { error } = JSON.parse(body);
     if (typeof error.code === "string" && Array.isArray(error.fields)) return new OmmaError(error);
   } catch {
-    // A proxy has answered.
+    // The body is not an Omma error, so it probably comes from a proxy.
   }
   const code = [429, 502, 503, 504].includes(status) ? "UNAVAILABLE" : "UNKNOWN";
   return clientError(code, status === 413 ? "MESSAGE_TOO_LARGE" : "", `HTTP status ${status}: ${body.slice(0, 200)}`);
 }
 
-/** The result of a batch of one. Throws its error. */
-export function only<T extends { error?: Schemas["Failure"] }>([result]: T[]): T {
-  if (!result) throw clientError("INTERNAL", "", "the server's answer has no result");
+/** Returns the only result of a batch, or throws its error. */
+export function unwrapSingle<T extends { error?: Schemas["Failure"] }>([result]: T[]): T {
+  if (!result) throw clientError("INTERNAL", "", "the server's response has no result");
   if (result.error) throw new OmmaError(result.error);
   return result;
 }

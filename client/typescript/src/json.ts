@@ -1,17 +1,20 @@
-import { invalid } from "./error.js";
+import { invalidArgument } from "./error.js";
 import type { Input } from "./types.js";
 
-/** Gives a request the form of the REST API. Refuses what `JSON.stringify` would turn into `null` or `{}`. */
+/**
+ * Converts a request to the JSON format of the REST API. Rejects values that would be serialized as `null` or `{}`.
+ */
 export async function toJson<T>(input: NoInfer<Input<T>>): Promise<T> {
   return (await convert(input, "the request")) as T;
 }
 
 async function convert(value: unknown, name: string): Promise<unknown> {
-  if (typeof value === "bigint") throw invalid(`${name} is a BigInt: use a number, or a text`);
-  if (typeof value === "number" && !Number.isFinite(value)) throw invalid(`${name} is ${value}`);
+  if (typeof value === "bigint") throw invalidArgument(`${name} is a BigInt: use a number or a string`);
+  if (typeof value === "number" && !Number.isFinite(value)) throw invalidArgument(`${name} is ${value}`);
   if (typeof value !== "object" || value === null) return value;
+
   if (value instanceof Date) {
-    if (Number.isNaN(value.getTime())) throw invalid(`${name} is an invalid date`);
+    if (Number.isNaN(value.getTime())) throw invalidArgument(`${name} is an invalid date`);
     return { time: value.toISOString() };
   }
   if (value instanceof Blob) return base64(new Uint8Array(await value.arrayBuffer()));
@@ -19,16 +22,17 @@ async function convert(value: unknown, name: string): Promise<unknown> {
   if (value instanceof Uint8Array) return base64(value);
   if (Array.isArray(value) || ArrayBuffer.isView(value)) {
     const items = Array.from(value as unknown[]);
-    // An embedding is spared a promise for each number.
+    // Fast path for embeddings, which avoids a promise for each number.
     return items.every(Number.isFinite) ? items : Promise.all(items.map((item) => convert(item, name)));
   }
   if (Symbol.iterator in value || value instanceof Promise) {
-    throw invalid(`${name} is a ${value.constructor.name}: use a plain object, an array or bytes`);
+    throw invalidArgument(`${name} is a ${value.constructor.name}: use a plain object, an array or bytes`);
   }
-  const unset = name === "set" && Object.entries(value).find(([, item]) => item === undefined);
-  if (unset) throw invalid(`set.${unset[0]} is undefined: leave it out, or name it in remove`);
+
+  const undefinedEntry = name === "set" && Object.entries(value).find(([, item]) => item === undefined);
+  if (undefinedEntry) throw invalidArgument(`set.${undefinedEntry[0]} is undefined: leave it out, or name it in remove`);
   if (name !== "set" && name !== "attributes" && "if_match" in value && !value.if_match) {
-    throw invalid("if_match is empty, which would be no condition");
+    throw invalidArgument("if_match is empty, which would make the write unconditional");
   }
   return Object.fromEntries(await Promise.all(Object.entries(value).map(async ([key, item]) => [key, await convert(item, key)])));
 }
@@ -36,7 +40,7 @@ async function convert(value: unknown, name: string): Promise<unknown> {
 function base64(bytes: Uint8Array): string {
   if (globalThis.Buffer) return globalThis.Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64");
   let text = "";
-  // A call takes a limited number of arguments.
-  for (let at = 0; at < bytes.length; at += 8192) text += String.fromCharCode(...bytes.subarray(at, at + 8192));
+  // Convert in chunks, because the number of function arguments is limited.
+  for (let offset = 0; offset < bytes.length; offset += 8192) text += String.fromCharCode(...bytes.subarray(offset, offset + 8192));
   return btoa(text);
 }

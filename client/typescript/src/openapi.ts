@@ -1835,7 +1835,7 @@ export interface components {
              */
             image_id?: string;
             /** @default  */
-            picture?: string;
+            image?: string;
         };
         DuplicatesOfImage: {
             /** @description See SearchDuplicatesResponse.duplicates. */
@@ -1850,7 +1850,7 @@ export interface components {
              * @description See NewImage.picture.
              * @default
              */
-            picture?: string;
+            image?: string;
             /**
              * @description See Query.text.
              * @default
@@ -2912,7 +2912,7 @@ export interface components {
             if_absent?: boolean;
             /** @description Stores the image only if the stored one has this etag. */
             if_match?: string;
-            picture?: string;
+            content?: string;
             /**
              * @description Encodes the picture even if the same one is stored under this id.
              * @default false
@@ -3056,7 +3056,7 @@ export interface components {
          *     - "unchanged": The same picture and attributes were already stored.
          * @enum {string}
          */
-        WriteEffect: "unspecified" | "created" | "replaced" | "unchanged";
+        WriteEffect: "unspecified" | "created" | "updated" | "unchanged";
         /** @description The result for one image. */
         UpsertImageResponse: {
             /**
@@ -3200,9 +3200,9 @@ export interface components {
              * @default false
              */
             parse_dates?: boolean;
-            picture?: string;
+            image?: string;
             /** @description Up to 16 targets, which are added up by their weights. */
-            terms?: components["schemas"]["Term"][];
+            targets?: components["schemas"]["WeightedTarget"][];
             /** @description What the images show, what is written in them, or what they are called. */
             text?: string;
             /**
@@ -3668,11 +3668,11 @@ export interface components {
             text: string;
         };
         /** @description One term of a query with several. */
-        Term: {
+        WeightedTarget: {
             box?: components["schemas"]["Box"];
             embedding?: number[];
             image_id?: string;
-            picture?: string;
+            image?: string;
             text?: string;
             /**
              * Format: float
@@ -5033,7 +5033,7 @@ export interface operations {
                 "application/octet-stream": string;
                 "multipart/form-data": {
                     /** Format: binary */
-                    picture?: string;
+                    image?: string;
                 };
             };
         };
@@ -5315,7 +5315,7 @@ export interface operations {
             content: {
                 "application/json": components["schemas"]["NewImages"];
                 "multipart/form-data": {
-                    picture?: string[];
+                    image?: string[];
                 };
             };
         };
@@ -5398,7 +5398,7 @@ export interface operations {
                 "application/octet-stream": string;
                 "multipart/form-data": {
                     /** Format: binary */
-                    picture?: string;
+                    image?: string;
                 };
             };
         };
@@ -5993,7 +5993,7 @@ export interface operations {
                 "application/octet-stream": string;
                 "multipart/form-data": {
                     /** Format: binary */
-                    picture?: string;
+                    image?: string;
                 };
             };
         };
@@ -6129,7 +6129,7 @@ export interface operations {
                      * @description What to look for: one of these four, or none if the filter alone decides. See Query. Colors among the words are a condition.
                      * @default
                      */
-                    picture?: string;
+                    image?: string;
                     /**
                      * Format: double
                      * @description 1 second to 90 days. Absent: 7 days.

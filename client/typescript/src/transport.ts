@@ -1,24 +1,26 @@
 import createClient, { type Client } from "openapi-fetch";
-import { clientError, errorOf, invalid, isTemporary, OmmaError } from "./error.js";
+import { clientError, errorFromResponse, invalidArgument, isTransient, OmmaError } from "./error.js";
 import type { paths } from "./openapi.js";
 import type { WriteResult } from "./types.js";
 
 export interface ClientOptions {
-  /** An API key or a JWT, or a function that gives the current one. */
+  /** An API key or a JWT, or a function that returns the current one. */
   apiKey?: string | (() => string | Promise<string>);
-  /** Milliseconds for each call, including its retries: 30,000 by default, and a day at most. */
+  /**
+   * The timeout of each request in milliseconds, including retries. The default is 30,000, and the maximum is one day.
+   */
   timeout?: number;
   /** Replaces the global `fetch`. */
   fetch?: (url: string, init: RequestInit) => Promise<Response>;
 }
 
 export interface CallOptions extends Pick<ClientOptions, "timeout"> {
-  /** Ends the call, which then throws the signal's reason. */
+  /** Aborts the request, which then throws the signal's reason. */
   signal?: AbortSignal;
 }
 
 export interface WriteOptions extends CallOptions {
-  /** For repeating a write yourself, within ten minutes, without a second effect. By default each call has a new one. */
+  /** An idempotency key, which makes it safe to repeat the write within ten minutes. The default is a random key. */
   requestId?: string;
 }
 
@@ -27,61 +29,63 @@ export interface ReadOptions extends CallOptions {
   consistency?: "linearizable" | "any";
 }
 
-/** All routes but the two streams, because a call that can be retried reads its whole answer. */
+/** All routes except the two streaming routes, because the retry logic buffers whole responses. */
 export type Api = Client<Omit<paths, `${string}/ingest` | `${string}/stream`>>;
 
-/** Until a server has answered, a wrong address is more likely than a restart. */
-const TRIES_OF_FIRST_CONTACT = 5;
+/** The maximum number of attempts if no server has ever responded, which suggests a wrong address. */
+const MAX_INITIAL_ATTEMPTS = 5;
 const MAX_TIMEOUT = 86_400_000;
-/** The routes that write several images, each with its own outcome. */
-const BATCH = /\/collections\/[^/]+\/(images|update)(\?|$)/;
+/** Matches the batch write routes, which return a separate result for each image. */
+const BATCH_WRITE_PATH = /\/collections\/[^/]+\/(images|update)(\?|$)/;
 
-/** An attempt has both an answer and an error if some images of a batch should be retried. */
-type Attempt = { answer: Response; error?: undefined } | { answer?: Response; error: OmmaError; retryAfter?: number };
+/** An attempt has both a response and an error if some images of a batch should be retried. */
+type Attempt = { response: Response; error?: undefined } | { response?: Response; error: OmmaError; retryAfter?: number };
 
-/** Makes calls with credentials, a deadline and retries. */
+/** Sends requests with credentials, a deadline and retries. */
 export class Transport {
   readonly api: Api;
   readonly timeout: number;
   readonly #options: ClientOptions;
-  #hasAnswered = false;
+  #hasResponded = false;
 
   constructor(url: string, options: ClientOptions) {
-    if (!/^(https?:\/)?\//.test(url)) throw invalid(`${url} is no address such as http://127.0.0.1:8080`);
+    if (!/^(https?:\/)?\//.test(url)) throw invalidArgument(`${url} is not a URL such as http://127.0.0.1:8080`);
     this.#options = options;
     this.timeout = options.timeout ?? 30_000;
     this.api = createClient({ baseUrl: url, fetch: this.fetcher() });
     this.api.use({
       onRequest({ params }) {
-        // Such a path would be that of something else.
+        // An empty, "." or ".." segment would make the URL refer to a different resource.
         for (const [name, value] of Object.entries(params.path ?? {})) {
-          if (/^\.{0,2}$/.test(String(value ?? ""))) throw invalid(`${name} cannot be "${value}" in a path`);
+          if (/^\.{0,2}$/.test(String(value ?? ""))) throw invalidArgument(`${name} cannot be "${value}" in a path`);
         }
       },
     });
   }
 
-  /** The `fetch` for a call of `api` with these options. */
+  /** Returns a `fetch` function for `api` that applies these options. */
   fetcher(options: WriteOptions = {}): (request: Request) => Promise<Response> {
     return (request) => this.#send(request, options);
   }
 
   async #send(request: Request, { signal = request.signal, timeout = this.timeout, requestId }: WriteOptions) {
-    if (!(timeout > 0 && timeout <= MAX_TIMEOUT)) throw invalid(`timeout must be from 1 to ${MAX_TIMEOUT} milliseconds`);
+    if (!(timeout > 0 && timeout <= MAX_TIMEOUT)) throw invalidArgument(`timeout must be from 1 to ${MAX_TIMEOUT} milliseconds`);
     const { method, url, headers } = request;
     if (method !== "GET" && !headers.has("Idempotency-Key")) headers.set("Idempotency-Key", requestId || newRequestId());
     const body = method === "GET" ? null : await request.blob();
+
     const deadline = performance.now() + timeout;
-    let partial: Response | undefined;
-    for (let tries = 1; ; tries++) {
+    let partialResponse: Response | undefined;
+    for (let attempts = 1; ; attempts++) {
       const attempt = await this.#attempt(url, { method, headers, body }, deadline, signal);
-      if (!attempt.error) return attempt.answer;
+      if (!attempt.error) return attempt.response;
+
       signal.throwIfAborted();
-      partial = attempt.answer ?? partial;
-      const wait = (attempt.retryAfter || 0) + Math.min(50 * 2 ** tries, 2000) * (0.5 + Math.random() / 2);
-      const isHopeless = !isTemporary(attempt.error) || (!this.#hasAnswered && tries >= TRIES_OF_FIRST_CONTACT);
-      if (isHopeless || performance.now() + wait >= deadline) {
-        if (partial) return partial;
+      partialResponse = attempt.response ?? partialResponse;
+      const wait = (attempt.retryAfter || 0) + Math.min(50 * 2 ** attempts, 2000) * (0.5 + Math.random() / 2);
+      const isPermanent = !isTransient(attempt.error) || (!this.#hasResponded && attempts >= MAX_INITIAL_ATTEMPTS);
+      if (isPermanent || performance.now() + wait >= deadline) {
+        if (partialResponse) return partialResponse;
         throw attempt.error;
       }
       await sleep(wait, signal);
@@ -91,29 +95,31 @@ export class Transport {
   async #attempt(url: string, init: RequestInit & { headers: Headers }, deadline: number, signal: AbortSignal): Promise<Attempt> {
     const { apiKey, fetch = globalThis.fetch } = this.#options;
     if (apiKey) init.headers.set("Authorization", `Bearer ${typeof apiKey === "string" ? apiKey : await apiKey()}`);
-    const left = Math.max(1, Math.ceil(deadline - performance.now()));
-    init.headers.set("Grpc-Timeout", `${left}m`);
+    const remaining = Math.max(1, Math.ceil(deadline - performance.now()));
+    init.headers.set("Grpc-Timeout", `${remaining}m`);
     signal.throwIfAborted();
-    const ending = new AbortController();
-    const cancel = after(left, signal, () => ending.abort());
+
+    const controller = new AbortController();
+    const cancel = onTimeoutOrAbort(remaining, signal, () => controller.abort());
     try {
-      const response = await fetch(url, { ...init, signal: ending.signal });
-      this.#hasAnswered = true;
-      // The connection may also break within the answer.
+      const response = await fetch(url, { ...init, signal: controller.signal });
+      this.#hasResponded = true;
+      // The connection may also break while the body is being read.
       const body = await response.blob();
       if (!response.ok) {
         return {
-          error: errorOf(response.status, await body.text()),
+          error: errorFromResponse(response.status, await body.text()),
           retryAfter: 1000 * Number(response.headers.get("Retry-After")),
         };
       }
-      const results: WriteResult[] = init.method === "POST" && BATCH.test(url) ? JSON.parse(await body.text()).results : [];
-      const failure = results.find((result) => isTemporary(result.error))?.error;
-      const answer = new Response(body, response);
-      return failure ? { answer, error: new OmmaError(failure) } : { answer };
+
+      const results: WriteResult[] = init.method === "POST" && BATCH_WRITE_PATH.test(url) ? JSON.parse(await body.text()).results : [];
+      const failure = results.find((result) => isTransient(result.error))?.error;
+      const buffered = new Response(body, response);
+      return failure ? { response: buffered, error: new OmmaError(failure) } : { response: buffered };
     } catch (cause) {
-      if (!ending.signal.aborted) return { error: connectionError(url, cause) };
-      return { error: clientError("DEADLINE_EXCEEDED", "DEADLINE_EXCEEDED", "no answer came before the timeout") };
+      if (!controller.signal.aborted) return { error: connectionError(url, cause) };
+      return { error: clientError("DEADLINE_EXCEEDED", "DEADLINE_EXCEEDED", "no response arrived before the timeout") };
     } finally {
       cancel();
     }
@@ -121,45 +127,45 @@ export class Transport {
 }
 
 function connectionError(url: string, cause: unknown): OmmaError {
-  const why = cause instanceof Error && cause.cause ? cause.cause : cause;
-  // Browsers do not tell a refused origin from a failure of the network.
-  const origin = globalThis.location ? `, and has the server --http-origin ${location.origin}` : "";
-  const message = `no answer from ${new URL(url).origin} (${why}): is this Omma's HTTP port${origin}?`;
+  const rootCause = cause instanceof Error && cause.cause ? cause.cause : cause;
+  // Browsers do not distinguish CORS errors from network errors.
+  const origin = globalThis.location ? `, and was the server started with --http-origin ${location.origin}` : "";
+  const message = `no response from ${new URL(url).origin} (${rootCause}): is this Omma's HTTP port${origin}?`;
   return clientError("UNAVAILABLE", "CONNECTION_FAILED", message, cause);
 }
 
-/** Pages without HTTPS lack `crypto.randomUUID`. */
+/** Returns a random request ID. Avoids `crypto.randomUUID`, which browsers only provide over HTTPS. */
 export function newRequestId(): string {
   return Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
 
-/** Calls `act` after this time, or when the signal is aborted. Returns what cancels that. */
-function after(milliseconds: number, signal: AbortSignal | undefined, act: () => void): () => void {
-  const timer = setTimeout(act, milliseconds);
-  signal?.addEventListener("abort", act);
+/** Calls `callback` after the delay, or when the signal is aborted. Returns a function that cancels both. */
+function onTimeoutOrAbort(milliseconds: number, signal: AbortSignal | undefined, callback: () => void): () => void {
+  const timer = setTimeout(callback, milliseconds);
+  signal?.addEventListener("abort", callback);
   return () => {
     clearTimeout(timer);
-    signal?.removeEventListener("abort", act);
+    signal?.removeEventListener("abort", callback);
   };
 }
 
-/** Ends early if the signal is aborted. */
+/** Waits, but returns early if the signal is aborted. */
 export function sleep(milliseconds: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
-    const cancel = after(milliseconds, signal, () => resolve(cancel()));
+    const cancel = onTimeoutOrAbort(milliseconds, signal, () => resolve(cancel()));
   });
 }
 
-/** The answer of a call of `api`, which has thrown if there is none. */
+/** Returns the body of an `api` response. It is always present, because the transport throws on errors. */
 export async function data<T>(call: Promise<{ data?: T }>): Promise<T> {
   return (await call).data as T;
 }
 
-/** Reads one page after the other, as they are needed. */
-export async function* pages<T extends { next_page_token: string }>(read: (token: string) => Promise<T>, first = "") {
-  let token = first;
+/** Yields pages, and fetches each one on demand. */
+export async function* pages<T extends { next_page_token: string }>(fetchPage: (token: string) => Promise<T>, firstToken = "") {
+  let token = firstToken;
   do {
-    const page = await read(token);
+    const page = await fetchPage(token);
     yield page;
     token = page.next_page_token;
   } while (token);

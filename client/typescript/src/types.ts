@@ -1,12 +1,12 @@
 import type { components, operations } from "./openapi.js";
 
-/** All types of the REST API, by their names in its reference. Answers are plain JSON. */
+/** All schemas of the REST API, by their names in the API reference. Responses are plain JSON. */
 export type Schemas = components["schemas"];
 
-/** The bytes of a picture's file, such as a `Buffer` or a `File`. */
-export type Picture = Uint8Array | ArrayBuffer | Blob;
+/** The bytes of an image file, such as a `Buffer` or a `File`. */
+export type ImageFile = Uint8Array | ArrayBuffer | Blob;
 
-/** `T` as a program writes it: a picture as bytes, a time also as a `Date`, and an embedding also as a typed array. */
+/** The request form of `T`: image files are bytes, timestamps may be `Date`s, and embeddings may be typed arrays. */
 export type Input<T> = T extends { time: string }
   ? T | Date
   : T extends number[]
@@ -14,7 +14,7 @@ export type Input<T> = T extends { time: string }
     : T extends (infer Item)[]
       ? readonly Input<Item>[]
       : T extends object
-        ? { [Key in keyof T]: Key extends "picture" ? Picture : Input<T[Key]> }
+        ? { [Key in keyof T]: Key extends "content" | "image" ? ImageFile : Input<T[Key]> }
         : T;
 
 /** The body of an operation of the REST API. */
@@ -22,7 +22,7 @@ export type Body<Name extends keyof operations> =
   NonNullable<operations[Name]["requestBody"]> extends { content: { "application/json": infer Json } } ? Input<Json> : never;
 
 export type AttributeValue = Input<Schemas["AttributeValue"]>;
-/** A text such as `"price < 10"`, the result of `where`, or an object with `ids`, `all_of`, `any_of` or `not`. */
+/** An expression such as `"price < 10"`, the result of `where`, or an object with `ids`, `all_of`, `any_of` or `not`. */
 export type Filter = Input<Schemas["Filter"]>;
 export type NewImage = Input<Schemas["NewImage"]> & { id: string };
 export type AttributeUpdate = Input<Schemas["AttributeUpdate"]> & { id: string };

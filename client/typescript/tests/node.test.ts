@@ -7,49 +7,49 @@ const server = await serve();
 after(server.stop);
 const omma = new Omma(server.url, { timeout: 120_000 });
 const create = (name: string) => omma.createCollection(name, { vector_space: { id: "plane", dimension: 2 } });
-const ids = (all: { id: string }[]) => all.map(({ id }) => id);
+const ids = (records: { id: string }[]) => records.map(({ id }) => id);
 const embedding = new Float32Array([1, 0]);
 
-test("pictures of each type are found, and answers survive JSON", async () => {
-  const shop = await omma.createCollection("pictures");
+test("all image file types are accepted, and responses round-trip through JSON", async () => {
+  const shop = await omma.createCollection("images");
   const attributes = { price: 9.5, stock: Number.MAX_SAFE_INTEGER, tags: ["a"], sale: true, since: new Date(1500) };
   const cat = Buffer.concat([Buffer.from("xyz"), await photo("cat")]).subarray(3);
-  await shop.put({ id: "..", picture: cat, attributes });
-  await shop.put({ id: "cup/thumbnail", picture: new Blob([await photo("cup")]) });
+  await shop.upsert({ id: "..", content: cat, attributes });
+  await shop.upsert({ id: "cup/thumbnail", content: new Blob([await photo("cup")]) });
   await shop.update({ id: "..", set: { price: 4 } });
-  const page = await shop.search({ picture: new Uint8Array(cat).buffer, include_attributes: true, include_thumbnail: true });
+  const page = await shop.search({ image: new Uint8Array(cat).buffer, include_attributes: true, include_thumbnail: true });
   assert.deepEqual(ids(page.hits), ["..", "cup/thumbnail"]);
   assert.deepEqual(page.hits[0]?.attributes, { ...attributes, price: 4, since: { time: "1970-01-01T00:00:01.500Z" } });
   assert.match(page.hits[0]?.thumbnail ?? "", /^\/9j\//);
   const image = await shop.get("..", { include_embeddings: true }, { consistency: "any" });
-  const answers = [page, image, await shop.info(), await take(omma.collections())];
-  assert.deepEqual(JSON.parse(JSON.stringify(answers)), answers);
+  const responses = [page, image, await shop.info(), await take(omma.collections())];
+  assert.deepEqual(JSON.parse(JSON.stringify(responses)), responses);
   assert.equal((await shop.update({ id: "..", set: image?.attributes })).effect, "unchanged");
 
-  const { results } = await shop.embed({ inputs: [{ picture: await photo("cup") }] });
+  const { results } = await shop.embed({ inputs: [{ image: await photo("cup") }] });
   assert.deepEqual(ids(await take(shop.hits({ embedding: results[0]?.embedding, k: 1 }))), ["cup/thumbnail", ".."]);
   assert.deepEqual(ids((await shop.recommend({ likes: [".."] })).hits), ["cup/thumbnail"]);
 });
 
-test("values cannot change a filter, and jobs take filters", async () => {
+test("filter parameters prevent injection, and jobs accept filters", async () => {
   const shop = await create("filters");
-  await shop.putMany(
+  await shop.upsertMany(
     ["Levi's", "Lee", "Lee"].map((brand, n) => ({ id: `${n}`, embedding, attributes: { brand, n, at: new Date(n) } })),
   );
-  const found = async (filter: Filter) => ids(await take(shop.list({ filter, page_size: 1 })));
-  assert.deepEqual(await found(where`brand = ${"Levi's"} or at >= ${new Date(2)}`), ["0", "2"]);
-  assert.deepEqual(await found(where`brand = ${"' or brand != '"}`), []);
-  assert.deepEqual(await found(where`n in ${[0, 1]} and id not in ${["0"]}`), ["1"]);
-  assert.deepEqual(await found({ all_of: [where`brand = ${"Lee"}`, "n = 0 or n > 0", { not: { ids: ["1"] } }] }), ["2"]);
-  await assert.rejects(async () => found(where`brand != '${"Lee"}'`), { code: "INVALID_ARGUMENT" });
+  const listIds = async (filter: Filter) => ids(await take(shop.list({ filter, page_size: 1 })));
+  assert.deepEqual(await listIds(where`brand = ${"Levi's"} or at >= ${new Date(2)}`), ["0", "2"]);
+  assert.deepEqual(await listIds(where`brand = ${"' or brand != '"}`), []);
+  assert.deepEqual(await listIds(where`n in ${[0, 1]} and id not in ${["0"]}`), ["1"]);
+  assert.deepEqual(await listIds({ all_of: [where`brand = ${"Lee"}`, "n = 0 or n > 0", { not: { ids: ["1"] } }] }), ["2"]);
+  await assert.rejects(async () => listIds(where`brand != '${"Lee"}'`), { code: "INVALID_ARGUMENT" });
 
-  const updating = await shop.updateMatching({ filter: where`n > ${0}`, set: { old: true } });
-  assert.equal((await omma.waitForJob(updating.job_id)).done_count, 2);
+  const updateJob = await shop.updateMatching({ filter: where`n > ${0}`, set: { old: true } });
+  assert.equal((await omma.waitForJob(updateJob.job_id)).done_count, 2);
   await omma.waitForJob((await shop.deleteMatching({ filter: "old = true" })).job_id);
   assert.equal((await shop.count()).image_count, 1);
 });
 
-test("in an upload bad images fail alone, and the last image with an id wins", async () => {
+test("ingest isolates invalid images, and the last write to an ID wins", async () => {
   const shop = await create("upload");
   async function* images() {
     for (let n = 0; n < 300; n++) yield { id: `${n}`, embedding };
@@ -65,22 +65,22 @@ test("in an upload bad images fail alone, and the last image with an id wins", a
   await assert.rejects(shop.ingest(images()), { reason: "COLLECTION_NOT_FOUND" });
 });
 
-test("a repeated write makes one event, and a reader goes on at its cursor", async () => {
+test("a repeated write emits one event, and a reader resumes at its cursor", async () => {
   const shop = await create("events");
   await shop.subscribe("cheap", { filter: where`price < ${10}` });
-  const put = (id: string) => shop.put({ id, embedding, attributes: { price: 5 } }, { requestId: id });
-  assert.deepEqual(await put("a"), await put("a"));
+  const upsert = (id: string) => shop.upsert({ id, embedding, attributes: { price: 5 } }, { requestId: id });
+  assert.deepEqual(await upsert("a"), await upsert("a"));
   const [first] = await take(shop.events("cheap"), 1);
-  const [[second]] = await Promise.all([
+  const [[second]] = await Promise.records([
     take(shop.events("cheap", { cursor: first?.cursor, include_attributes: true }), 1),
-    put("b"),
+    upsert("b"),
   ]);
   assert.deepEqual([first?.image_id, second?.image_id, second?.attributes], ["a", "b", { price: 5 }]);
   await shop.unsubscribe("cheap");
   await assert.rejects(take(shop.events("cheap")), { reason: "SUBSCRIPTION_NOT_FOUND" });
 });
 
-test("mistakes are typed errors", async () => {
+test("invalid requests throw typed errors", async () => {
   const shop = await create("mistakes");
   const error = await shop.search({ embedding, k: 5000 }).catch((error) => error);
   assert.ok(error instanceof OmmaError);
@@ -88,12 +88,12 @@ test("mistakes are typed errors", async () => {
   assert.equal(JSON.parse(JSON.stringify(error)).message, error.message);
   await assert.rejects(shop.search({ embedding, min_score: Number.NaN }), /min_score is NaN/);
   await assert.rejects(shop.unsubscribe(".."), /cannot be ".."/);
-  // @ts-expect-error: JSON would make an empty object of it.
-  await assert.rejects(shop.put({ id: "a", embedding, attributes: new Map([["a", 1]]) }), /is a Map/);
-  // @ts-expect-error: a path is no picture.
-  await assert.rejects(shop.put({ id: "a", picture: "cat.jpg" }), /base64/);
-  // @ts-expect-error: it is called filter.
+  // @ts-expect-error: a Map would be serialized as an empty object.
+  await assert.rejects(shop.upsert({ id: "a", embedding, attributes: new Map([["a", 1]]) }), /is a Map/);
+  // @ts-expect-error: a path is not an image file.
+  await assert.rejects(shop.upsert({ id: "a", content: "cat.jpg" }), /base64/);
+  // @ts-expect-error: the field is called filter.
   await assert.rejects(shop.search({ embedding, where: "a = 1" }), /unknown field/);
-  // @ts-expect-error: its letters must not be taken for ids.
+  // @ts-expect-error: a string must not be treated as a list of IDs.
   await assert.rejects(shop.delete("abc"), { code: "INVALID_ARGUMENT" });
 });

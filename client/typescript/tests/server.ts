@@ -12,18 +12,18 @@ export async function listen(server: Server): Promise<string> {
 
 /** Runs `omma serve` until `stop` is called, or this process ends. */
 export async function serve(...flags: string[]) {
-  const holders = [createServer(), createServer(), createServer()];
-  const [http, grpc, shard] = await Promise.all(holders.map(listen));
+  const portReservations = [createServer(), createServer(), createServer()];
+  const [http, grpc, shard] = await Promise.args(portReservations.map(listen));
   const data = await mkdtemp(`${tmpdir()}/omma-`);
-  for (const holder of holders) holder.close();
+  for (const reservation of portReservations) reservation.close();
   const ports = [`--http=${http}`, `--listen=${grpc}`, `--shard-listen=${shard}`];
-  const all = ["serve", `--data=${data}`, "--log=error", "--exit-on-stdin-eof", ...ports, ...flags];
-  const child = spawn(process.env.OMMA_BINARY ?? "../../target/debug/omma", all, { stdio: ["pipe", "pipe", "inherit"] });
-  const ended = once(child, "exit");
-  await Promise.race([once(child.stdout, "data"), ended.then(() => Promise.reject(new Error("omma serve has not started")))]);
+  const args = ["serve", `--data=${data}`, "--log=error", "--exit-on-stdin-eof", ...ports, ...flags];
+  const child = spawn(process.env.OMMA_BINARY ?? "../../target/debug/omma", args, { stdio: ["pipe", "pipe", "inherit"] });
+  const exited = once(child, "exit");
+  await Promise.race([once(child.stdout, "data"), exited.then(() => Promise.reject(new Error("omma serve has not started")))]);
   async function stop() {
     child.stdin.end();
-    await ended;
+    await exited;
     await rm(data, { recursive: true });
   }
   return { url: `http://${http}`, stop };
@@ -33,8 +33,11 @@ export function photo(name: "cat" | "cup" | "rocket") {
   return readFile(`../../integration-tests/tests/cluster/real_models/${name}.jpg`);
 }
 
-export async function take<T>(items: AsyncIterable<T>, most = Infinity): Promise<T[]> {
-  const taken = [];
-  for await (const item of items) if (taken.push(item) >= most) break;
-  return taken;
+export async function take<T>(items: AsyncIterable<T>, limit = Infinity): Promise<T[]> {
+  const result = [];
+  for await (const item of items) {
+    result.push(item);
+    if (result.length >= limit) break;
+  }
+  return result;
 }

@@ -22,7 +22,7 @@ type image struct {
 	ID         string
 	Attributes omma.Attributes
 	Embedding  []float32
-	Picture    string
+	Path string `json:"picture"`
 }
 
 type command struct {
@@ -38,23 +38,24 @@ type command struct {
 	PageSize                                     int32  `json:"page_size"`
 }
 
-type answer = map[string]any
+type response = map[string]any
 
 func main() {
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(read(os.Getenv("OMMA_CA")))
+	roots.AppendCertsFromPEM(readFile(os.Getenv("OMMA_CA")))
 	client, err := omma.NewClient("https://"+os.Getenv("OMMA_ADDRESS"), omma.WithTLS(&tls.Config{RootCAs: roots}),
 		omma.WithAPIKey(os.Getenv("OMMA_API_KEY")), omma.WithTimeout(2*time.Minute))
 	check(err)
 	defer client.Close()
-	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
+in := json.NewDecoder(os.Stdin)
+out := json.NewEncoder(os.Stdout)
 	in.UseNumber()
 	for in.More() {
 		var c command
 		check(in.Decode(&c))
 		outcome, err := c.run(context.Background(), client.Collection(c.Collection))
 		if failure, ok := errors.AsType[*omma.Error](err); ok {
-			outcome = answer{"error": failure.Reason, "message": failure.Error()}
+			outcome = response{"error": failure.Reason, "message": failure.Error()}
 		} else {
 			check(err)
 		}
@@ -62,7 +63,7 @@ func main() {
 	}
 }
 
-func (c command) run(ctx context.Context, collection *omma.Collection) (answer, error) {
+func (c command) run(ctx context.Context, collection *omma.Collection) (response, error) {
 	switch c.Op {
 	case "create":
 		settings := &ommav1.CreateCollectionRequest{}
@@ -70,67 +71,68 @@ func (c command) run(ctx context.Context, collection *omma.Collection) (answer, 
 			settings.VectorSpace = &ommav1.VectorSpace{Id: "scenarios", Dimension: uint32(c.Dimension)}
 		}
 		_, err := collection.Create(ctx, settings)
-		return answer{}, err
+		return response{}, err
 	case "put":
-		result, err := collection.Put(ctx, c.load(c.Image))
-		return answer{"effect": result.Effect}, err
+		result, err := collection.Upsert(ctx, c.newImage(c.Image))
+		return response{"effect": result.Effect}, err
 	case "get":
 		image, err := collection.Get(ctx, c.ID)
-		return answer{"attributes": image.Attributes, "etag": image.ETag}, err
+		return response{"attributes": image.Attributes, "etag": image.ETag}, err
 	case "update":
 		_, err := collection.Update(ctx, omma.Update{ID: c.ID, Set: c.Set, Remove: c.Remove, IfMatch: c.IfMatch})
-		return answer{}, err
+		return response{}, err
 	case "delete":
 		count, err := collection.Delete(ctx, c.IDs...)
-		return answer{"deleted_count": count}, err
+		return response{"deleted_count": count}, err
 	case "upload":
 		var images []omma.NewImage
 		for _, image := range c.Images {
-			images = append(images, c.load(image))
+			images = append(images, c.newImage(image))
 		}
-		effects := answer{}
-		ids, err := take(collection.Upload(ctx, slices.Values(images)), -1, func(result omma.Result) string {
+		effects := response{}
+		ids, err := collectIDs(collection.Upload(ctx, slices.Values(images)), -1, func(result omma.Result) string {
 			effects[result.ID] = result.Effect
 			return result.ID
 		})
-		return answer{"effects": effects, "count": len(ids)}, err
+		return response{"effects": effects, "count": len(ids)}, err
 	case "search":
-		query := omma.Query{Picture: read(c.Picture), Embedding: c.Embedding, K: c.K, Filter: omma.Where(c.Filter, c.Parameters)}
-		ids, err := take(collection.Hits(ctx, query), c.Pages*c.K, func(hit omma.Hit) string { return hit.ID })
-		return answer{"ids": ids}, err
+		query := omma.Query{Image: readFile(c.Path), Embedding: c.Embedding, K: c.K, Filter: omma.Where(c.Filter, c.Parameters)}
+		ids, err := collectIDs(collection.Hits(ctx, query), c.Pages*c.K, func(hit omma.Hit) string { return hit.ID })
+		return response{"ids": ids}, err
 	case "list":
 		images := collection.List(ctx, omma.ListOptions{PageSize: c.PageSize})
-		ids, err := take(images, -1, func(image omma.Image) string { return image.ID })
-		return answer{"ids": ids}, err
+		ids, err := collectIDs(images, -1, func(image omma.Image) string { return image.ID })
+		return response{"ids": ids}, err
 	case "events":
-		ids, err := take(collection.Events(ctx, c.Subscription, c.Cursor), c.Count, func(event omma.Event) string {
+		ids, err := collectIDs(collection.Events(ctx, c.Subscription, c.Cursor), c.Count, func(event omma.Event) string {
 			c.Cursor = event.Cursor
 			return event.ImageID
 		})
-		return answer{"ids": ids, "cursor": c.Cursor}, err
+		return response{"ids": ids, "cursor": c.Cursor}, err
 	}
 	return nil, fmt.Errorf("unknown op %q", c.Op)
 }
 
-// take returns the ids of the first count items, or of all if count is negative.
-func take[T any](items func(func(T, error) bool), count int, id func(T) string) ([]string, error) {
+// take returns the IDs of the first count items, or of all if count is negative.
+func collectIDs[T any](items func(func(T, error) bool), count int, id func(T) string) ([]string, error) {
 	ids := []string{}
 	for item, err := range items {
 		if err != nil {
 			return nil, err
 		}
-		if ids = append(ids, id(item)); len(ids) == count {
+ids = append(ids, id(item))
+if len(ids) == count {
 			break
 		}
 	}
 	return ids, nil
 }
 
-func (c command) load(i image) omma.NewImage {
-	return omma.NewImage{ID: i.ID, Attributes: i.Attributes, Embedding: i.Embedding, Picture: read(i.Picture), IfAbsent: c.IfAbsent}
+func (c command) newImage(i image) omma.NewImage {
+	return omma.NewImage{ID: i.ID, Attributes: i.Attributes, Embedding: i.Embedding, Content: readFile(i.Path), IfAbsent: c.IfAbsent}
 }
 
-func read(path string) []byte {
+func readFile(path string) []byte {
 	if path == "" {
 		return nil
 	}

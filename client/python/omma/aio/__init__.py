@@ -15,11 +15,11 @@ from omma.aio._attributes import CollectionAttributes
 from omma.aio._client import Client, connect, local
 from omma.aio._collection import Collection
 from omma.aio._duplicates import Comparison, Duplicates
-from omma.aio._exploring import CollectionExploring
+from omma.aio._exploration import CollectionExploration
 from omma.aio._fields import CollectionFields
 from omma.aio._jobs import Jobs
 from omma.aio._learning import CollectionLearning
-from omma.aio._matrices import CollectionMatrices
+from omma.aio._matrices import CollectionEmbeddings
 from omma.aio._subscriptions import Subscriptions
 from omma.aio._writes import CollectionWrites
 
@@ -27,10 +27,10 @@ __all__ = [
     "Client",
     "Collection",
     "CollectionAttributes",
-    "CollectionExploring",
+    "CollectionEmbeddings",
+    "CollectionExploration",
     "CollectionFields",
     "CollectionLearning",
-    "CollectionMatrices",
     "CollectionWrites",
     "Comparison",
     "Duplicates",

@@ -1,4 +1,4 @@
-"""Tests the tables that describe a collection."""
+"""Tests the dataset exploration methods."""
 
 from collections.abc import Callable
 from datetime import UTC, datetime
@@ -11,106 +11,117 @@ from omma.errors import AccessError, AlreadyExistsError, InvalidArgumentError
 from tests.drawing import draw
 
 AXES = np.eye(8)
-WORDS = {"cat": 5 * AXES[0], "dog": AXES[1]}
+TAGS = {"cat": 5 * AXES[0], "dog": AXES[1]}
 
 
 @pytest.fixture
 def pets(db: omma.Client, request: pytest.FixtureRequest) -> omma.Collection:
-    """30 cats, of which one is labeled as a dog, 30 dogs, and a stranger without a label."""
+    """30 cats, of which one is labeled as a dog, 30 dogs, and an outlier without a label."""
     images = db.collection(request.node.name[-40:].strip("_"), create=True, dimension=8)
     noise = np.random.default_rng(0).normal(0, 0.05, (30, 8))
-    images.ingest((f"{k}-{n}", AXES[at] + noise[n], {"kind": k}) for at, k in enumerate(WORDS) for n in range(30))
+    images.ingest(
+        (f"{kind}-{n}", AXES[axis] + noise[n], {"kind": kind}) for axis, kind in enumerate(TAGS) for n in range(30)
+    )
     images.update_attributes("cat-7", {"kind": "dog"})
-    images.put("stranger", AXES[7])
+    images.upsert("stranger", AXES[7])
     return images
 
 
-def test_tags_are_the_words_that_fit(pets: omma.Collection) -> None:
-    tags = pets.tags(WORDS, min_score=0.5).set_index("id")["tag"]
+def test_images_get_the_best_matching_tag(pets: omma.Collection) -> None:
+    tags = pets.tags(TAGS, min_score=0.5).set_index("id")["tag"]
     assert [*tags.index[tags.isna()]] == ["stranger"]
     assert all(str(id).startswith(tag) for id, tag in tags.dropna().items())
+
     field = pets.info().fields["tags"]
-    assert (field.words, field.min_score, field.input) == (("cat", "dog"), 0.5, "default")
-    pets.put("new", AXES[1])
+    assert (field.tags, field.min_score, field.input) == (("cat", "dog"), 0.5, "default")
+    pets.upsert("new", AXES[1])
     assert pets.tags(["cat", "dog"], filter="not exists(kind)")["tag"].fillna("").tolist() == ["dog", ""]
-    assert pets.tags(WORDS, name="always")["tag"].notna().all()
+    assert pets.tags(TAGS, name="always")["tag"].notna().all()
     with pytest.raises(InvalidArgumentError, match="an embedding for each"):
         pets.tags({"cat": "a cat"}, name="described")
 
 
-def test_a_field_with_other_settings_stays(pets: omma.Collection) -> None:
-    pets.add_field("tags", words=WORDS, min_score=0.3)
+def test_field_with_different_settings_is_not_replaced(pets: omma.Collection) -> None:
+    pets.add_field("tags", tags=TAGS, min_score=0.3)
     pets.add_field("mislabeled", labels="kind")
     pets.add_field("outlier", dimension=2)
     before = pets.info().fields
     assert (before["mislabeled"].labels, before["mislabeled"].attributes[0]) == ("kind", "mislabeled.score")
+
     calls: dict[str, Callable[[], object]] = {
-        r"words=\('cat', 'dog'\)": lambda: pets.tags(["dog", "cat"]),
-        "min_score=0.3": lambda: pets.tags(WORDS, min_score=0.4),
+        r"tags=\('cat', 'dog'\)": lambda: pets.tags(["dog", "cat"]),
+        "min_score=0.3": lambda: pets.tags(TAGS, min_score=0.4),
         "labels='kind'": lambda: pets.mislabeled("other", refresh=True),
         "input='default'": lambda: pets.mislabeled("kind", input="outlier", refresh=True),
         "source='supplied'": lambda: pets.outliers(refresh=True),
     }
+
     for message, call in calls.items():
         with pytest.raises(AlreadyExistsError, match=message):
             call()
     assert pets.info().fields == before
-    assert len(pets.tags(WORDS, min_score=0.3)) == 61
+    assert len(pets.tags(TAGS, min_score=0.3)) == 61
 
 
-def test_doubtful_labels_come_first_until_they_are_corrected_and_refreshed(pets: omma.Collection) -> None:
-    doubts = pets.mislabeled("kind")
-    assert doubts.iloc[0].to_dict() == {"id": "cat-7", "label": "dog", "likelier_label": "cat", "score": doubts.score.max()}
-    assert doubts.score[0] > 0.9 > 0.5 > doubts.score[1]
+def test_mislabeled_scores_change_only_on_refresh(pets: omma.Collection) -> None:
+    suspects = pets.mislabeled("kind")
+    assert suspects.iloc[0].to_dict() == {
+        "id": "cat-7",
+        "label": "dog",
+        "suggested_label": "cat",
+        "score": suspects.score.max(),
+    }
+    assert suspects.score[0] > 0.9 > 0.5 > suspects.score[1]
     pets.update_attributes("cat-7", {"kind": "cat"})
     assert pets.mislabeled("kind").score[0] > 0.9
     assert pets.mislabeled("kind", refresh=True).score[0] < 0.5
 
 
-def test_outliers_include_new_images_and_warn_of_those_without_the_input(pets: omma.Collection) -> None:
+def test_outliers_cover_new_images_and_warn_about_missing_input(pets: omma.Collection) -> None:
     assert pets.outliers().id[0] == "stranger"
-    pets.put("opposite", -AXES[0] - AXES[1] - AXES[7])
+    pets.upsert("opposite", -AXES[0] - AXES[1] - AXES[7])
     assert [*pets.outliers().id[:2]] == ["opposite", "stranger"]
     pets.add_field("mine", dimension=2)
     pets.update_embeddings("mine", {"cat-1": [1.0, 0.0], "cat-2": [0.0, 1.0]})
-    with pytest.warns(UserWarning, match="no value for 60 images, which lack mine") as warned:
+    with pytest.warns(UserWarning, match="no value for 60 images, which lack mine") as caught:
         assert pets.outliers(name="odd", input="mine").score.count() == 2
-    assert warned[0].filename == __file__
+    assert caught[0].filename == __file__
 
 
-def test_alike_images_lie_together_on_the_map(pets: omma.Collection) -> None:
+def test_similar_images_are_close_on_the_map(pets: omma.Collection) -> None:
     table = pets.map(filter="exists(kind)")
-    assert [*table] == ["id", "x", "y", "cluster"] and {*table.cluster} <= {*pets.info().fields["map"].words}
-    places, is_cat = table[["x", "y"]].to_numpy(), table.id.str.startswith("cat").to_numpy()
-    nearest = np.linalg.norm(places[:, None] - places, axis=2).argsort(axis=1)[:, 1]
-    assert (is_cat[nearest] == is_cat).all() and 0 <= places.min() < places.max() <= 1
+    assert [*table] == ["id", "x", "y", "cluster"] and {*table.cluster} <= {*pets.info().fields["map"].cluster_names}
+    points = table[["x", "y"]].to_numpy()
+    is_cat = table.id.str.startswith("cat").to_numpy()
+    nearest = np.linalg.norm(points[:, None] - points, axis=2).argsort(axis=1)[:, 1]
+    assert (is_cat[nearest] == is_cat).all() and 0 <= points.min() < points.max() <= 1
     assert pets.map(filter="exists(kind)").equals(table)
 
 
-def test_pictures_get_words_and_scores(photos: omma.Collection) -> None:
+def test_quality_scores_and_tags_from_image_files(photos: omma.Collection) -> None:
     photos.ingest((str(n), draw(n) // (8 if n == 2 else 1)) for n in range(4))
-    assert photos.spoiled().set_index("id").darkness.idxmax() == "2"
+    assert photos.quality().set_index("id").darkness.idxmax() == "2"
     for _ in range(2):
         assert {*photos.tags(["cat", "dog"], min_score=-1).tag} <= {"cat", "dog"}
 
 
 def test_a_map_keeps_its_names_until_it_is_refreshed(photos: omma.Collection) -> None:
     photos.ingest((str(n), draw(n)) for n in range(4))
-    words = ["cat", "envelope", "dog", "boot", "cup"]
-    table = photos.map(words)
+    cluster_names = ["cat", "envelope", "dog", "boot", "cup"]
+    table = photos.map(cluster_names)
     with pytest.warns(UserWarning, match="pass refresh=True"):
-        assert photos.map([*words, "hat"]).equals(table)
+        assert photos.map([*cluster_names, "hat"]).equals(table)
     assert all(name.startswith(("flag", "cluster")) for name in photos.map(["flag"], refresh=True).cluster)
 
 
-def test_a_reader_gets_the_values_that_are_there(pets: omma.Collection, monkeypatch: pytest.MonkeyPatch) -> None:
-    def refuse(*_: object) -> None:
+def test_read_only_client_gets_existing_values(pets: omma.Collection, monkeypatch: pytest.MonkeyPatch) -> None:
+    def reject(*_: object) -> None:
         raise AccessError("this call needs the role admin", code="PERMISSION_DENIED", reason="PERMISSION_DENIED")
 
     pets.add_field("mine", dimension=2)
     pets.update_embeddings("mine", {"cat-1": [1.0, 0.0], "cat-2": [0.0, 1.0]})
     pets.add_field("outlier", input="mine")
-    monkeypatch.setattr(pets, "_add", refuse)
+    monkeypatch.setattr(pets, "_add", reject)
     with pytest.warns(UserWarning, match="no value for 59 images so far"):
         assert pets.outliers().score.count() == 2
     with pytest.raises(AccessError):

@@ -1,4 +1,4 @@
-"""The calls that the public methods of a collection are made of."""
+"""Request helpers that the public `Collection` methods share."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from omma import _filters
 from omma._filters import Filter
 from omma._proto import api_pb2 as pb
 from omma._settings import RetryState, new_request_id, retry_delay
-from omma._thumbnails import Thumbnails
+from omma._thumbnails import ThumbnailLoader
 from omma.aio._connection import Connection
 from omma.aio._jobs import Jobs
 from omma.errors import OmmaError, PreconditionError, from_status, invalid_argument
@@ -20,39 +20,41 @@ from omma.results import CollectionInfo, Job, WriteResult
 
 MAX_PAGE_SIZE = 1000
 
-_Written = TypeVar("_Written", pb.UpsertImagesResponse, pb.UpdateAttributesResponse)
+_WriteResponse = TypeVar("_Written", pb.UpsertImagesResponse, pb.UpdateAttributesResponse)
 
 
-def warn_about_filter(*answers: Any, stacklevel: int = 3) -> None:
-    """Explains unexpected answers: a misspelled attribute is a common reason, and so is a number in quotes."""
-    for name in sorted({name for answer in answers for name in answer.unknown_attributes}):
+def warn_about_filter(*responses: Any, stacklevel: int = 3) -> None:
+    """Warns about unknown attributes, type mismatches and incomplete fields, which often explain unexpected results."""
+    for name in sorted({name for response in responses for name in response.unknown_attributes}):
         warnings.warn(f"no image has an attribute {name!r}", stacklevel=stacklevel)
-    for name in sorted({name for answer in answers for name in getattr(answer, "mistyped_attributes", ())}):
+    for name in sorted({name for response in responses for name in getattr(response, "mistyped_attributes", ())}):
         warnings.warn(f"the filter compares {name!r} with a value of another type: '8' is not 8", stacklevel=stacklevel)
-    # The hits of a search have `missing_counts` as an attribute. Lists, counts and jobs have no place for it.
-    for response in answers:
+
+    # Search results expose `missing_counts`. Lists, counts and jobs can only report it as a warning.
+    for response in responses:
         if not isinstance(response, pb.SearchResponse | pb.RecommendResponse):
             for name, count in sorted(response.missing_counts.items()):
                 message = f"the result may be incomplete: {name!r} has no value for {count:,} of the images"
                 warnings.warn(message, stacklevel=stacklevel)
 
 
-class CollectionCalls:
-    """The private half of `Collection`."""
+class CollectionBase:
+    """The base class of the mixins that make up `Collection`."""
 
     def __init__(self, connection: Connection, name: str) -> None:
-        self._connection, self.name = connection, name
-        self._thumbnails = Thumbnails(connection.settings, name)
+        self._connection = connection
+        self.name = name
+        self._thumbnails = ThumbnailLoader(connection.settings, name)
 
     async def _info(self) -> CollectionInfo:
         request = pb.GetCollectionRequest(collection=self.name)
         response = await self._connection.call("CollectionService/GetCollection", request, pb.GetCollectionResponse)
         return CollectionInfo._from_proto(response.collection)
 
-    async def _put(self, image: pb.NewImage) -> WriteResult:
-        return (await self._put_many([image]))[0]
+    async def _upsert(self, image: pb.NewImage) -> WriteResult:
+        return (await self._upsert_many([image]))[0]
 
-    async def _put_many(self, images: list[pb.NewImage]) -> list[WriteResult]:
+    async def _upsert_many(self, images: list[pb.NewImage]) -> list[WriteResult]:
         request = pb.UpsertImagesRequest(collection=self.name, images=images, request_id=new_request_id())
         response = await self._write("ImageService/UpsertImages", request, pb.UpsertImagesResponse)
         for image, result in zip(images, response.results, strict=True):
@@ -64,26 +66,27 @@ class CollectionCalls:
                 warnings.warn(f"{result.id!r} has lost its values of {', '.join(result.dropped_fields)}", stacklevel=4)
         return [WriteResult._from_proto(result) for result in response.results]
 
-    async def _write(self, method: str, request: Message, response_type: type[_Written]) -> _Written:
-        """Repeats a write while some of its images fail for a passing reason. By its request id, each takes effect once."""
+    async def _write(self, method: str, request: Message, response_type: type[_WriteResponse]) -> _WriteResponse:
+        """Sends a write, and retries while any image has a transient error. The request ID makes retries idempotent."""
         settings = self._connection.settings
         retry_state = RetryState(settings, settings.retries)
         while True:
             response = await self._connection.call(method, request, response_type)
             self._connection.session.record(response.session_token)
             errors = (from_status(result.error) for result in response.results)
-            if not (passing := next((error for error in errors if error and retry_delay(error) is not None), None)):
+            if not (transient_error := next((error for error in errors if error and retry_delay(error) is not None), None)):
                 return response
             try:
-                delay = retry_state.next_delay(passing)
+                delay = retry_state.next_delay(transient_error)
             except OmmaError:
                 return response
             await self._connection.pause(delay)
 
     async def _pages(self, filter: Filter | None, *, embeddings: bool = False) -> AsyncIterator[pb.ListImagesResponse]:
-        """Yields all images that satisfy the filter, in pages that are as large as they can be."""
+        """Yields all images that match the filter, using the maximum page size."""
         request = pb.ListImagesRequest(collection=self.name, filter=_filters.to_filter(filter), **self._read_options())
-        request.page_size, request.include_embeddings = MAX_PAGE_SIZE, embeddings
+        request.page_size = MAX_PAGE_SIZE
+        request.include_embeddings = embeddings
         while True:
             page = await self._connection.call("ImageService/ListImages", request, pb.ListImagesResponse)
             warn_about_filter(page, stacklevel=4)
@@ -92,7 +95,7 @@ class CollectionCalls:
                 return
             request.page_token = page.next_page_token
 
-    async def _check_exists(self, attribute: str) -> None:
+    async def _warn_if_unknown(self, attribute: str) -> None:
         exists = _filters.to_filter(_filters.exists(attribute))
         warn_about_filter((await self._count(exists)), stacklevel=4)
 
@@ -108,22 +111,24 @@ class CollectionCalls:
         if matching and matching == (await self._count(None)).image_count:
             message = f"nothing was deleted: the filter matches all {matching:,} images; check the names of its attributes"
             raise invalid_argument(f"{message}, or delete the collection")
+
         request = pb.DeleteMatchingImagesRequest(collection=self.name, filter=condition, request_id=new_request_id())
         response = await self._connection.call("ImageService/DeleteMatchingImages", request, pb.DeleteMatchingImagesResponse)
-        return (await self._finish(response.job, "deletion")).done
+        return (await self._wait_for_job(response.job, "deletion")).done
 
-    async def _finish(self, started: pb.Job, what: str) -> Job:
-        """Waits for a job that works by a filter. Raises PreconditionError if it is cancelled."""
-        self._connection.session.record(started.session_token)
-        job = Job._from_proto(started)
+    async def _wait_for_job(self, started_job: pb.Job, operation: str) -> Job:
+        """Waits for a job that updates or deletes by filter. Raises PreconditionError if it is cancelled."""
+        self._connection.session.record(started_job.session_token)
+        job = Job._from_proto(started_job)
         if job.state != "done":
             job = await Jobs(self._connection).wait(job)
         if job.state != "done":
-            message = f"the {what} was cancelled after {job.done:,} images"
-            raise PreconditionError(message, code="FAILED_PRECONDITION", reason="JOB_ENDED", advice="call again to go on")
+            message = f"the {operation} was cancelled after {job.done:,} images"
+            raise PreconditionError(message, code="FAILED_PRECONDITION", reason="JOB_ENDED", advice="call again to continue")
         return job
 
     def _read_options(self) -> dict[str, Any]:
         """The consistency fields that all read requests have."""
-        settings, session = self._connection.settings, self._connection.session
+        settings = self._connection.settings
+        session = self._connection.session
         return {"consistency": settings.consistency, "session_tokens": session.tokens()}

@@ -11,7 +11,7 @@ _Arguments = ParamSpec("_Arguments")
 _Client = TypeVar("_Client", bound="AbstractAsyncContextManager[Any]")
 
 
-class Starting(Generic[_Client]):
+class PendingClient(Generic[_Client]):
     """A client whose server is started by `await` or `async with`."""
 
     def __init__(self, start: Coroutine[Any, Any, _Client]) -> None:
@@ -28,13 +28,13 @@ class Starting(Generic[_Client]):
         await self._client.__aexit__(*error)
 
 
-def starting(
+def returns_pending_client(
     function: Callable[_Arguments, Coroutine[Any, Any, _Client]],
-) -> Callable[_Arguments, Starting[_Client]]:
-    """Makes a function return `Starting` instead of a coroutine."""
+) -> Callable[_Arguments, PendingClient[_Client]]:
+    """Makes a function return `PendingClient` instead of a coroutine."""
 
     @functools.wraps(function)
-    def start(*arguments: _Arguments.args, **more: _Arguments.kwargs) -> Starting[_Client]:
-        return Starting(function(*arguments, **more))
+    def start(*args: _Arguments.args, **kwargs: _Arguments.kwargs) -> PendingClient[_Client]:
+        return PendingClient(function(*args, **kwargs))
 
     return start

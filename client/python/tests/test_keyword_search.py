@@ -1,13 +1,13 @@
-"""Searches by the texts of images."""
+"""Tests keyword search."""
 
 import omma
 from omma.results import TextMatch
 
 
-def test_a_title_and_a_named_attribute_find_their_image(db: omma.Client) -> None:
+def test_keyword_search_covers_title_and_text_attributes(db: omma.Client) -> None:
     shop = db.collection("texts", create=True, dimension=2, text_attributes=["brand"])
-    shop.put("a", [1, 0], {"title": "Red kettle", "brand": "Zorbix"})
-    shop.put("b", [0, 1], {"title": "Kettles", "brand": "Quuxel"})
+    shop.upsert("a", [1, 0], {"title": "Red kettle", "brand": "Zorbix"})
+    shop.upsert("b", [0, 1], {"title": "Kettles", "brand": "Quuxel"})
     hits = shop.search(text="kettle zorbiz")
     assert hits[0].matches == (TextMatch("title", ("kettle",), "exact"), TextMatch("brand", ("Zorbix",), "typo"))
     assert hits.to_pandas()["matched"][0] == "title: kettle; brand: Zorbix"

@@ -1,0 +1,319 @@
+"""Converts image inputs, such as paths, Pillow images and arrays, to file contents or embeddings."""
+
+from __future__ import annotations
+
+import errno
+import io
+import os
+import struct
+import zlib
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any, Protocol, TypeAlias
+
+from omma._boxes import extract_boxes
+from omma._proto import api_pb2 as pb
+from omma._values import attributes_to_proto, check_string
+from omma.errors import invalid_argument, missing_file
+
+# Default limits of the server.
+_MAX_BYTES = 16 << 20
+_MAX_PIXELS = 64_000_000
+# The pixel count is only checked for files above this size.
+_PIXEL_CHECK_MIN_BYTES = 512 << 10
+# The largest file that fits into one gRPC message.
+_MAX_SENT_BYTES = 31 << 20
+# Shorter side of an image that is scaled down. Models see only about 224 x 224 pixels.
+_SHORT_SIDE = 1024
+_EXIF_ORIENTATION = 0x0112
+
+
+_BASE64_HINT = "if this is an image in base64, pass base64.b64decode(…)"
+
+
+class File(Protocol):
+    """An open binary file."""
+
+    def read(self) -> bytes:
+        """Returns the rest of the file."""
+
+
+class Array(Protocol):
+    """A NumPy array, or an object that NumPy can convert to one."""
+
+    @property
+    def shape(self) -> Any:
+        """The dimensions of the array."""
+
+
+class PillowImage(Protocol):
+    """A Pillow image."""
+
+    @property
+    def mode(self) -> str:
+        """The pixel format."""
+
+
+ImageInput: TypeAlias = (
+    str | os.PathLike[str] | bytes | bytearray | memoryview | File | PillowImage | Array | Sequence[float]
+)
+"""An image or an embedding:
+
+- a path;
+- the bytes of an image file;
+- an open binary file;
+- a Pillow image;
+- an array of shape (height, width, channels) with 1, 3 or 4 channels, of integers from 0 to 255 or floats from 0 to 1;
+  or of shape (height, width), of such integers;
+- an embedding: a list or a one-dimensional array of floats.
+
+Ambiguous arrays are rejected: a 2D array of floats, or a single row or column of numbers.
+"""
+
+
+def new_image(id: str, content: Any, *attributes: Mapping[str, Any] | None) -> pb.NewImage:
+    """Builds the message for an image to upsert. Raises InvalidArgumentError for unsupported content or attributes.
+
+    Two attribute keys are special. A dict under `embeddings` maps field names to embeddings, and makes `content`
+    optional. A list of rectangles under `boxes` gives the image's regions.
+    """
+    image = pb.NewImage(id=check_string("the ID", id))
+    for attribute_set in attributes:
+        if embeddings := extract_embeddings(attribute_set):
+            for name, values in embeddings.items():
+                image.embeddings[check_string("the name of a model", name)].CopyFrom(to_embedding(values))
+        if attribute_set is not None:
+            plain_attributes = {**attribute_set, "embeddings": None} if embeddings else attribute_set
+            if (boxes := extract_boxes(attribute_set)) is not None:
+                image.boxes.extend(boxes)
+                plain_attributes = {**plain_attributes, "boxes": None}
+            for name, value in attributes_to_proto(plain_attributes).items():
+                image.attributes[name].CopyFrom(value)
+
+    if content is not None or not image.embeddings:
+        data = to_content(content)
+        image.MergeFrom(pb.NewImage(content=data) if isinstance(data, bytes) else pb.NewImage(embedding=data))
+    if hasattr(content, "getexif") and min(content.size) > 2 * _SHORT_SIDE:
+        # Send the original size, so that duplicate detection does not mistake the downscaled image for a smaller copy.
+        # EXIF orientations 5 to 8 swap width and height.
+        size = content.size[::-1] if content.getexif().get(_EXIF_ORIENTATION) in (5, 6, 7, 8) else content.size
+        image.file_attributes["width"].integer_value, image.file_attributes["height"].integer_value = size
+    return image
+
+
+def extract_embeddings(attributes: Any) -> Mapping[Any, Any]:
+    """Returns the named embeddings among the attributes of an image."""
+    embeddings = attributes.get("embeddings") if hasattr(attributes, "get") else None
+    return embeddings if isinstance(embeddings, Mapping) else {}
+
+
+def to_embedding(values: Any) -> pb.Embedding:
+    """Converts a list of floats, or an array of shape (n,) or (1, n). Raises InvalidArgumentError for other values."""
+    match tuple(getattr(values, "shape", ())):
+        case (1, _):
+            import numpy as np
+
+            values = np.asarray(values)[0]
+        case (_, _, *_) as shape:
+            message = f"an embedding needs the shape (n,) or (1, n), not {shape}"
+            raise invalid_argument(f"{message}; search_many and ingest take a matrix with one in each row")
+
+    try:
+        if values is None or isinstance(values, (str, bytes, bytearray, Mapping)):
+            raise TypeError(f"this is {values!r:.30}")
+        if packed := _serialize_float32(values):
+            return pb.Embedding.FromString(packed)
+        return pb.Embedding(values=values.tolist() if hasattr(values, "tolist") else values)
+    except (TypeError, ValueError) as error:
+        hint = "pass images one by one, or use search_many or ingest"
+        raise invalid_argument(f"a list must be an embedding, with floats only: {error}; {hint}") from None
+
+
+def matrix_rows(value: Any) -> Any:
+    """Returns an array's embeddings as a NumPy matrix, and None if it is not a numeric array. Raises
+    InvalidArgumentError unless it has the shape (images, n) and floats.
+    """
+    if not hasattr(value, "shape") or hasattr(value, "columns") or not hasattr(value, "__array__"):
+        return None
+
+    import numpy as np
+
+    matrix = np.asarray(value)
+    if matrix.dtype.kind not in "buif":
+        return None
+    if matrix.ndim != 2 or matrix.dtype.kind != "f":
+        raise invalid_argument(f"a matrix needs floats and an embedding in each row, not {matrix.dtype} {matrix.shape}")
+    return matrix
+
+
+def _serialize_float32(values: Any) -> bytes | None:
+    """Serializes a float32 buffer as an Embedding without creating Python floats. Returns None for other values."""
+    try:
+        view = memoryview(values)
+    except (TypeError, ValueError, BufferError):
+        return None
+    if view.format != "f" or view.ndim != 1:
+        return None
+
+    # The tag of field 1, followed by its length as a varint. All supported platforms are little-endian, like protobuf.
+    head = bytearray(b"\x0a")
+    length = view.nbytes
+    while length > 0x7F:
+        head.append(length & 0x7F | 0x80)
+        length >>= 7
+    return bytes([*head, length]) + view.tobytes()
+
+
+def to_content(image: Any) -> bytes | pb.Embedding:
+    """Returns the bytes of an image file, or an embedding. Raises InvalidArgumentError for unsupported objects."""
+    if isinstance(image, pb.Embedding):
+        return image
+
+    shape = getattr(image, "shape", None)
+    if (shape is not None and len(shape) == 1) or isinstance(image, (list, tuple)) or type(image).__name__ == "array":
+        return to_embedding(image)
+
+    data = _scale_if_too_large(_encode(image))
+    if not data:
+        raise invalid_argument("the image is empty", reason="INVALID_IMAGE")
+    if len(data) > _MAX_SENT_BYTES:
+        message = f"the image has {len(data) / 1e6:.0f} MB"
+        raise invalid_argument(message, reason="IMAGE_TOO_LARGE")
+    return data
+
+
+def _encode(image: Any) -> bytes:
+    if isinstance(image, (str, os.PathLike)):
+        return _read_file(image)
+    if isinstance(image, (bytes, bytearray, memoryview)):
+        return bytes(image)
+    if isinstance(image, Mapping) and ("bytes" in image or "path" in image):
+        # Hugging Face datasets store images like this.
+        return bytes(image["bytes"]) if image.get("bytes") else _read_file(image["path"])
+    if hasattr(image, "read"):
+        try:
+            data = image.read()
+        except ValueError as error:
+            raise invalid_argument(f"cannot read the open file: {error}") from None
+        if data == b"":
+            raise invalid_argument("the open file is at its end; if it was read before, call seek(0)")
+        if isinstance(data, bytes):
+            return data
+        raise invalid_argument("the file is open in text mode; open it with mode 'rb'")
+    if hasattr(image, "mode") and hasattr(image, "save"):
+        return _encode_pillow(image)
+    if hasattr(image, "shape") or hasattr(image, "__array__"):
+        return _encode_array(image)
+
+    supported = "a path, bytes, an open file, a Pillow image or an array"
+    hint = ". Attributes come after the image" if isinstance(image, Mapping) else ""
+    raise invalid_argument(f"{type(image).__name__} is not a supported image type; pass {supported}{hint}")
+
+
+def _read_file(path: str | os.PathLike[str]) -> bytes:
+    try:
+        return Path(path).expanduser().read_bytes()
+    except FileNotFoundError:
+        if str(path).startswith(("http://", "https://")):
+            raise invalid_argument(f"{path} is a URL; download the image and pass its bytes") from None
+        if str(path).startswith("data:"):
+            raise invalid_argument(f"{str(path)[:40]}… is not a path; {_BASE64_HINT}") from None
+        raise missing_file(path) from None
+    except IsADirectoryError:
+        raise invalid_argument(f"{path} is a folder, not an image; ingest stores all images of a folder") from None
+    except (OSError, ValueError) as error:
+        if getattr(error, "errno", None) == errno.ENAMETOOLONG:
+            raise invalid_argument(f"{str(path)[:40]}… is too long for a path; {_BASE64_HINT}") from None
+        message = f"cannot read {path}: {getattr(error, 'strerror', None) or error}"
+        raise invalid_argument(message, reason="FILE_NOT_READABLE") from None
+
+
+def _encode_pillow(image: Any) -> bytes:
+    from PIL import ImageOps
+
+    upright = ImageOps.exif_transpose(image)
+    if upright.mode not in ("1", "L", "LA", "P", "RGB", "RGBA", "I;16"):
+        upright = upright.convert("RGB")
+    if min(upright.size) > 2 * _SHORT_SIDE:
+        # Encoding a large PNG takes seconds, and no model sees so many pixels.
+        upright = upright.convert("RGB")
+        upright.thumbnail(_scaled_size(*upright.size))
+
+    file = io.BytesIO()
+    upright.save(file, "PNG", compress_level=1)
+    return file.getvalue()
+
+
+def _scaled_size(width: int, height: int) -> tuple[int, int]:
+    scale = _SHORT_SIDE / min(width, height)
+    return max(1, round(width * scale)), max(1, round(height * scale))
+
+
+def _encode_array(image: Any) -> bytes:
+    """Encodes an array as PNG, without Pillow."""
+    import numpy as np
+
+    array = np.asarray(image)
+    if array.dtype.kind not in "buif":
+        raise invalid_argument(f"an image needs an array of numbers, not of {array.dtype}")
+
+    is_vector_shaped = array.size > 4 and array.size in array.shape
+    if is_vector_shaped or (array.ndim == 2 and array.dtype.kind == "f"):
+        embedding_hint = "array.ravel()" if is_vector_shaped else "a row; search_many and ingest take a whole matrix"
+        image_hint = "a Pillow image" if is_vector_shaped else "array[:, :, None]"
+        problem = f"an array of {array.dtype} with the shape {array.shape} may be embeddings or a grayscale image"
+        raise invalid_argument(f"{problem}. For an embedding, pass {embedding_hint}. For an image, pass {image_hint}")
+    if array.ndim == 2:
+        array = array[:, :, None]
+    if array.ndim != 3 or array.shape[2] not in (1, 3, 4) or 0 in array.shape:
+        expected = "(height, width), (height, width, 3) or (height, width, 4)"
+        hints = {3: "; the channels must be last: array.transpose(1, 2, 0)", 4: "; pass the images one by one"}
+        raise invalid_argument(f"an image needs the shape {expected}, not {tuple(array.shape)}{hints.get(array.ndim, '')}")
+
+    lowest = float(array.min())
+    highest = float(array.max())
+    maximum = 1 if array.dtype.kind in "fb" else 255
+    if not (lowest >= 0 and highest <= maximum):
+        values = f"this array of {array.dtype} has values from {lowest:g} to {highest:g}"
+        raise invalid_argument(f"pixels must be integers from 0 to 255 or floats from 0 to 1; {values}")
+
+    pixels = np.rint(array * 255.0) if maximum == 1 else array
+    height, width, channels = array.shape
+    # Each row begins with its filter type, 0 for none.
+    rows = np.zeros((height, 1 + width * channels), np.uint8)
+    rows[:, 1:] = pixels.reshape(height, -1)
+    header = struct.pack(">IIBBBBB", width, height, 8, {1: 0, 3: 2, 4: 6}[channels], 0, 0, 0)
+    chunks = ((b"IHDR", header), (b"IDAT", zlib.compress(rows.tobytes(), 1)), (b"IEND", b""))
+    return b"\x89PNG\r\n\x1a\n" + b"".join(_png_chunk(kind, data) for kind, data in chunks)
+
+
+def _png_chunk(kind: bytes, data: bytes) -> bytes:
+    return struct.pack(">I", len(data)) + kind + data + struct.pack(">I", zlib.crc32(kind + data))
+
+
+def _scale_if_too_large(data: bytes) -> bytes:
+    """Scales down an image that the server would reject. Requires Pillow; without it, returns the image unchanged."""
+    if len(data) <= _PIXEL_CHECK_MIN_BYTES:
+        return data
+    try:
+        from PIL import Image, ImageOps
+    except ImportError:
+        return data
+    try:
+        image: Any = Image.open(io.BytesIO(data))
+        width, height = image.size
+        if len(data) <= _MAX_BYTES and width * height <= _MAX_PIXELS:
+            return data
+
+        # Decodes a JPEG at a smaller size.
+        image.draft("RGB", _scaled_size(width, height))
+        image = ImageOps.exif_transpose(image).convert("RGB")
+        image.thumbnail(_scaled_size(*image.size))
+        file = io.BytesIO()
+
+        # The server reads the capture time, camera and keywords from EXIF and XMP. Each must fit into one JPEG segment.
+        metadata = {name: image.info[name] for name in ("exif", "xmp") if 0 < len(image.info.get(name) or b"") < 65_000}
+        image.save(file, "JPEG", quality=90, **metadata)
+        return file.getvalue()
+    except (OSError, ValueError, Image.DecompressionBombError):
+        return data
