@@ -1,7 +1,8 @@
-"""Compares the lines that Omma reads with those of RapidOCR, with the same weights, and the processor time that both take.
+"""Compares the OCR output and CPU time of Omma and RapidOCR, using the same weights.
 
-Usage: ocr.py HOST:PORT SERVER_PID FOLDER..., with client/python on PYTHONPATH, and with the packages rapidocr and onnxruntime. The
-server must be on this machine, and otherwise idle. The reference gets the settings of the model's publisher, and Omma's sizes.
+Usage: ocr.py HOST:PORT SERVER_PID FOLDER..., with client/python on PYTHONPATH, and with the packages rapidocr and
+onnxruntime. The server must be on this machine, and otherwise idle. The reference uses the model publisher's settings,
+and Omma's input sizes.
 """
 
 import collections
@@ -15,7 +16,7 @@ from typing import Any
 import rapidocr.ch_ppocr_det.utils  # type: ignore[import-not-found]
 
 import omma
-from quality import fresh, store
+from quality import recreate_collection, ingest_all
 
 SETTINGS = {
     "Det.mean": [0.485, 0.456, 0.406],
@@ -32,48 +33,64 @@ SETTINGS = {
 }
 
 
-def resized(_: object, picture: Any) -> Any:
-    """Stands in for the reference's choice of the detector's size."""
-    height, width = picture.shape[:2]
+def resize_for_detector(_: object, image: Any) -> Any:
+    """Replaces RapidOCR's resizing, so that its detector gets the same input size as Omma's."""
+    height, width = image.shape[:2]
     scale = math.sqrt(min(max(width * height, 512 * 512), 1280 * 960) / (width * height))
     size = [max(1, int(side * scale / 32 + 0.5)) * 32 for side in (width, height)]
-    return rapidocr.ch_ppocr_det.utils.cv2.resize(picture, size)
+    return rapidocr.ch_ppocr_det.utils.cv2.resize(image, size)
 
 
-def seconds(pid: str) -> float:
-    """The processor time of a process and its children so far."""
-    own = pathlib.Path("/proc", pid)
-    children = [child for task in own.glob("task/*/children") for child in task.read_text().split()]
-    ticks = sum(map(int, (own / "stat").read_text().rpartition(")")[2].split()[11:15]))
-    return ticks / os.sysconf("SC_CLK_TCK") + sum(map(seconds, children))
+def cpu_seconds(pid: str) -> float:
+    """Returns the CPU time of a process and its children, in seconds."""
+    proc_dir = pathlib.Path("/proc", pid)
+    children = [child for task in proc_dir.glob("task/*/children") for child in task.read_text().split()]
+    ticks = sum(map(int, (proc_dir / "stat").read_text().rpartition(")")[2].split()[11:15]))
+    return ticks / os.sysconf("SC_CLK_TCK") + sum(map(cpu_seconds, children))
 
 
 def main() -> None:
     """Prints a table."""
     address, pid, *folders = sys.argv[1:]
-    rapidocr.ch_ppocr_det.utils.DetPreProcess.resize = resized
+    rapidocr.ch_ppocr_det.utils.DetPreProcess.resize = resize_for_detector
     reference = rapidocr.RapidOCR(params=SETTINGS)
-    print("| pictures | lines | equal | Omma's further lines | seconds a picture: Omma | reference |")
+    print("| images | lines | equal | Omma's extra lines | seconds per image: Omma | reference |")
+
     with omma.connect(address) as db:
         for folder in map(pathlib.Path, folders):
-            files, images = sorted(folder.iterdir()), fresh(db, "ocr")
-            # What a put costs anyway is subtracted.
-            start = seconds(pid)
-            store(images, ((file.name, file) for file in files))
-            without, images = seconds(pid) - start, fresh(db, "ocr")
+            files = sorted(folder.iterdir())
+            images = recreate_collection(db, "ocr")
+            # Measure the cost of an upsert without OCR, which is subtracted below.
+            start = cpu_seconds(pid)
+            ingest_all(images, ((file.name, file) for file in files))
+            baseline_time = cpu_seconds(pid) - start
+            images = recreate_collection(db, "ocr")
             images.add_model(pathlib.Path(rapidocr.__file__).with_name("models"))
-            start = seconds(pid)
-            # One at a time, as the reference: two threads of one core slow each other down.
+            start = cpu_seconds(pid)
+
+            # Run sequentially like the reference, because two threads on one core inflate each other's CPU time.
             for file in files:
-                images.put(file.name, file)
-            own_time, before = seconds(pid) - start - without, time.process_time()
-            theirs = collections.Counter((file.name, text.strip()) for file in files for text in reference(file).txts or ())
-            their_time = time.process_time() - before
-            ours = collections.Counter((file.name, line.text) for file in files for line in images.get(file.name).lines)
-            equal, further = (ours & theirs).total() / theirs.total(), ours.total() - theirs.total()
-            times = f"{own_time / len(files):.2f} | {their_time / len(files):.2f}"
-            print(f"| {len(files)} {folder.name} | {theirs.total()} | {equal:.3f} | {further} | {times} |", flush=True)
-            print(*sorted((theirs - ours) + (ours - theirs))[:30], sep="\n", file=sys.stderr)
+                images.upsert(file.name, file)
+
+            omma_time = cpu_seconds(pid) - start - baseline_time
+            before = time.process_time()
+            reference_lines = collections.Counter(
+                (file.name, text.strip()) for file in files for text in reference(file).txts or ()
+            )
+            reference_time = time.process_time() - before
+            omma_lines = collections.Counter(
+                (file.name, line.text) for file in files for line in images.get(file.name).lines
+            )
+            equal_fraction = (omma_lines & reference_lines).total() / reference_lines.total()
+            extra_lines = omma_lines.total() - reference_lines.total()
+            times = f"{omma_time / len(files):.2f} | {reference_time / len(files):.2f}"
+            print(
+                f"| {len(files)} {folder.name} | {reference_lines.total()} | {equal_fraction:.3f} | {extra_lines} | {times} |",
+                flush=True,
+            )
+            print(
+                *sorted((reference_lines - omma_lines) + (omma_lines - reference_lines))[:30], sep="\n", file=sys.stderr
+            )
 
 
 if __name__ == "__main__":

@@ -1,8 +1,8 @@
-"""Checks the OpenAPI document of the REST API with two outside tools.
+"""Checks the OpenAPI document of the REST API with two third-party tools.
 
-Usage: openapi.py OMMA PICTURE. Needs openapi-python-client and schemathesis, in the environment of this Python.
+Usage: openapi.py OMMA IMAGE. Needs openapi-python-client and schemathesis, in the environment of this Python.
 
-A generated client stores, searches and lists. Then schemathesis looks for answers that contradict the document.
+A generated client stores, searches and lists. Then schemathesis looks for responses that contradict the document.
 """
 
 import os
@@ -14,9 +14,9 @@ from pathlib import Path
 
 TOOLS = Path(sys.executable).parent
 CHECKS = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance"
-# These would take away what the others need. schemathesis cannot write the lines of an ingest.
-LEFT_OUT = "DeleteCollection|DeleteImage|SetGroupCount|IngestImages"
-# Names that exist, so that most answers are no errors.
+# These operations would destroy the state that the others need. schemathesis cannot generate an ingest stream.
+EXCLUDED_OPERATIONS = "DeleteCollection|DeleteImage|SetGroupCount|IngestImages"
+# Use existing names, so that most requests succeed.
 CONFIG = '[parameters]\n"path.collection" = "photos"\n"path.id" = "a.jpg"\n"path.alias" = "live"\n'
 
 
@@ -25,7 +25,7 @@ def free_address() -> str:
         return f"127.0.0.1:{listener.getsockname()[1]}"
 
 
-def use_generated_client(url: str, picture: Path) -> None:
+def use_generated_client(url: str, image_path: Path) -> None:
     generate = ["generate", "--url", f"{url}/v1/openapi.json", "--meta", "none", "--output-path", "generated"]
     subprocess.run([TOOLS / "openapi-python-client", *generate], check=True, stdout=subprocess.DEVNULL)
     sys.path.insert(0, os.getcwd())
@@ -35,11 +35,15 @@ def use_generated_client(url: str, picture: Path) -> None:
     from generated.api.search import search
 
     client = Client(base_url=url)
-    made = create_collection.sync("photos", client=client, body=models.CreateCollectionBody(quantization=models.Quantization.I8))
-    assert made.quantization == "i8", made
+    collection = create_collection.sync(
+        "photos", client=client, body=models.CreateCollectionBody(quantization=models.Quantization.I8)
+    )
+    assert collection.quantization == "i8", collection
+
     set_alias.sync("live", client=client, body=models.SetAliasBody(collection="photos"))
-    stored = upsert_image.sync("photos", "a.jpg", client=client, body=types.File(picture.read_bytes()))
-    assert stored.effect == "created", stored
+    result = upsert_image.sync("photos", "a.jpg", client=client, body=types.File(image_path.read_bytes()))
+    assert result.effect == "created", result
+
     [image] = list_images.sync("live", client=client, include_embeddings=True).images
     [embedding] = image.embeddings.to_dict().values()
     copy = models.NewImage.from_dict({"embedding": embedding, "attributes": {"price": 5, "tags": ["x"]}})
@@ -47,21 +51,30 @@ def use_generated_client(url: str, picture: Path) -> None:
     query = models.Query(image_id="a.jpg", filter_="price < 10", include_attributes=True)
     [hit] = search.sync("photos", client=client, body=query).hits
     assert (hit.id, hit.attributes["price"]) == ("b.jpg", 5) and hit.score > 0.99, hit
+
     print("The generated client stores, searches and lists.")
 
 
 def main() -> None:
-    omma, picture = (Path(argument).resolve() for argument in sys.argv[1:])
+    omma, image_path = (Path(argument).resolve() for argument in sys.argv[1:])
     http = free_address()
     ports = ["--http", http, "--listen", free_address(), "--shard-listen", free_address()]
     serve = [omma, "serve", "--data", "data", "--log", "warn", "--exit-on-stdin-eof", *ports]
+
     with tempfile.TemporaryDirectory() as folder:
         os.chdir(folder)
         with subprocess.Popen(serve, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
             assert server.stdout.readline(), "the server did not start"
-            use_generated_client(f"http://{http}", picture)
+            use_generated_client(f"http://{http}", image_path)
             Path("schemathesis.toml").write_text(CONFIG)
-            options = ["--checks", CHECKS, "--exclude-operation-id-regex", f"^({LEFT_OUT})$", "--max-examples", "50"]
+            options = [
+                "--checks",
+                CHECKS,
+                "--exclude-operation-id-regex",
+                f"^({EXCLUDED_OPERATIONS})$",
+                "--max-examples",
+                "50",
+            ]
             subprocess.run([TOOLS / "schemathesis", "run", f"http://{http}/v1/openapi.json", *options], check=True)
 
 

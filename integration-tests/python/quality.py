@@ -1,11 +1,11 @@
-"""Retrieval quality of a running cluster on the shared photos, beside brute force over the same embeddings.
+"""Compares the retrieval quality of a running cluster with brute-force search over the same embeddings.
 
 Usage: quality.py HOST:PORT DATA_FOLDER [--classes], with client/python on PYTHONPATH. Ends with an error if any
 number differs from brute force by more than 0.01.
 
 - near-duplicates: each altered copy must find its original among all photos: recall@1 and recall@5 by transform;
 - labeled photos: each photo's neighbors should be of its class: precision@5 and mean average precision over the whole
-  ranking, itself left out. The means are over photos; --classes prints each class too.
+  ranking, excluding the query. The means are over photos; --classes prints each class too.
 """
 
 import csv
@@ -16,11 +16,11 @@ from collections import defaultdict
 import numpy as np
 import omma
 
-MOST_DIFFERENCE = 0.01
+MAX_DIFFERENCE = 0.01
 
 
-def fresh(db: omma.Client, name: str, dimension: int | None = None) -> omma.Collection:
-    """An empty collection, whatever was there."""
+def recreate_collection(db: omma.Client, name: str, dimension: int | None = None) -> omma.Collection:
+    """Creates an empty collection, and deletes any existing one with the same name."""
     try:
         db.delete_collection(name)
     except omma.errors.NotFoundError:
@@ -28,38 +28,38 @@ def fresh(db: omma.Client, name: str, dimension: int | None = None) -> omma.Coll
     return db.collection(name, create=True, dimension=dimension)
 
 
-def store(images: omma.Collection, source) -> None:
-    """All must be stored."""
+def ingest_all(images: omma.Collection, source) -> None:
+    """Ingests the source, and raises an error if any image fails."""
     report = images.ingest(source)
     if report.failed:
         raise AssertionError(str(report))
 
 
 def embeddings(images: omma.Collection, ids: list[str]) -> np.ndarray:
-    """The stored embeddings, one row for each id."""
+    """The stored embeddings, one row for each ID."""
     return np.array([image.embedding for image in images.get_many(ids, embeddings=True)])
 
 
 class Comparison:
-    """Numbers of Omma beside those of brute force."""
+    """Prints Omma's metrics next to those of brute force, and tracks the largest difference."""
 
     def __init__(self):
-        self.worst = 0.0
+        self.max_difference = 0.0
 
-    def line(self, name: str, omma: float, brute_force: float, n: int) -> None:
-        """Prints one, and remembers how far apart they are."""
-        self.worst = max(self.worst, abs(omma - brute_force))
+    def print_row(self, name: str, omma: float, brute_force: float, n: int) -> None:
+        """Prints one metric."""
+        self.max_difference = max(self.max_difference, abs(omma - brute_force))
         print(f"{name:44} {omma:8.4f} {brute_force:12.4f} {omma - brute_force:+9.4f} {n:7}")
 
     @staticmethod
-    def header(title: str) -> None:
+    def print_header(title: str) -> None:
         """Begins a table."""
         print(f"\n{title:44} {'omma':>8} {'brute force':>12} {'diff':>9} {'n':>7}")
 
 
-def ranked(queries: np.ndarray, stored: np.ndarray, ids: list[str]) -> list[list[str]]:
-    """Exact ranking by score, then by id, as Omma has it."""
-    scores = queries.astype(np.float64) @ stored.astype(np.float64).T
+def rank_exactly(queries: np.ndarray, vectors: np.ndarray, ids: list[str]) -> list[list[str]]:
+    """Returns the exact ranking for each query: by score and then by ID, as in Omma."""
+    scores = queries.astype(np.float64) @ vectors.astype(np.float64).T
     by_id = np.argsort(np.array(ids))
     rankings = []
     for row in scores:
@@ -68,102 +68,116 @@ def ranked(queries: np.ndarray, stored: np.ndarray, ids: list[str]) -> list[list
     return rankings
 
 
-def near_duplicates(db: omma.Client, data: pathlib.Path, ids: list[str], stored: np.ndarray) -> Comparison:
-    """Altered copies against all photos."""
+def compare_near_duplicates(db: omma.Client, data: pathlib.Path, ids: list[str], vectors: np.ndarray) -> Comparison:
+    """Measures how often an altered copy retrieves its original from all photos."""
     rows = list(csv.DictReader((data / "neardup/groundtruth.csv").open()))
     files = {row["query"]: data / "neardup" / row["query"] for row in rows}
-    queries = fresh(db, "quality-queries")
-    store(queries, files.items())
-    exact = ranked(embeddings(queries, list(files)), stored, ids)
+    queries = recreate_collection(db, "quality-queries")
+    ingest_all(queries, files.items())
+    exact = rank_exactly(embeddings(queries, list(files)), vectors, ids)
     images = db.collection("quality-all")
     by_transform = defaultdict(list)
+
     for row, ranking in zip(rows, exact):
-        found = [hit.id for hit in images.search(files[row["query"]], k=5)]
+        hit_ids = [hit.id for hit in images.search(files[row["query"]], k=5)]
         truth = row["original"]
         by_transform[row["transform"]].append(
-            (truth in found[:1], truth in found, truth in ranking[:1], truth in ranking[:5])
+            (truth in hit_ids[:1], truth in hit_ids, truth in ranking[:1], truth in ranking[:5])
         )
+
     comparison = Comparison()
-    for k, (ours, theirs) in ((1, (0, 2)), (5, (1, 3))):
-        comparison.header(f"near-duplicates, recall@{k}")
+    for k, (omma_column, exact_column) in ((1, (0, 2)), (5, (1, 3))):
+        comparison.print_header(f"near-duplicates, recall@{k}")
         for transform, hits in sorted(by_transform.items()):
             means = np.mean(hits, axis=0)
-            comparison.line(transform, means[ours], means[theirs], len(hits))
+            comparison.print_row(transform, means[omma_column], means[exact_column], len(hits))
         means = np.mean([h for hits in by_transform.values() for h in hits], axis=0)
-        comparison.line("all", means[ours], means[theirs], len(rows))
+        comparison.print_row("all", means[omma_column], means[exact_column], len(rows))
     return comparison
 
 
 def precision_and_average_precision(ranking: list[str], relevant: set[str]) -> tuple[float, float]:
     """precision@5, and average precision over the whole ranking."""
     hits = np.array([i in relevant for i in ranking], dtype=np.float64)
-    at_hits = np.cumsum(hits) / np.arange(1, len(hits) + 1)
-    return hits[:5].sum() / 5, float((at_hits * hits).sum() / max(1, len(relevant)))
+    precisions = np.cumsum(hits) / np.arange(1, len(hits) + 1)
+    return hits[:5].sum() / 5, float((precisions * hits).sum() / max(1, len(relevant)))
 
 
-def by_label(label: str, members: list[dict], found: list[list[str]], exact: list[list[str]]) -> dict[str, list]:
-    """For each class, one (precision, average precision) of Omma's and of brute force per photo."""
-    of_class = defaultdict(set)
+def metrics_by_label(
+    label: str, members: list[dict], omma_rankings: list[list[str]], exact: list[list[str]]
+) -> dict[str, list]:
+    """Returns, by class, each photo's precision and average precision for Omma, followed by those for brute force."""
+    paths_by_class = defaultdict(set)
     for row in members:
-        of_class[row[label]].add(row["path"])
-    numbers = defaultdict(list)
-    for row, ours, theirs in zip(members, found, exact):
-        relevant = of_class[row[label]] - {row["path"]}
-        theirs = [n for n in theirs if n != row["path"]]
-        numbers[row[label]].append(
-            precision_and_average_precision(ours, relevant) + precision_and_average_precision(theirs, relevant)
+        paths_by_class[row[label]].add(row["path"])
+
+    metrics = defaultdict(list)
+    for row, omma_ranking, exact_ranking in zip(members, omma_rankings, exact):
+        relevant = paths_by_class[row[label]] - {row["path"]}
+        exact_ranking = [n for n in exact_ranking if n != row["path"]]
+        metrics[row[label]].append(
+            precision_and_average_precision(omma_ranking, relevant)
+            + precision_and_average_precision(exact_ranking, relevant)
         )
-    return numbers
+    return metrics
 
 
-def labeled(db: omma.Client, rows: list[dict], ids: list[str], stored: np.ndarray, classes: bool) -> Comparison:
-    """Photos against photos of their data set, which is small enough for k to reach its end."""
+def compare_labeled(
+    db: omma.Client, rows: list[dict], ids: list[str], vectors: np.ndarray, classes: bool
+) -> Comparison:
+    """Measures retrieval by class within each dataset. The datasets are small enough for one search to rank all photos."""
     comparison = Comparison()
-    place = {identifier: i for i, identifier in enumerate(ids)}
+    row_by_id = {identifier: i for i, identifier in enumerate(ids)}
     for dataset in sorted({row["dataset"] for row in rows}):
         members = [row for row in rows if row["dataset"] == dataset]
         names = [row["path"] for row in members]
         if len(names) > 1000:
             raise AssertionError(f"{dataset} has more photos than a search may return")
-        matrix = stored[[place[n] for n in names]]
-        images = fresh(db, f"quality-{dataset}", matrix.shape[1])
-        store(images, zip(names, matrix))
-        exact = ranked(matrix, matrix, names)
-        found = [[hit.id for hit in images.search(image_id=n, k=len(names))] for n in names]
+
+        matrix = vectors[[row_by_id[n] for n in names]]
+        images = recreate_collection(db, f"quality-{dataset}", matrix.shape[1])
+        ingest_all(images, zip(names, matrix))
+        exact = rank_exactly(matrix, matrix, names)
+        omma_rankings = [[hit.id for hit in images.search(image_id=n, k=len(names))] for n in names]
+
         for label in ("class", "coarse_class"):
-            numbers = by_label(label, members, found, exact)
-            if len(numbers) < 2:
+            metrics = metrics_by_label(label, members, omma_rankings, exact)
+            if len(metrics) < 2:
                 continue
-            comparison.header(f"{dataset} by {label}")
+
+            comparison.print_header(f"{dataset} by {label}")
             for column, title in enumerate(("precision@5", "mean average precision")):
                 if classes:
-                    for name, values in sorted(numbers.items()):
+                    for name, values in sorted(metrics.items()):
                         means = np.mean(values, axis=0)
-                        comparison.line(f"  {name} {title}", means[column], means[column + 2], len(values))
-                means = np.mean([v for values in numbers.values() for v in values], axis=0)
-                comparison.line(title, means[column], means[column + 2], len(members))
+                        comparison.print_row(f"  {name} {title}", means[column], means[column + 2], len(values))
+                means = np.mean([v for values in metrics.values() for v in values], axis=0)
+                comparison.print_row(title, means[column], means[column + 2], len(members))
     return comparison
 
 
 def main() -> None:
-    """Everything, in order."""
-    address, data = sys.argv[1], pathlib.Path(sys.argv[2])
-    # Some paths are listed twice, as two photos had one name; the file is one.
+    """Runs all comparisons."""
+    address = sys.argv[1]
+    data = pathlib.Path(sys.argv[2])
+    # Deduplicate the rows, because some paths are listed twice.
     by_path = {row["path"]: row for row in csv.DictReader((data / "labels.csv").open())}
     rows = [row for path, row in by_path.items() if path.startswith("photos/")]
     ids = [row["path"] for row in rows]
+
     with omma.connect(address) as db:
-        images = fresh(db, "quality-all")
-        store(images, ((i, data / i) for i in ids))
-        stored = embeddings(images, ids)
-        print(f"{len(ids)} photos, embeddings of {stored.shape[1]} numbers")
+        images = recreate_collection(db, "quality-all")
+        ingest_all(images, ((i, data / i) for i in ids))
+        vectors = embeddings(images, ids)
+        print(f"{len(ids)} photos, embeddings of {vectors.shape[1]} dimensions")
         comparisons = [
-            near_duplicates(db, data, ids, stored),
-            labeled(db, rows, ids, stored, "--classes" in sys.argv),
+            compare_near_duplicates(db, data, ids, vectors),
+            compare_labeled(db, rows, ids, vectors, "--classes" in sys.argv),
         ]
-    worst = max(c.worst for c in comparisons)
-    print(f"\nlargest difference {worst:.4f}; at most {MOST_DIFFERENCE} is allowed")
-    if worst > MOST_DIFFERENCE:
+
+    max_difference = max(c.max_difference for c in comparisons)
+    print(f"\nlargest difference {max_difference:.4f}; at most {MAX_DIFFERENCE} is allowed")
+    if max_difference > MAX_DIFFERENCE:
         sys.exit(1)
     print("all checks passed")
 

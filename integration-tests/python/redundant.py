@@ -1,11 +1,12 @@
-"""Measures which files `omma duplicates free` moves, among real photos and copies of them.
+"""Measures which files `omma duplicates clean` moves, among real photos and copies of them.
 
 Usage: redundant.py OMMA DATA_FOLDER [--originals N] [--seed N]. It starts its own server, and needs Pillow.
 
-Each original gets a JPEG quality from 13 to 98, and every second one is compressed twice. Each has an identical copy, a downscaled
-one, and three of its own size: at a higher quality, at a lower quality, and as PNG or WebP. Half as many further originals have
-only one copy, which is upscaled and in most cases sharpened. File names are shuffled numbers. The script prints a Markdown table.
-It fails if any file other than an identical or downscaled copy is moved, or if less than 0.9 of those are.
+Each original gets a JPEG quality from 13 to 98, and every second one is compressed twice. Each has an identical copy, a
+downscaled one, and three of its own size: at a higher quality, at a lower quality, and as PNG or WebP. Half as many
+further originals have only one copy, which is upscaled and in most cases sharpened. File names are shuffled numbers.
+The script prints a Markdown table. It fails if any file other than an identical or downscaled copy is moved, or if less
+than 0.9 of those are.
 """
 
 import argparse
@@ -106,7 +107,8 @@ def make_family(photo: Path, is_compressed_twice: bool, rng: random.Random) -> l
 def make_upscaled_pair(photo: Path, rng: random.Random) -> list[TestFile]:
     """Returns an original and an upscaled copy.
 
-    The server may take such a copy for the original. No file of its group is moved then, so the pair has no other copies.
+    The server may take such a copy for the original. No file of its group is moved then, so the pair has no other
+    copies.
     """
     original = make_family(photo, rng.choice((False, True)), rng)[0]
     pixels = decode(original.content)
@@ -118,6 +120,7 @@ def make_upscaled_pair(photo: Path, rng: random.Random) -> list[TestFile]:
     upscaled = pixels.resize((round(factor * pixels.width), round(factor * pixels.height)), resampling)
     if SHARPENERS[sharpener]:
         upscaled = upscaled.filter(SHARPENERS[sharpener])
+
     description = f"{factor} x, {resampling.name}, {sharpener}, quality {quality}, of {original.description}"
     original.kind = "original of an upscaled copy"
     return [original, TestFile("upscaled", description, "jpeg", encode(upscaled, "JPEG", quality))]
@@ -142,7 +145,14 @@ def running_server(omma: str, folder: Path) -> Iterator[str]:
     """Runs `omma serve` with its data in `folder`, and yields its endpoint."""
     address = free_address()
     log = folder / "server.log"
-    command = [omma, "serve", f"--data={folder / 'data'}", f"--listen={address}", f"--shard-listen={free_address()}", "--http=off"]
+    command = [
+        omma,
+        "serve",
+        f"--data={folder / 'data'}",
+        f"--listen={address}",
+        f"--shard-listen={free_address()}",
+        "--http=off",
+    ]
 
     with log.open("wb") as output, subprocess.Popen(command, stdout=output, stderr=output) as server:
         try:
@@ -156,34 +166,46 @@ def running_server(omma: str, folder: Path) -> Iterator[str]:
             server.kill()
 
 
-def free_duplicates(omma: str, photos: Path, scratch: Path) -> dict[str, str]:
-    """Indexes `photos`, finds the duplicates and frees them. Returns the server's verdict for each file name."""
+def clean_duplicates(omma: str, photos: Path, scratch: Path) -> dict[str, str]:
+    """Indexes `photos`, finds the duplicates and removes them. Returns the server's verdict for each file name."""
     with running_server(omma, scratch) as endpoint:
-        environment = {**os.environ, "OMMA_ENDPOINT": endpoint, "OMMA_COLLECTION": "photos", "OMMA_CACHE": str(scratch / "cache")}
+        environment = {
+            **os.environ,
+            "OMMA_ENDPOINT": endpoint,
+            "OMMA_COLLECTION": "photos",
+            "OMMA_CACHE": str(scratch / "cache"),
+        }
 
         def run(*arguments: str) -> str:
-            return subprocess.check_output([omma, *arguments], env=environment, text=True, timeout=COMMAND_TIMEOUT_SECONDS)
+            return subprocess.check_output(
+                [omma, *arguments], env=environment, text=True, timeout=COMMAND_TIMEOUT_SECONDS
+            )
 
         run("index", str(photos))
         rows = csv.DictReader(io.StringIO(run("duplicates", "--csv")))
         verdicts = {row["id"]: row["verdict"] for row in rows}
-        run("duplicates", "free", "--to", str(scratch / "moved"), "--yes")
+        run("duplicates", "clean", "--to", str(scratch / "moved"), "--yes")
         return verdicts
 
 
-def report(families: list[list[TestFile]], files: list[TestFile], verdicts: dict[str, str], remaining: set[str]) -> bool:
-    """Prints the counts, and the files that went the wrong way. Returns whether the goals are met."""
+def report(
+    families: list[list[TestFile]], files: list[TestFile], verdicts: dict[str, str], remaining: set[str]
+) -> bool:
+    """Prints the counts, and the files that were handled incorrectly. Returns whether the goals are met."""
     for original, identical, *_ in families:
         # Either of two files with the same bytes is the original, so the one that was treated better counts as such.
-        if identical.name in remaining and (original.name not in remaining or verdicts.get(original.name) == "spare"):
+        if identical.name in remaining and (
+            original.name not in remaining or verdicts.get(original.name) == "redundant"
+        ):
             original.name, identical.name = identical.name, original.name
 
-    called_redundant = Counter(file.kind for file in files if verdicts.get(file.name) == "spare")
+    called_redundant = Counter(file.kind for file in files if verdicts.get(file.name) == "redundant")
     moved = Counter(file.kind for file in files if file.name not in remaining)
 
     print("\n| file | count | called redundant | moved |\n|---|--:|--:|--:|")
     for kind, count in Counter(file.kind for file in files).items():
         print(f"| {kind} | {count} | {called_redundant[kind]} | {moved[kind]} |")
+
     print()
 
     wrongly_moved = [file for file in files if file.kind not in REDUNDANT_KINDS and file.name not in remaining]
@@ -199,7 +221,7 @@ def report(families: list[list[TestFile]], files: list[TestFile], verdicts: dict
 
 
 def main() -> None:
-    """Generates the files, frees them, and checks the result."""
+    """Generates the files, removes the duplicates, and checks the result."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("omma", help="the omma program")
     parser.add_argument("data", type=Path, help="the folder of the test data")
@@ -217,11 +239,13 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as library, tempfile.TemporaryDirectory() as scratch:
         photos = Path(library, "photos")
         write_files(files, photos, rng)
-        verdicts = free_duplicates(arguments.omma, photos, Path(scratch))
+        verdicts = clean_duplicates(arguments.omma, photos, Path(scratch))
         remaining = {path.name for path in photos.iterdir()}
 
     if not report(families, files, verdicts, remaining):
-        sys.exit(f"FAILED: only identical and downscaled copies may be moved, and at least {MIN_FREED_FRACTION} of them must be")
+        sys.exit(
+            f"FAILED: only identical and downscaled copies may be moved, and at least {MIN_FREED_FRACTION} of them must be"
+        )
     print("all checks passed")
 
 

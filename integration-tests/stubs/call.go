@@ -1,4 +1,4 @@
-// Makes one call that fails, and prints its details. The arguments are an address and a service config.
+// Sends one request that fails, and prints the error details. The arguments are an address and a service config.
 package main
 
 import (

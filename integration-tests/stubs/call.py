@@ -1,4 +1,4 @@
-"""Makes one call, and prints its answer. The arguments are an address and a service config."""
+"""Sends one request, and prints its response. The arguments are an address and a service config."""
 
 import sys
 

@@ -1,4 +1,4 @@
-// Makes one call that fails, and prints its reason.
+// Sends one request that fails, and prints the error reason.
 import { ConnectError, createClient } from "@connectrpc/connect";
 import { createGrpcTransport } from "@connectrpc/connect-node";
 import { ErrorInfoSchema } from "./gen/google/rpc/error_details_pb";

@@ -1,5 +1,6 @@
 # shellcheck shell=bash disable=SC2016
-# Runs after the commands of docs/guides/grpc-stubs.md, in their shell. Stubs may compile and still fail at their start, so each makes a call.
+# Runs after the commands in docs/guides/grpc-stubs.md, in the same shell. Stubs that compile can still fail at runtime,
+# so each one sends a request.
 cp ~/omma/integration-tests/stubs/call.* ~/omma/client/go/go.{mod,sum} .
 go mod edit -module stubs
 npm install tsx@4.20.6
@@ -7,7 +8,7 @@ prints COLLECTION_NOT_FOUND 'go run call.go 127.0.0.1:7700 "$(cat retry.json)"'
 prints COLLECTION_NOT_FOUND 'npx tsx call.ts 127.0.0.1:7700'
 prints image_count 'PYTHONPATH=gen python call.py 127.0.0.1:7700 "$(cat retry.json)"'
 
-# buf sees only the public files, and they need no others.
+# Check that buf only generates the public API, and that it has no other dependencies.
 buf generate proto --output all
 buf generate proto --path proto/omma/v1 --output chosen
 diff -r all chosen

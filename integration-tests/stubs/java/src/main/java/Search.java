@@ -8,7 +8,7 @@ import omma.v1.Query;
 import omma.v1.SearchRequest;
 import omma.v1.SearchServiceGrpc;
 
-/** Searches by words: Search HOST:PORT COLLECTION WORD. */
+/** Searches by text: Search HOST:PORT COLLECTION TEXT. */
 public class Search {
     public static void main(String[] arguments) throws Exception {
         var channel = Grpc.newChannelBuilder(arguments[0], InsecureChannelCredentials.create()).build();
