@@ -40,10 +40,10 @@ type Client struct {
 type Option func(*settings)
 
 type settings struct {
-	key     string
-	tls     *tls.Config
-	timeout time.Duration
-	dialOptions    []grpc.DialOption
+	key         string
+	tls         *tls.Config
+	timeout     time.Duration
+	dialOptions []grpc.DialOption
 }
 
 // WithAPIKey sends an API key or a token with each request.
@@ -74,14 +74,14 @@ func NewClient(endpoint string, options ...Option) (*Client, error) {
 	if err != nil || address.Hostname() == "" || (address.Scheme != "http" && address.Scheme != "https") {
 		return nil, invalidArgument("the endpoint %q must have the form http://HOST:PORT or https://HOST:PORT", endpoint)
 	}
-transportCredentials := credentials.NewTLS(s.tls)
-port := "443"
+	transportCredentials := credentials.NewTLS(s.tls)
+	port := "443"
 	if address.Scheme == "http" {
 		if s.tls != nil {
 			return nil, invalidArgument("WithTLS needs an endpoint that begins with https://")
 		}
-transportCredentials = insecure.NewCredentials()
-port = "80"
+		transportCredentials = insecure.NewCredentials()
+		port = "80"
 	}
 
 	// gRPC's default reconnect backoff grows to two minutes, which exceeds the request timeout.

@@ -32,8 +32,8 @@ func newNumberedCollection(t *testing.T, count int, padding string) *omma.Collec
 
 func TestAttributesKeepTheirValues(t *testing.T) {
 	type color string
-c := newNumberedCollection(t, 1, "")
-day := time.Date(2024, 2, 29, 1, 2, 3, 4000, time.UTC)
+	c := newNumberedCollection(t, 1, "")
+	day := time.Date(2024, 2, 29, 1, 2, 3, 4000, time.UTC)
 	must(c.Update(ctx, omma.Update{ID: "0", Remove: []string{"n", "padding"}, Set: omma.Attributes{
 		"a": color("red"), "b": uint8(7), "c": json.Number("9007199254740993"), "d": 2.0, "e": false, "f": day, "g": []any{"x"},
 	}}))
@@ -64,8 +64,8 @@ func TestFiltersSelectImages(t *testing.T) {
 }
 
 func TestBulkWritesRequireAValidFilter(t *testing.T) {
-c := newNumberedCollection(t, 5, "")
-valid := omma.Where("n < 2", nil)
+	c := newNumberedCollection(t, 5, "")
+	valid := omma.Where("n < 2", nil)
 	invalid := omma.Where("n = $n", omma.Params{"n": nil})
 	for _, filter := range []omma.Filter{{}, invalid, omma.And(), omma.And(valid, invalid), omma.Or(valid, omma.Filter{})} {
 		_, err := c.DeleteMatching(ctx, filter)
@@ -78,8 +78,8 @@ valid := omma.Where("n < 2", nil)
 }
 
 func TestEachUpdateHasASeparateResult(t *testing.T) {
-c := newNumberedCollection(t, 2, "")
-set := omma.Attributes{"n": 9}
+	c := newNumberedCollection(t, 2, "")
+	set := omma.Attributes{"n": 9}
 	results, err := c.Update(ctx, omma.Update{ID: "0", Set: set}, omma.Update{ID: "absent", Set: set},
 		omma.Update{ID: "1", Set: set, Condition: omma.Equals("n", 5)})
 	assertEqual(t, results[0].Effect, omma.Updated)
@@ -92,9 +92,9 @@ func TestPageMaySpanSeveralResponses(t *testing.T) {
 	query := omma.Query{Embedding: []float32{1, 0}, K: 80}
 	page := must(c.Search(ctx, query))
 	assertEqual(t, len(page.Hits), 80)
-query.PageToken = page.NextPageToken
-query.K = 3
-query.AttributeNames = []string{"n"}
+	query.PageToken = page.NextPageToken
+	query.K = 3
+	query.AttributeNames = []string{"n"}
 	next := int64(80)
 	for hit, err := range c.Hits(ctx, query) {
 		assertEqual(t, must(hit, err).Attributes, omma.Attributes{"n": next})

@@ -88,8 +88,8 @@ func toError(err error) *Error {
 		switch detail := detail.(type) {
 		case *errdetails.ErrorInfo:
 			if detail.Domain == "omma" {
-e.Reason = Reason(detail.Reason)
-e.Metadata = detail.Metadata
+				e.Reason = Reason(detail.Reason)
+				e.Metadata = detail.Metadata
 			}
 		case *errdetails.RetryInfo:
 			e.RetryAfter = detail.RetryDelay.AsDuration()
@@ -106,8 +106,8 @@ e.Metadata = detail.Metadata
 // withCause adds the last retried error to a timeout or cancellation, because it is more informative.
 func (e *Error) withCause(last *Error) *Error {
 	if last != nil && (e.Code == codes.DeadlineExceeded || e.Code == codes.Canceled) {
-e.Message += "; the last failure was: "+last.Message
-e.cause = last
+		e.Message += "; the last failure was: " + last.Message
+		e.cause = last
 	}
 	return e
 }
@@ -116,4 +116,6 @@ func invalidArgument(format string, arguments ...any) error {
 	return &Error{Code: codes.InvalidArgument, Reason: ErrInvalidArgument, Message: fmt.Sprintf(format, arguments...)}
 }
 
-func missingResultError() error { return &Error{Code: codes.Internal, Message: "the response lacks a result"} }
+func missingResultError() error {
+	return &Error{Code: codes.Internal, Message: "the response lacks a result"}
+}

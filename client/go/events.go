@@ -21,7 +21,7 @@ var ErrEventsMissed = errors.New("omma: some events after the cursor have expire
 type Subscription struct {
 	// Name is unique within the collection.
 	Name      string
-	Image   []byte
+	Image     []byte
 	Text      string
 	ImageID   string
 	Embedding []float32
@@ -37,14 +37,14 @@ func (c *Collection) Subscribe(ctx context.Context, s Subscription) error {
 		return s.Filter.err
 	}
 	request := &ommav1.CreateSubscriptionRequest{
-		Collection: c.name,
- Subscription: s.Name,
- Image: s.Image,
- Text: s.Text,
- ImageId: s.ImageID,
-		Filter: s.Filter.encoded,
- MinScore: s.MinScore,
- MinRelevance: s.MinRelevance,
+		Collection:   c.name,
+		Subscription: s.Name,
+		Image:        s.Image,
+		Text:         s.Text,
+		ImageId:      s.ImageID,
+		Filter:       s.Filter.encoded,
+		MinScore:     s.MinScore,
+		MinRelevance: s.MinRelevance,
 	}
 	if s.Embedding != nil {
 		request.Embedding = &ommav1.Embedding{Values: s.Embedding}
@@ -83,11 +83,11 @@ type Event struct {
 func (c *Collection) Events(ctx context.Context, subscription, cursor string) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		request := &ommav1.ListEventsRequest{
-			Collection: c.name,
- Subscription: subscription,
- Cursor: cursor,
-			Wait: durationpb.New(pollTimeout),
- IncludeAttributes: true,
+			Collection:        c.name,
+			Subscription:      subscription,
+			Cursor:            cursor,
+			Wait:              durationpb.New(pollTimeout),
+			IncludeAttributes: true,
 		}
 		for {
 			// Allow for a full long poll both before and after an outage.
@@ -103,14 +103,14 @@ func (c *Collection) Events(ctx context.Context, subscription, cursor string) it
 			}
 			for _, e := range page.Events {
 				event := Event{
-					ImageID: e.ImageId,
- Score: e.Score,
- Relevance: e.Relevance,
- Box: e.Box,
- Time: e.Time.AsTime(),
-					Attributes: DecodeAttributes(e.Attributes),
- ImageDeleted: e.ImageDeleted,
- Cursor: e.Cursor,
+					ImageID:      e.ImageId,
+					Score:        e.Score,
+					Relevance:    e.Relevance,
+					Box:          e.Box,
+					Time:         e.Time.AsTime(),
+					Attributes:   DecodeAttributes(e.Attributes),
+					ImageDeleted: e.ImageDeleted,
+					Cursor:       e.Cursor,
 				}
 				if !yield(event, nil) {
 					return

@@ -106,8 +106,8 @@ func ExampleCollection_Events() {
 
 func ExampleAnd() {
 	shop := newShop("filters")
-allowed := omma.IDs("cat", "cup")
-userFilter := "price < 15 or price > 25"
+	allowed := omma.IDs("cat", "cup")
+	userFilter := "price < 15 or price > 25"
 	for image, err := range shop.List(ctx, omma.ListOptions{Filter: omma.And(allowed, omma.Where(userFilter, nil))}) {
 		fmt.Println(image.ID, err)
 	}

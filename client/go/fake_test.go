@@ -23,7 +23,7 @@ var (
 		&errdetails.RetryInfo{RetryDelay: durationpb.New(time.Millisecond)},
 	)).Proto()
 	rejected = &ommav1.WriteResult{Error: &ommav1.Status{Code: overloaded.Code, Details: overloaded.Details}}
-	created = &ommav1.WriteResult{Effect: ommav1.WriteEffect_WRITE_EFFECT_CREATED}
+	created  = &ommav1.WriteResult{Effect: ommav1.WriteEffect_WRITE_EFFECT_CREATED}
 )
 
 // newFakeClient returns a client of a fake server that handles each RPC with serve. RPCs are numbered from 1.

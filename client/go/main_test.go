@@ -30,8 +30,8 @@ func TestMain(m *testing.M) {
 	server := exec.Command(cmp.Or(os.Getenv("OMMA_BINARY"), "../../target/debug/omma"), "serve", "--data", data,
 		"--listen", addresses[0], "--shard-listen", addresses[1], "--http", addresses[2], "--log", "error", "--exit-on-stdin-eof")
 	server.Stderr = os.Stderr
-stdin := must(server.StdinPipe())
-stdout := must(server.StdoutPipe())
+	stdin := must(server.StdinPipe())
+	stdout := must(server.StdoutPipe())
 	if err := server.Start(); err != nil {
 		log.Panicf("build omma, or set OMMA_BINARY: %v", err)
 	}

@@ -57,33 +57,33 @@ func (q Query) encode(collection string) (*ommav1.SearchRequest, error) {
 	}
 
 	query := &ommav1.Query{
-		Targets: q.Targets,
- Box: q.Box,
- Filter: q.Filter.encoded,
- K: uint32(cmp.Or(q.K, 10)),
-		MinScore: q.MinScore,
- MinRelevance: q.MinRelevance,
- CollapseDuplicates: q.CollapseDuplicates,
- ParseDates: q.ParseDates,
-		Fields: mapSlice(q.Fields, func(name string) *ommav1.WeightedField { return &ommav1.WeightedField{Name: name} }),
+		Targets:            q.Targets,
+		Box:                q.Box,
+		Filter:             q.Filter.encoded,
+		K:                  uint32(cmp.Or(q.K, 10)),
+		MinScore:           q.MinScore,
+		MinRelevance:       q.MinRelevance,
+		CollapseDuplicates: q.CollapseDuplicates,
+		ParseDates:         q.ParseDates,
+		Fields:             mapSlice(q.Fields, func(name string) *ommav1.WeightedField { return &ommav1.WeightedField{Name: name} }),
 	}
 
 	targetCount := min(len(q.Targets), 1)
 	if len(q.Image) > 0 {
-query.Target = &ommav1.Query_Image{Image: q.Image}
-targetCount++
+		query.Target = &ommav1.Query_Image{Image: q.Image}
+		targetCount++
 	}
 	if q.Text != "" {
-query.Target = &ommav1.Query_Text{Text: q.Text}
-targetCount++
+		query.Target = &ommav1.Query_Text{Text: q.Text}
+		targetCount++
 	}
 	if q.ImageID != "" {
-query.Target = &ommav1.Query_ImageId{ImageId: q.ImageID}
-targetCount++
+		query.Target = &ommav1.Query_ImageId{ImageId: q.ImageID}
+		targetCount++
 	}
 	if len(q.Embedding) > 0 {
-query.Target = &ommav1.Query_Embedding{Embedding: &ommav1.Embedding{Values: q.Embedding}}
-targetCount++
+		query.Target = &ommav1.Query_Embedding{Embedding: &ommav1.Embedding{Values: q.Embedding}}
+		targetCount++
 	}
 	if targetCount != 1 {
 		return nil, invalidArgument("a query needs exactly one of Image, Text, ImageID, Embedding and Targets, but has %d", targetCount)
@@ -96,11 +96,11 @@ targetCount++
 		query.Diversity = &q.Diversity
 	}
 	return &ommav1.SearchRequest{
-		Collection: collection,
- Query: query,
- PageToken: q.PageToken,
+		Collection:        collection,
+		Query:             query,
+		PageToken:         q.PageToken,
 		IncludeAttributes: q.AttributeNames == nil,
- AttributeNames: q.AttributeNames,
- IncludeThumbnail: q.IncludeThumbnail,
+		AttributeNames:    q.AttributeNames,
+		IncludeThumbnail:  q.IncludeThumbnail,
 	}, q.Filter.err
 }

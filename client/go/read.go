@@ -56,8 +56,8 @@ func decodeImage(image *ommav1.Image) Image {
 // Get returns an image, or fails with [ErrImageNotFound].
 func (c *Collection) Get(ctx context.Context, id string, include ...Include) (Image, error) {
 	response, err := c.images.GetImage(ctx, &ommav1.GetImageRequest{
-		Collection: c.name,
- Id: id,
+		Collection:        c.name,
+		Id:                id,
 		IncludeThumbnail:  slices.Contains(include, IncludeThumbnail),
 		IncludeEmbeddings: slices.Contains(include, IncludeEmbeddings),
 	})
@@ -94,12 +94,12 @@ func (c *Collection) ListPage(ctx context.Context, options ListOptions, pageToke
 		return ImagePage{}, options.Filter.err
 	}
 	response, err := c.images.ListImages(ctx, &ommav1.ListImagesRequest{
-		Collection: c.name,
- Filter: options.Filter.encoded,
- IdPrefix: options.IDPrefix,
- Order: options.Order,
-		PageSize: options.PageSize,
- PageToken: pageToken,
+		Collection:        c.name,
+		Filter:            options.Filter.encoded,
+		IdPrefix:          options.IDPrefix,
+		Order:             options.Order,
+		PageSize:          options.PageSize,
+		PageToken:         pageToken,
 		IncludeThumbnail:  slices.Contains(options.Include, IncludeThumbnail),
 		IncludeEmbeddings: slices.Contains(options.Include, IncludeEmbeddings),
 	})
@@ -107,9 +107,9 @@ func (c *Collection) ListPage(ctx context.Context, options ListOptions, pageToke
 		return ImagePage{}, err
 	}
 	return ImagePage{
-		Images: mapSlice(response.Images, decodeImage),
- NextPageToken: response.NextPageToken,
- MissingCounts: response.MissingCounts,
+		Images:        mapSlice(response.Images, decodeImage),
+		NextPageToken: response.NextPageToken,
+		MissingCounts: response.MissingCounts,
 	}, nil
 }
 
@@ -144,8 +144,8 @@ func paginate[T any](firstToken string, fetch func(token string) (page []T, next
 					return
 				}
 			}
-token = next
-if token == "" {
+			token = next
+			if token == "" {
 				return
 			}
 		}

@@ -89,8 +89,8 @@ func TestEventsResumeFromCursorAndReportGaps(t *testing.T) {
 	}).Collection("c")
 	var got []any
 	for event, err := range c.Events(ctx, "s", "0") {
-got = append(got, event.Cursor, err)
-if len(got) == 6 {
+		got = append(got, event.Cursor, err)
+		if len(got) == 6 {
 			break
 		}
 	}

@@ -26,12 +26,12 @@ type Hit struct {
 
 func decodeHit(h *ommav1.Hit) Hit {
 	return Hit{
-		ID: h.Id,
- Score: h.Score,
- Relevance: h.Relevance,
- Box: h.Box,
- Verified: h.Verified,
- Thumbnail: h.Thumbnail,
+		ID:             h.Id,
+		Score:          h.Score,
+		Relevance:      h.Relevance,
+		Box:            h.Box,
+		Verified:       h.Verified,
+		Thumbnail:      h.Thumbnail,
 		Attributes:     DecodeAttributes(h.Attributes),
 		FileAttributes: DecodeAttributes(h.FileAttributes),
 		Fields:         DecodeAttributes(h.Fields),
@@ -73,17 +73,17 @@ func (c *Collection) Search(ctx context.Context, query Query) (Page, error) {
 		count := uint32(len(response.Hits))
 		if !response.Truncated || count == 0 || count >= request.Query.K {
 			return Page{
-				Hits: hits,
- NextPageToken: response.NextPageToken,
- UnknownWords: response.UnknownWords,
- MissingCounts: response.MissingCounts,
-				UnknownAttributes: response.UnknownAttributes,
- MistypedAttributes: response.MistypedAttributes,
-				DateFilter: response.ParsedQuery.GetFilter(),
+				Hits:               hits,
+				NextPageToken:      response.NextPageToken,
+				UnknownWords:       response.UnknownWords,
+				MissingCounts:      response.MissingCounts,
+				UnknownAttributes:  response.UnknownAttributes,
+				MistypedAttributes: response.MistypedAttributes,
+				DateFilter:         response.ParsedQuery.GetFilter(),
 			}, nil
 		}
-request.PageToken = response.NextPageToken
-request.Query.K -= count
+		request.PageToken = response.NextPageToken
+		request.Query.K -= count
 	}
 }
 
@@ -101,7 +101,7 @@ func (c *Collection) Hits(ctx context.Context, query Query) iter.Seq2[Hit, error
 // An EmbedInput has either an Image or a Text.
 type EmbedInput struct {
 	Image []byte
-	Text    string
+	Text  string
 	// Field chooses the model. Empty means the field that a search would use.
 	Field string
 }
@@ -119,8 +119,8 @@ type Embedding struct {
 func (c *Collection) Embed(ctx context.Context, input EmbedInput) (Embedding, error) {
 	request := &ommav1.EmbedRequest{
 		Collection: c.name,
- Field: input.Field,
- Inputs: []*ommav1.EmbedInput{{Image: input.Image, Text: input.Text}},
+		Field:      input.Field,
+		Inputs:     []*ommav1.EmbedInput{{Image: input.Image, Text: input.Text}},
 	}
 	var result *ommav1.EmbedResult
 	response, err := c.searches.Embed(ctx, request, checkResponse{check: func(response any) error {

@@ -59,9 +59,9 @@ func (c *Collection) Upload(ctx context.Context, images iter.Seq[NewImage]) iter
 				if !yield(*result, result.Err) {
 					return
 				}
-u.lastProgress = time.Now()
-u.streamFailures = 0
-u.lastErr = nil
+				u.lastProgress = time.Now()
+				u.streamFailures = 0
+				u.lastErr = nil
 			}
 		}
 		u.stream.finish()
@@ -75,9 +75,9 @@ type pendingImage struct {
 	bytes         int
 	err           error // Why it cannot be sent.
 	sequence      uint64
-	queuedAt         time.Time
-	sendAt           time.Time // When to send it; zero while it is on the stream.
-	rejections      int
+	queuedAt      time.Time
+	sendAt        time.Time // When to send it; zero while it is on the stream.
+	rejections    int
 }
 
 // newPendingImage copies the image, so that the caller may reuse its buffers. It also detects errors that would
@@ -86,7 +86,7 @@ func newPendingImage(image NewImage) *pendingImage {
 	p := &pendingImage{id: image.ID, requestID: rand.Text(), image: &ommav1.NewImage{}}
 	encoded, err := image.encode()
 	if err != nil {
-	p.err = err
+		p.err = err
 		return p
 	}
 
@@ -107,16 +107,16 @@ func newPendingImage(image NewImage) *pendingImage {
 }
 
 type upload struct {
-	collection *Collection
-	uid        uint64          // Keeps later streams in the same collection if an alias is switched.
-	source     <-chan *pendingImage // Nil once the source is exhausted.
-	window     []*pendingImage      // The oldest first.
-	bytes      int
-	sequence   uint64
-	stream     uploadStream
+	collection     *Collection
+	uid            uint64               // Keeps later streams in the same collection if an alias is switched.
+	source         <-chan *pendingImage // Nil once the source is exhausted.
+	window         []*pendingImage      // The oldest first.
+	bytes          int
+	sequence       uint64
+	stream         uploadStream
 	lastProgress   time.Time // When the lastErr result arrived, or the window became non-empty.
-	streamFailures     int       // The number of broken streams queuedAt lastProgress.
-	lastErr       *Error    // The latest error queuedAt lastProgress.
+	streamFailures int       // The number of broken streams queuedAt lastProgress.
+	lastErr        *Error    // The latest error queuedAt lastProgress.
 }
 
 // step waits for one event and handles it. It returns a result if the event completed an image.
@@ -162,18 +162,18 @@ func (u *upload) enqueue(p *pendingImage) *Result {
 		u.lastProgress = now
 	}
 	u.sequence++
-p.sequence = u.sequence
-p.queuedAt = now
-p.sendAt = now
-u.window = append(u.window, p)
-u.bytes += p.bytes
+	p.sequence = u.sequence
+	p.queuedAt = now
+	p.sendAt = now
+	u.window = append(u.window, p)
+	u.bytes += p.bytes
 	return nil
 }
 
 // sendDue sends the images that are due, and returns the delay until the next one is.
 func (u *upload) sendDue(ctx context.Context) time.Duration {
-next := retryWindow
-now := time.Now()
+	next := retryWindow
+	now := time.Now()
 	if now.Before(u.stream.notBefore) {
 		return u.stream.notBefore.Sub(now)
 	}
@@ -187,11 +187,11 @@ now := time.Now()
 		default:
 			p.sendAt = time.Time{}
 			u.stream.send(ctx, u.collection, &ommav1.IngestImagesRequest{
-				Collection: u.collection.name,
- CollectionUid: u.uid,
-				Sequence: p.sequence,
- Image: p.image,
- RequestId: p.requestID,
+				Collection:    u.collection.name,
+				CollectionUid: u.uid,
+				Sequence:      p.sequence,
+				Image:         p.image,
+				RequestId:     p.requestID,
 			})
 		}
 	}
@@ -218,8 +218,8 @@ func (u *upload) handleResponse(response *ommav1.IngestImagesResponse) *Result {
 			return nil
 		}
 	}
-u.window = slices.Delete(u.window, i, i+1)
-u.bytes -= p.bytes
+	u.window = slices.Delete(u.window, i, i+1)
+	u.bytes -= p.bytes
 	return &result
 }
 

@@ -14,7 +14,7 @@ import (
 type uploadStream struct {
 	notBefore time.Time
 	requests  chan *ommav1.IngestImagesRequest
-	responses   chan *ommav1.IngestImagesResponse
+	responses chan *ommav1.IngestImagesResponse
 	ended     chan *Error
 }
 
@@ -22,8 +22,8 @@ type uploadStream struct {
 func (s *uploadStream) send(ctx context.Context, c *Collection, request *ommav1.IngestImagesRequest) {
 	if s.requests == nil {
 		s.requests = make(chan *ommav1.IngestImagesRequest, maxWindowImages)
-s.responses = make(chan *ommav1.IngestImagesResponse)
-s.ended = make(chan *Error, 1)
+		s.responses = make(chan *ommav1.IngestImagesResponse)
+		s.ended = make(chan *Error, 1)
 		go func(s uploadStream) { s.ended <- toError(s.run(ctx, c)) }(*s)
 	}
 	s.requests <- request

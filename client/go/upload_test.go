@@ -30,17 +30,17 @@ func ingestHandler(result func(call int32, request *ommav1.IngestImagesRequest) 
 
 func TestAnUploadResumesWithoutLossOrRepeats(t *testing.T) {
 	const count = 500
-received := 0
-writes := map[string]bool{}
+	received := 0
+	writes := map[string]bool{}
 	c := newFakeClient(t, ingestHandler(func(call int32, request *ommav1.IngestImagesRequest) *ommav1.WriteResult {
 		assertEqual(t, call == 1 || request.CollectionUid == 7, true)
 		assertEqual(t, string(request.Image.GetContent()), request.Image.Id)
-received++
-if received%17 == 0 {
+		received++
+		if received%17 == 0 {
 			return rejected
 		}
-writes[request.RequestId] = true
-if received%100 == 0 {
+		writes[request.RequestId] = true
+		if received%100 == 0 {
 			return nil
 		}
 		return created
@@ -61,8 +61,8 @@ if received%100 == 0 {
 func TestARetryDoesNotOverwriteALaterImage(t *testing.T) {
 	var received []string
 	c := newFakeClient(t, ingestHandler(func(_ int32, request *ommav1.IngestImagesRequest) *ommav1.WriteResult {
-received = append(received, string(request.Image.GetContent()))
-if len(received) == 1 {
+		received = append(received, string(request.Image.GetContent()))
+		if len(received) == 1 {
 			return rejected
 		}
 		return created
@@ -76,8 +76,8 @@ if len(received) == 1 {
 
 func TestUnsendableImageDoesNotAffectOthers(t *testing.T) {
 	images := []omma.NewImage{{ID: "\xff"}, {ID: "huge", Content: make([]byte, 32<<20)}, {ID: "good", Embedding: []float32{1, 0}}}
-c := newNumberedCollection(t, 0, "")
-errs := map[string]error{}
+	c := newNumberedCollection(t, 0, "")
+	errs := map[string]error{}
 	for result, err := range c.Upload(ctx, slices.Values(images)) {
 		errs[result.ID] = err
 	}

@@ -36,12 +36,12 @@ type NewImage struct {
 func (n NewImage) encode() (*ommav1.NewImage, error) {
 	attributes, err := encodeAttributes(n.Attributes)
 	image := &ommav1.NewImage{
-		Id: n.ID,
- Attributes: attributes,
- IfMatch: n.IfMatch,
- IfAbsent: n.IfAbsent,
- DropContent: n.DropContent,
-		Embeddings: map[string]*ommav1.Embedding{},
+		Id:          n.ID,
+		Attributes:  attributes,
+		IfMatch:     n.IfMatch,
+		IfAbsent:    n.IfAbsent,
+		DropContent: n.DropContent,
+		Embeddings:  map[string]*ommav1.Embedding{},
 	}
 	for field, values := range n.Embeddings {
 		image.Embeddings[field] = &ommav1.Embedding{Values: values}
@@ -76,7 +76,7 @@ type Effect string
 // The possible effects of a write.
 const (
 	Created   Effect = "created"
-	Updated  Effect = "updated"
+	Updated   Effect = "updated"
 	Unchanged Effect = "unchanged"
 )
 
@@ -130,11 +130,11 @@ func (c *Collection) Update(ctx context.Context, updates ...Update) ([]Result, e
 				return err
 			}
 			request.Updates = append(request.Updates, &ommav1.AttributeUpdate{
-				Id: u.ID,
- Set: set,
- Remove: u.Remove,
- IfMatch: u.IfMatch,
- Condition: u.Condition.encoded,
+				Id:        u.ID,
+				Set:       set,
+				Remove:    u.Remove,
+				IfMatch:   u.IfMatch,
+				Condition: u.Condition.encoded,
 			})
 		}
 		_, err := c.images.UpdateAttributes(ctx, request, check)
@@ -146,8 +146,8 @@ func (c *Collection) Update(ctx context.Context, updates ...Update) ([]Result, e
 
 // writeBatch retries a request until each image has a final result. Images without one get the request's error.
 func writeBatch(ids []string, call func(check grpc.CallOption) error) []Result {
-results := make([]Result, len(ids))
-final := make([]bool, len(ids))
+	results := make([]Result, len(ids))
+	final := make([]bool, len(ids))
 	err := call(checkResponse{check: func(response any) (rejection error) {
 		batchResults := make([]*ommav1.WriteResult, len(ids))
 		copy(batchResults, response.(interface{ GetResults() []*ommav1.WriteResult }).GetResults())

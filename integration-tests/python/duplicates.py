@@ -22,7 +22,8 @@ from contextlib import redirect_stdout
 
 import numpy as np
 import omma
-from quality import recreate_collection, ingest_all
+
+from quality import ingest_all, recreate_collection
 
 MIN_TOP_1 = 0.985
 MIN_RECALL = 0.93
@@ -41,9 +42,8 @@ def print_table(title: str, header: list[str], rows: list[list]) -> None:
 def by_transform(copies: dict[str, dict], values: dict[str, list]) -> list[list]:
     """Returns a row of mean values for each transform, and one for all transforms."""
     names = sorted({row["transform"] for row in copies.values()})
-    parts = {name: [id for id, row in copies.items() if row["transform"] == name] for name in names} | {
-        "**all**": copies
-    }
+    parts = {name: [id for id, row in copies.items() if row["transform"] == name] for name in names}
+    parts["**all**"] = list(copies)
     return [[name, *np.mean([values[id] for id in ids], axis=0), len(ids)] for name, ids in parts.items()]
 
 
@@ -116,7 +116,7 @@ def group_with_omma(images: omma.Collection, files: dict, copies: dict[str, dict
 
 
 def hamming(hashes: list[str]) -> np.ndarray:
-    """The distances between all pairs of hashes in hex."""
+    """Returns the pairwise Hamming distances of hexadecimal hashes."""
     bits = np.array([np.unpackbits(np.frombuffer(bytes.fromhex(item), np.uint8)) for item in hashes], np.float32)
     return bits @ (1 - bits).T + (1 - bits) @ bits.T
 
@@ -199,7 +199,7 @@ def main() -> None:
     """Runs all measurements, and checks the targets."""
     address = sys.argv[1]
     data = pathlib.Path(sys.argv[2])
-    seed = [*sys.argv, "1"][3]
+    seed = sys.argv[3] if len(sys.argv) > 3 else "1"
     copies = {f"neardup/{row['query']}": row for row in csv.DictReader((data / "neardup/groundtruth.csv").open())}
 
     with tempfile.TemporaryDirectory() as temporary, omma.connect(address) as db:
@@ -209,6 +209,7 @@ def main() -> None:
         ingest_all(images, files.items())
         ingest_seconds = time.monotonic() - started
         top_1 = measure_lookup(images, data, copies)
+
         started = time.monotonic()
         files = files | {id: data / id for id in copies}
         ingest_all(images, ((id, files[id]) for id in copies))
@@ -233,8 +234,12 @@ def main() -> None:
     }
     values = {id: [id in detected for detected in best.values()] for id in copies}
     print_table("Recall by transform, at the best thresholds", ["transform", *best, "n"], by_transform(copies, values))
-    if top_1 < MIN_TOP_1 or rows[0][2] < MIN_RECALL or rows[0][3] < MIN_PRECISION:
-        sys.exit(f"\nMISSED: the original first {MIN_TOP_1}, recall {MIN_RECALL}, or precision {MIN_PRECISION}")
+
+    _, _, omma_recall, omma_precision, _ = rows[0]
+    if top_1 < MIN_TOP_1 or omma_recall < MIN_RECALL or omma_precision < MIN_PRECISION:
+        sys.exit(
+            f"\nFAILED: the targets are top-1 accuracy {MIN_TOP_1}, recall {MIN_RECALL} and precision {MIN_PRECISION}"
+        )
     print("\nall checks passed")
 
 

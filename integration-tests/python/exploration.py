@@ -64,9 +64,8 @@ def load_fashion_mnist(folder: str, count: int) -> tuple[np.ndarray, np.ndarray]
         gzip.decompress(pathlib.Path(folder, f"train-{n}-ubyte.gz").read_bytes())
         for n in ("images-idx3", "labels-idx1")
     )
-    return normalize(np.frombuffer(pixels, np.uint8, count * 784, 16).reshape(-1, 784)), np.frombuffer(
-        labels, np.uint8, count, 8
-    )
+    rows = np.frombuffer(pixels, np.uint8, count * 784, offset=16).reshape(-1, 784)
+    return normalize(rows), np.frombuffer(labels, np.uint8, count, offset=8)
 
 
 def reference_scores(model: str, files: list[pathlib.Path], texts: list[str]) -> np.ndarray:
@@ -129,7 +128,7 @@ def measure_error_detection(
     from sklearn.model_selection import cross_val_predict
 
     rng = np.random.default_rng(seed)
-    (names, labels) = np.unique(labels, return_inverse=True)
+    names, labels = np.unique(labels, return_inverse=True)
     inlier_count = len(rows)
     count = round(ERROR_FRACTION * len(rows))
     swapped = rng.permutation(inlier_count) < count

@@ -105,7 +105,7 @@ def product(rng, number, photo):
     """Yields a catalog photo in which the product, or only its middle, is recolored. Half of the sets keep the same
     luma.
     """
-    original = ImageOps.pad(photo("iconic"), (480, 480), random_color="white")
+    original = ImageOps.pad(photo("iconic"), (480, 480), color="white")
     y, cb, cr = np.moveaxis(np.asarray(original.convert("YCbCr"), float), 2, 0)
     chroma = cb - 128 + 1j * (cr - 128)
     rows = np.arange(480)[:, None]

@@ -12,10 +12,10 @@ import pathlib
 import random
 import sys
 
+import omma
 from PIL import Image, ImageDraw, ImageFont
 
-import omma
-from quality import recreate_collection, ingest_all
+from quality import ingest_all, recreate_collection
 
 FIRST_NAMES = (
     "Felix Annika Tobias Marisol Henrik Yusuf Priya Giulia Mateo Chloé Björn Ingrid Kwame Noor Rose Mark".split()

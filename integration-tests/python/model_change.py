@@ -15,7 +15,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import numpy as np
 import omma
-from quality import MAX_DIFFERENCE, recreate_collection, ingest_all
+
+from quality import MAX_DIFFERENCE, ingest_all, recreate_collection
 from sentences import read_csv
 
 # Requests per second for each kind, regardless of latency.

@@ -13,10 +13,10 @@ import sys
 import time
 from typing import Any
 
+import omma
 import rapidocr.ch_ppocr_det.utils  # type: ignore[import-not-found]
 
-import omma
-from quality import recreate_collection, ingest_all
+from quality import ingest_all, recreate_collection
 
 SETTINGS = {
     "Det.mean": [0.485, 0.456, 0.406],

@@ -17,7 +17,8 @@ import time
 import numpy as np
 import omma
 from PIL import Image
-from quality import precision_and_average_precision, ingest_all
+
+from quality import ingest_all, precision_and_average_precision
 
 OBJECT_COUNT = 300
 # The minimum and maximum fraction of a scene that an object covers.

@@ -10,7 +10,8 @@ import sys
 from collections import defaultdict
 
 import omma
-from quality import recreate_collection, ingest_all
+
+from quality import ingest_all, recreate_collection
 
 # The number of photos per class.
 SAMPLE_SIZES = {"clothing": 22, "grocery": 4}

@@ -11,7 +11,8 @@ import random
 import sys
 
 import omma
-from quality import recreate_collection, ingest_all
+
+from quality import ingest_all, recreate_collection
 
 
 def read_csv(path: pathlib.Path) -> list[dict[str, str]]:
@@ -53,7 +54,7 @@ def main() -> None:
                     sum(target in ids[:k] for target, ids in hits_by_target.items()) / len(hits_by_target)
                     for k in (1, 5, 10)
                 ]
-            print(f"| {name} | {' | '.join(f'{recall:.2f}' for share in shares)} |")
+            print(f"| {name} | {' | '.join(f'{recall:.2f}' for recall in recalls)} |")
 
 
 if __name__ == "__main__":

@@ -22,11 +22,11 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// All that the cluster knows of a collection besides its images.
+// Everything that belongs to a collection, except for its images.
 type BackupMetadata struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection *Collection            `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// The oldest first. Their events are not kept.
+	// Ordered by creation time. Their events are not backed up.
 	Subscriptions []*BackupSubscription `protobuf:"bytes,2,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -131,7 +131,7 @@ type BackupImage struct {
 	ContentDigest []byte `protobuf:"bytes,2,opt,name=content_digest,json=contentDigest,proto3" json:"content_digest,omitempty"`
 	// See Image.create_time.
 	CreateTime *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
-	// Also those of the built-in fields.
+	// The values of all fields, including the built-in ones.
 	Values        []*BackupValue `protobuf:"bytes,4,rep,name=values,proto3" json:"values,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -200,7 +200,7 @@ type BackupValue struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// See Field.name.
 	Field string `protobuf:"bytes,1,opt,name=field,proto3" json:"field,omitempty"`
-	// By the field's kind: an encoded EmbeddingsValue, AttributeValue or AttributesValue, or plain bytes.
+	// An encoded EmbeddingsValue, AttributeValue or AttributesValue, or plain bytes, depending on the field's kind.
 	Value         []byte `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -253,7 +253,7 @@ func (x *BackupValue) GetValue() []byte {
 type BeginBackupRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// Only these shard groups; empty: all.
+	// The shard groups to back up. Default: all.
 	GroupIds      []uint32 `protobuf:"varint,2,rep,packed,name=group_ids,json=groupIds,proto3" json:"group_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -305,12 +305,12 @@ func (x *BeginBackupRequest) GetGroupIds() []uint32 {
 
 type BeginBackupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The snapshots have the values of exactly these fields, whatever happens to the collection later.
+	// The snapshots contain exactly the fields listed here, even if the schema changes later.
 	Metadata *BackupMetadata `protobuf:"bytes,1,opt,name=metadata,proto3" json:"metadata,omitempty"`
 	// Epoch of the cluster map during the snapshots.
 	MapEpoch     uint64         `protobuf:"varint,2,opt,name=map_epoch,json=mapEpoch,proto3" json:"map_epoch,omitempty"`
 	GroupBackups []*GroupBackup `protobuf:"bytes,3,rep,name=group_backups,json=groupBackups,proto3" json:"group_backups,omitempty"`
-	// See GetClusterStatusResponse.cluster_id. Uids of collections and epochs are only unique within a cluster.
+	// See GetClusterStatusResponse.cluster_id. Collection UIDs and epochs are only unique within a cluster.
 	ClusterId     string `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -448,7 +448,7 @@ type ReadBackupRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Collection  string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
 	BackupToken string                 `protobuf:"bytes,2,opt,name=backup_token,json=backupToken,proto3" json:"backup_token,omitempty"`
-	// next_page_token of the previous page. The latest page can be read again, but not earlier ones.
+	// The next_page_token of the previous page. The latest page can be read again, but not earlier ones.
 	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -560,9 +560,9 @@ func (x *ReadBackupResponse) GetNextPageToken() string {
 
 type RestoreCollectionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name that it is to have.
+	// The name of the restored collection.
 	Collection string `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// With the weights of its projections: see GetProjection. The cluster must have the models of its fields.
+	// Its fields must include their weights (see GetFieldWeights), and their models must be loaded in the cluster.
 	Metadata *BackupMetadata `protobuf:"bytes,2,opt,name=metadata,proto3" json:"metadata,omitempty"`
 	// See CreateCollectionRequest.request_id.
 	RequestId     string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -668,9 +668,9 @@ func (x *RestoreCollectionResponse) GetCollection() *Collection {
 type RestoreImagesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// 1 to 256 images with different ids.
+	// 1 to 256 images with distinct IDs.
 	Images []*BackupImage `protobuf:"bytes,2,rep,name=images,proto3" json:"images,omitempty"`
-	// See PutImagesRequest.request_id.
+	// See UpsertImagesRequest.request_id.
 	RequestId string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// See IngestImagesRequest.collection_uid.
 	CollectionUid uint64 `protobuf:"varint,4,opt,name=collection_uid,json=collectionUid,proto3" json:"collection_uid,omitempty"`

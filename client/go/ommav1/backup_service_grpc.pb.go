@@ -29,19 +29,19 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Backs up and restores collections exactly. A backup consists of the metadata, and of the images of each shard group.
+// Backs up and restores collections. A backup consists of the collection's metadata and the images of each shard group.
 type BackupServiceClient interface {
-	// Starts a snapshot of a collection in each shard group. It can be read while writes continue.
+	// Takes a snapshot of a collection in each shard group. The snapshots can be read while writes continue.
 	BeginBackup(ctx context.Context, in *BeginBackupRequest, opts ...grpc.CallOption) (*BeginBackupResponse, error)
-	// Returns some of the images of a snapshot. BACKUP_EXPIRED if it was not read for two minutes, or if its node was
-	// restarted: the backup of the group must then begin again.
+	// Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or
+	// if its node restarted. In that case, begin the backup of that group again.
 	ReadBackup(ctx context.Context, in *ReadBackupRequest, opts ...grpc.CallOption) (*ReadBackupResponse, error)
-	// Creates a collection with the settings, fields and subscriptions of a backup. If it exists with these settings and fields,
-	// it gets the default field and the subscriptions that it lacks; with others, COLLECTION_EXISTS. After RestoreImages, call
-	// AddField for each field that is backfilling.
+	// Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists,
+	// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
+	// fields differ. After RestoreImages, call AddField for each field that was still backfilling.
 	RestoreCollection(ctx context.Context, in *RestoreCollectionRequest, opts ...grpc.CallOption) (*RestoreCollectionResponse, error)
-	// Stores images exactly as they were. They replace other images with the same ids. Limits of ids and attributes that
-	// flags have lowered do not apply, because the images may be older than the flags.
+	// Stores images exactly as they were backed up, replacing images with the same IDs. Limits on IDs and attributes that
+	// were lowered by server flags do not apply, because the backup may predate the flags.
 	RestoreImages(ctx context.Context, in *RestoreImagesRequest, opts ...grpc.CallOption) (*RestoreImagesResponse, error)
 }
 
@@ -97,19 +97,19 @@ func (c *backupServiceClient) RestoreImages(ctx context.Context, in *RestoreImag
 // All implementations must embed UnimplementedBackupServiceServer
 // for forward compatibility.
 //
-// Backs up and restores collections exactly. A backup consists of the metadata, and of the images of each shard group.
+// Backs up and restores collections. A backup consists of the collection's metadata and the images of each shard group.
 type BackupServiceServer interface {
-	// Starts a snapshot of a collection in each shard group. It can be read while writes continue.
+	// Takes a snapshot of a collection in each shard group. The snapshots can be read while writes continue.
 	BeginBackup(context.Context, *BeginBackupRequest) (*BeginBackupResponse, error)
-	// Returns some of the images of a snapshot. BACKUP_EXPIRED if it was not read for two minutes, or if its node was
-	// restarted: the backup of the group must then begin again.
+	// Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or
+	// if its node restarted. In that case, begin the backup of that group again.
 	ReadBackup(context.Context, *ReadBackupRequest) (*ReadBackupResponse, error)
-	// Creates a collection with the settings, fields and subscriptions of a backup. If it exists with these settings and fields,
-	// it gets the default field and the subscriptions that it lacks; with others, COLLECTION_EXISTS. After RestoreImages, call
-	// AddField for each field that is backfilling.
+	// Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists,
+	// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
+	// fields differ. After RestoreImages, call AddField for each field that was still backfilling.
 	RestoreCollection(context.Context, *RestoreCollectionRequest) (*RestoreCollectionResponse, error)
-	// Stores images exactly as they were. They replace other images with the same ids. Limits of ids and attributes that
-	// flags have lowered do not apply, because the images may be older than the flags.
+	// Stores images exactly as they were backed up, replacing images with the same IDs. Limits on IDs and attributes that
+	// were lowered by server flags do not apply, because the backup may predate the flags.
 	RestoreImages(context.Context, *RestoreImagesRequest) (*RestoreImagesResponse, error)
 	mustEmbedUnimplementedBackupServiceServer()
 }

@@ -22,7 +22,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Phase of a move of slots.
+// The phase of a slot move.
 type SlotMovePhase int32
 
 const (
@@ -31,7 +31,7 @@ const (
 	SlotMovePhase_SLOT_MOVE_PHASE_WAITING SlotMovePhase = 1
 	// Images are being copied. The old group serves the slots.
 	SlotMovePhase_SLOT_MOVE_PHASE_COPYING SlotMovePhase = 2
-	// Writes to the slots wait for a moment.
+	// Writes to the slots are briefly delayed.
 	SlotMovePhase_SLOT_MOVE_PHASE_SWITCHING SlotMovePhase = 3
 	// The new group serves the slots. The old one removes its copy.
 	SlotMovePhase_SLOT_MOVE_PHASE_CLEARING SlotMovePhase = 4
@@ -89,12 +89,12 @@ const (
 	MoveReason_MOVE_REASON_UNSPECIFIED MoveReason = 0
 	// Its node is being drained.
 	MoveReason_MOVE_REASON_DRAIN MoveReason = 1
-	// Its node has been away for too long.
-	MoveReason_MOVE_REASON_AWAY MoveReason = 2
+	// Its node has been offline for too long.
+	MoveReason_MOVE_REASON_OFFLINE MoveReason = 2
 	// Its node lost its data and came back as a new node.
 	MoveReason_MOVE_REASON_REPLACED MoveReason = 3
 	// Nodes or zones hold uneven numbers of replicas.
-	MoveReason_MOVE_REASON_SPREAD MoveReason = 4
+	MoveReason_MOVE_REASON_REBALANCE MoveReason = 4
 )
 
 // Enum value maps for MoveReason.
@@ -102,16 +102,16 @@ var (
 	MoveReason_name = map[int32]string{
 		0: "MOVE_REASON_UNSPECIFIED",
 		1: "MOVE_REASON_DRAIN",
-		2: "MOVE_REASON_AWAY",
+		2: "MOVE_REASON_OFFLINE",
 		3: "MOVE_REASON_REPLACED",
-		4: "MOVE_REASON_SPREAD",
+		4: "MOVE_REASON_REBALANCE",
 	}
 	MoveReason_value = map[string]int32{
 		"MOVE_REASON_UNSPECIFIED": 0,
 		"MOVE_REASON_DRAIN":       1,
-		"MOVE_REASON_AWAY":        2,
+		"MOVE_REASON_OFFLINE":     2,
 		"MOVE_REASON_REPLACED":    3,
-		"MOVE_REASON_SPREAD":      4,
+		"MOVE_REASON_REBALANCE":   4,
 	}
 )
 
@@ -142,7 +142,7 @@ func (MoveReason) EnumDescriptor() ([]byte, []int) {
 	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{1}
 }
 
-// Phase of a replica's move.
+// The phase of a replica move.
 type MovePhase int32
 
 const (
@@ -266,7 +266,7 @@ const (
 	ReplicaRole_REPLICA_ROLE_LEADER      ReplicaRole = 1
 	ReplicaRole_REPLICA_ROLE_FOLLOWER    ReplicaRole = 2
 	ReplicaRole_REPLICA_ROLE_CANDIDATE   ReplicaRole = 3
-	// Replicates without a vote.
+	// Replicates the log, but does not vote.
 	ReplicaRole_REPLICA_ROLE_LEARNER ReplicaRole = 4
 )
 
@@ -315,65 +315,65 @@ func (ReplicaRole) EnumDescriptor() ([]byte, []int) {
 	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{4}
 }
 
-// Whether the replicas of a group are equal.
-type Agreement int32
+// Whether the replicas of a group hold the same data.
+type SyncState int32
 
 const (
-	Agreement_AGREEMENT_UNSPECIFIED Agreement = 0
-	// All replicas that answered have the same applied index and the same digest.
-	Agreement_AGREEMENT_EQUAL Agreement = 1
+	SyncState_SYNC_STATE_UNSPECIFIED SyncState = 0
+	// All reachable replicas have the same applied index and the same digest.
+	SyncState_SYNC_STATE_IN_SYNC SyncState = 1
 	// The applied indexes differ, so the digests cannot be compared yet.
-	Agreement_AGREEMENT_CATCHING_UP Agreement = 2
+	SyncState_SYNC_STATE_CATCHING_UP SyncState = 2
 	// The applied indexes are equal, but the digests differ: at least one replica is damaged.
-	Agreement_AGREEMENT_DIFFERENT Agreement = 3
+	SyncState_SYNC_STATE_DIVERGED SyncState = 3
 )
 
-// Enum value maps for Agreement.
+// Enum value maps for SyncState.
 var (
-	Agreement_name = map[int32]string{
-		0: "AGREEMENT_UNSPECIFIED",
-		1: "AGREEMENT_EQUAL",
-		2: "AGREEMENT_CATCHING_UP",
-		3: "AGREEMENT_DIFFERENT",
+	SyncState_name = map[int32]string{
+		0: "SYNC_STATE_UNSPECIFIED",
+		1: "SYNC_STATE_IN_SYNC",
+		2: "SYNC_STATE_CATCHING_UP",
+		3: "SYNC_STATE_DIVERGED",
 	}
-	Agreement_value = map[string]int32{
-		"AGREEMENT_UNSPECIFIED": 0,
-		"AGREEMENT_EQUAL":       1,
-		"AGREEMENT_CATCHING_UP": 2,
-		"AGREEMENT_DIFFERENT":   3,
+	SyncState_value = map[string]int32{
+		"SYNC_STATE_UNSPECIFIED": 0,
+		"SYNC_STATE_IN_SYNC":     1,
+		"SYNC_STATE_CATCHING_UP": 2,
+		"SYNC_STATE_DIVERGED":    3,
 	}
 )
 
-func (x Agreement) Enum() *Agreement {
-	p := new(Agreement)
+func (x SyncState) Enum() *SyncState {
+	p := new(SyncState)
 	*p = x
 	return p
 }
 
-func (x Agreement) String() string {
+func (x SyncState) String() string {
 	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
 }
 
-func (Agreement) Descriptor() protoreflect.EnumDescriptor {
+func (SyncState) Descriptor() protoreflect.EnumDescriptor {
 	return file_omma_v1_cluster_service_proto_enumTypes[5].Descriptor()
 }
 
-func (Agreement) Type() protoreflect.EnumType {
+func (SyncState) Type() protoreflect.EnumType {
 	return &file_omma_v1_cluster_service_proto_enumTypes[5]
 }
 
-func (x Agreement) Number() protoreflect.EnumNumber {
+func (x SyncState) Number() protoreflect.EnumNumber {
 	return protoreflect.EnumNumber(x)
 }
 
-// Deprecated: Use Agreement.Descriptor instead.
-func (Agreement) EnumDescriptor() ([]byte, []int) {
+// Deprecated: Use SyncState.Descriptor instead.
+func (SyncState) EnumDescriptor() ([]byte, []int) {
 	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{5}
 }
 
 type DrainNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The node's id in decimal, or its address.
+	// The node's ID in decimal, or its address.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// See CreateCollectionRequest.request_id.
 	RequestId     string `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -471,7 +471,7 @@ func (x *DrainNodeResponse) GetNodeId() uint64 {
 
 type UndrainNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The node's id in decimal, or its address.
+	// The node's ID in decimal, or its address.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// See CreateCollectionRequest.request_id.
 	RequestId     string `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -569,7 +569,7 @@ func (x *UndrainNodeResponse) GetNodeId() uint64 {
 
 type RemoveNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The node's id in decimal, or its address.
+	// The node's ID in decimal, or its address.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// See CreateCollectionRequest.request_id.
 	RequestId     string `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -919,9 +919,9 @@ func (*SetGroupCountResponse) Descriptor() ([]byte, []int) {
 
 type ListMovesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Most moves per page, up to 1000; 0 means 100.
+	// The maximum number of moves per page, up to 1000; 0 means 100.
 	PageSize int32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// next_page_token of the previous page.
+	// The next_page_token of the previous page.
 	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1309,17 +1309,17 @@ type GetClusterStatusResponse struct {
 	// Increases with each change of the cluster map.
 	Epoch uint64        `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Nodes []*NodeStatus `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// The metadata group (id 0) first, then the shard groups.
+	// The metadata group (ID 0) first, then the shard groups.
 	Groups []*GroupStatus `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty"`
-	// Vector space of the model that the cluster was formed with. A node whose encoder has another one is not ready.
+	// The vector space of the cluster's default model. A node that is started with a different model is not ready.
 	VectorSpace *VectorSpace `protobuf:"bytes,5,opt,name=vector_space,json=vectorSpace,proto3" json:"vector_space,omitempty"`
-	// Version of the coordinator that answered.
+	// The version of the coordinator that handled the request.
 	Version string `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`
 	// Moves are paused until ResumeMoves.
 	MovesPaused bool `protobuf:"varint,7,opt,name=moves_paused,json=movesPaused,proto3" json:"moves_paused,omitempty"`
 	// Requested number of shard groups.
-	WantedGroupCount uint32 `protobuf:"varint,8,opt,name=wanted_group_count,json=wantedGroupCount,proto3" json:"wanted_group_count,omitempty"`
-	// Those that are connected to a shard node that answered.
+	TargetGroupCount uint32 `protobuf:"varint,8,opt,name=target_group_count,json=targetGroupCount,proto3" json:"target_group_count,omitempty"`
+	// The encoder nodes that are connected to a reachable shard node.
 	EncoderNodes  []*EncoderNodeStatus `protobuf:"bytes,9,rep,name=encoder_nodes,json=encoderNodes,proto3" json:"encoder_nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1404,9 +1404,9 @@ func (x *GetClusterStatusResponse) GetMovesPaused() bool {
 	return false
 }
 
-func (x *GetClusterStatusResponse) GetWantedGroupCount() uint32 {
+func (x *GetClusterStatusResponse) GetTargetGroupCount() uint32 {
 	if x != nil {
-		return x.WantedGroupCount
+		return x.TargetGroupCount
 	}
 	return 0
 }
@@ -1418,12 +1418,12 @@ func (x *GetClusterStatusResponse) GetEncoderNodes() []*EncoderNodeStatus {
 	return nil
 }
 
-// A node that only runs models. It has no data and no vote.
+// A node that only runs models. It stores no data, and is not a member of any Raft group.
 type EncoderNodeStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// It gets a new one with each start.
+	// Changes each time the node starts.
 	NodeId uint64 `protobuf:"varint,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// As its operator has named it.
+	// The name that the operator assigned.
 	Name    string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Version string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
 	// The cluster's models on this node, ordered by name.
@@ -1614,18 +1614,18 @@ type ModelStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// See Model.name.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The node can run it. Until then, other nodes do that for it.
+	// Whether the node can run the model. Until it can, it forwards its work to other nodes.
 	Loaded bool `protobuf:"varint,2,opt,name=loaded,proto3" json:"loaded,omitempty"`
-	// Why it is not loaded yet.
-	Problem string `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`
-	// Pictures that this node has run through it since it was loaded, for requests and for jobs.
+	// Why the model is not loaded yet.
+	Error string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	// The number of images that this node has embedded since it loaded the model, for requests and for jobs.
 	ImagesEncoded uint64 `protobuf:"varint,4,opt,name=images_encoded,json=imagesEncoded,proto3" json:"images_encoded,omitempty"`
-	// What runs it: "cpu", or a GPU such as "cuda:0". Empty unless it is loaded.
+	// The device that runs the model: "cpu", or a GPU such as "cuda:0". Empty unless the model is loaded.
 	Device string `protobuf:"bytes,5,opt,name=device,proto3" json:"device,omitempty"`
-	// The highest rate that it has kept up on this node, without decoding.
-	PicturesPerSecond float64 `protobuf:"fixed64,6,opt,name=pictures_per_second,json=picturesPerSecond,proto3" json:"pictures_per_second,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The highest sustained inference throughput on this node, excluding decoding.
+	ImagesPerSecond float64 `protobuf:"fixed64,6,opt,name=images_per_second,json=imagesPerSecond,proto3" json:"images_per_second,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ModelStatus) Reset() {
@@ -1672,9 +1672,9 @@ func (x *ModelStatus) GetLoaded() bool {
 	return false
 }
 
-func (x *ModelStatus) GetProblem() string {
+func (x *ModelStatus) GetError() string {
 	if x != nil {
-		return x.Problem
+		return x.Error
 	}
 	return ""
 }
@@ -1693,9 +1693,9 @@ func (x *ModelStatus) GetDevice() string {
 	return ""
 }
 
-func (x *ModelStatus) GetPicturesPerSecond() float64 {
+func (x *ModelStatus) GetImagesPerSecond() float64 {
 	if x != nil {
-		return x.PicturesPerSecond
+		return x.ImagesPerSecond
 	}
 	return 0
 }
@@ -1711,9 +1711,9 @@ type EncoderStatus struct {
 	Runtime       string `protobuf:"bytes,4,opt,name=runtime,proto3" json:"runtime,omitempty"`
 	ImagesEncoded uint64 `protobuf:"varint,5,opt,name=images_encoded,json=imagesEncoded,proto3" json:"images_encoded,omitempty"`
 	Batches       uint64 `protobuf:"varint,6,opt,name=batches,proto3" json:"batches,omitempty"`
-	// "omma-text-…", a digest of the model's text tower; empty if it has none. The text tower is no part of the vector
-	// space: collections stay valid when it changes.
-	TextTower     string `protobuf:"bytes,7,opt,name=text_tower,json=textTower,proto3" json:"text_tower,omitempty"`
+	// "omma-text-…", a digest of the model's text encoder. Empty if it has none. The text encoder is not part of the
+	// vector space, so collections stay valid when it changes.
+	TextEncoder   string `protobuf:"bytes,7,opt,name=text_encoder,json=textEncoder,proto3" json:"text_encoder,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1790,9 +1790,9 @@ func (x *EncoderStatus) GetBatches() uint64 {
 	return 0
 }
 
-func (x *EncoderStatus) GetTextTower() string {
+func (x *EncoderStatus) GetTextEncoder() string {
 	if x != nil {
-		return x.TextTower
+		return x.TextEncoder
 	}
 	return ""
 }
@@ -1806,7 +1806,7 @@ type GroupStatus struct {
 	// Slots that the group owns; 0 for the metadata group.
 	SlotCount     uint32           `protobuf:"varint,4,opt,name=slot_count,json=slotCount,proto3" json:"slot_count,omitempty"`
 	Replicas      []*ReplicaStatus `protobuf:"bytes,5,rep,name=replicas,proto3" json:"replicas,omitempty"`
-	Agreement     Agreement        `protobuf:"varint,6,opt,name=agreement,proto3,enum=omma.v1.Agreement" json:"agreement,omitempty"`
+	SyncState     SyncState        `protobuf:"varint,6,opt,name=sync_state,json=syncState,proto3,enum=omma.v1.SyncState" json:"sync_state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1876,11 +1876,11 @@ func (x *GroupStatus) GetReplicas() []*ReplicaStatus {
 	return nil
 }
 
-func (x *GroupStatus) GetAgreement() Agreement {
+func (x *GroupStatus) GetSyncState() SyncState {
 	if x != nil {
-		return x.Agreement
+		return x.SyncState
 	}
-	return Agreement_AGREEMENT_UNSPECIFIED
+	return SyncState_SYNC_STATE_UNSPECIFIED
 }
 
 // One replica of a group.
@@ -1892,7 +1892,7 @@ type ReplicaStatus struct {
 	LastLogIndex   uint64                 `protobuf:"varint,4,opt,name=last_log_index,json=lastLogIndex,proto3" json:"last_log_index,omitempty"`
 	CommittedIndex uint64                 `protobuf:"varint,5,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
 	AppliedIndex   uint64                 `protobuf:"varint,6,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	// In all collections.
+	// The number of images in all collections.
 	ImageCount uint64 `protobuf:"varint,7,opt,name=image_count,json=imageCount,proto3" json:"image_count,omitempty"`
 	// Digest of all records, independent of their order.
 	Digest []byte `protobuf:"bytes,8,opt,name=digest,proto3" json:"digest,omitempty"`
@@ -1903,7 +1903,7 @@ type ReplicaStatus struct {
 	TombstoneCount uint64 `protobuf:"varint,11,opt,name=tombstone_count,json=tombstoneCount,proto3" json:"tombstone_count,omitempty"`
 	// Applied index that the newest checkpoint covers.
 	CheckpointIndex uint64 `protobuf:"varint,12,opt,name=checkpoint_index,json=checkpointIndex,proto3" json:"checkpoint_index,omitempty"`
-	// Images received so far of a snapshot that is being installed.
+	// The number of images received so far, while a snapshot is being installed.
 	ReceivedCount uint64 `protobuf:"varint,13,opt,name=received_count,json=receivedCount,proto3" json:"received_count,omitempty"`
 	// Size of all thumbnails.
 	ThumbnailBytes uint64 `protobuf:"varint,14,opt,name=thumbnail_bytes,json=thumbnailBytes,proto3" json:"thumbnail_bytes,omitempty"`
@@ -2119,7 +2119,7 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\fvector_space\x18\x05 \x01(\v2\x14.omma.v1.VectorSpaceR\vvectorSpace\x12\x18\n" +
 	"\aversion\x18\x06 \x01(\tR\aversion\x12!\n" +
 	"\fmoves_paused\x18\a \x01(\bR\vmovesPaused\x12,\n" +
-	"\x12wanted_group_count\x18\b \x01(\rR\x10wantedGroupCount\x12?\n" +
+	"\x12target_group_count\x18\b \x01(\rR\x10targetGroupCount\x12?\n" +
 	"\rencoder_nodes\x18\t \x03(\v2\x1a.omma.v1.EncoderNodeStatusR\fencoderNodes\"\x88\x01\n" +
 	"\x11EncoderNodeStatus\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x12\n" +
@@ -2138,31 +2138,31 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\x05state\x18\b \x01(\x0e2\x12.omma.v1.NodeStateR\x05state\x12#\n" +
 	"\rreplica_count\x18\t \x01(\rR\freplicaCount\x12,\n" +
 	"\x06models\x18\n" +
-	" \x03(\v2\x14.omma.v1.ModelStatusR\x06models\"\xc2\x01\n" +
+	" \x03(\v2\x14.omma.v1.ModelStatusR\x06models\"\xba\x01\n" +
 	"\vModelStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06loaded\x18\x02 \x01(\bR\x06loaded\x12\x18\n" +
-	"\aproblem\x18\x03 \x01(\tR\aproblem\x12%\n" +
+	"\x06loaded\x18\x02 \x01(\bR\x06loaded\x12\x14\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\x12%\n" +
 	"\x0eimages_encoded\x18\x04 \x01(\x04R\rimagesEncoded\x12\x16\n" +
-	"\x06device\x18\x05 \x01(\tR\x06device\x12.\n" +
-	"\x13pictures_per_second\x18\x06 \x01(\x01R\x11picturesPerSecond\"\xf0\x01\n" +
+	"\x06device\x18\x05 \x01(\tR\x06device\x12*\n" +
+	"\x11images_per_second\x18\x06 \x01(\x01R\x0fimagesPerSecond\"\xf4\x01\n" +
 	"\rEncoderStatus\x12\x14\n" +
 	"\x05model\x18\x01 \x01(\tR\x05model\x127\n" +
 	"\fvector_space\x18\x02 \x01(\v2\x14.omma.v1.VectorSpaceR\vvectorSpace\x12\x16\n" +
 	"\x06device\x18\x03 \x01(\tR\x06device\x12\x18\n" +
 	"\aruntime\x18\x04 \x01(\tR\aruntime\x12%\n" +
 	"\x0eimages_encoded\x18\x05 \x01(\x04R\rimagesEncoded\x12\x18\n" +
-	"\abatches\x18\x06 \x01(\x04R\abatches\x12\x1d\n" +
-	"\n" +
-	"text_tower\x18\a \x01(\tR\ttextTower\"\xe7\x01\n" +
+	"\abatches\x18\x06 \x01(\x04R\abatches\x12!\n" +
+	"\ftext_encoder\x18\a \x01(\tR\vtextEncoder\"\xe8\x01\n" +
 	"\vGroupStatus\x12\x19\n" +
 	"\bgroup_id\x18\x01 \x01(\rR\agroupId\x12$\n" +
 	"\x0eleader_node_id\x18\x02 \x01(\x04R\fleaderNodeId\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x1d\n" +
 	"\n" +
 	"slot_count\x18\x04 \x01(\rR\tslotCount\x122\n" +
-	"\breplicas\x18\x05 \x03(\v2\x16.omma.v1.ReplicaStatusR\breplicas\x120\n" +
-	"\tagreement\x18\x06 \x01(\x0e2\x12.omma.v1.AgreementR\tagreement\"\x8b\x04\n" +
+	"\breplicas\x18\x05 \x03(\v2\x16.omma.v1.ReplicaStatusR\breplicas\x121\n" +
+	"\n" +
+	"sync_state\x18\x06 \x01(\x0e2\x12.omma.v1.SyncStateR\tsyncState\"\x8b\x04\n" +
 	"\rReplicaStatus\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x1c\n" +
 	"\treachable\x18\x02 \x01(\bR\treachable\x12(\n" +
@@ -2186,14 +2186,14 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\x17SLOT_MOVE_PHASE_WAITING\x10\x01\x12\x1b\n" +
 	"\x17SLOT_MOVE_PHASE_COPYING\x10\x02\x12\x1d\n" +
 	"\x19SLOT_MOVE_PHASE_SWITCHING\x10\x03\x12\x1c\n" +
-	"\x18SLOT_MOVE_PHASE_CLEARING\x10\x04*\x88\x01\n" +
+	"\x18SLOT_MOVE_PHASE_CLEARING\x10\x04*\x8e\x01\n" +
 	"\n" +
 	"MoveReason\x12\x1b\n" +
 	"\x17MOVE_REASON_UNSPECIFIED\x10\x00\x12\x15\n" +
-	"\x11MOVE_REASON_DRAIN\x10\x01\x12\x14\n" +
-	"\x10MOVE_REASON_AWAY\x10\x02\x12\x18\n" +
-	"\x14MOVE_REASON_REPLACED\x10\x03\x12\x16\n" +
-	"\x12MOVE_REASON_SPREAD\x10\x04*q\n" +
+	"\x11MOVE_REASON_DRAIN\x10\x01\x12\x17\n" +
+	"\x13MOVE_REASON_OFFLINE\x10\x02\x12\x18\n" +
+	"\x14MOVE_REASON_REPLACED\x10\x03\x12\x19\n" +
+	"\x15MOVE_REASON_REBALANCE\x10\x04*q\n" +
 	"\tMovePhase\x12\x1a\n" +
 	"\x16MOVE_PHASE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12MOVE_PHASE_WAITING\x10\x01\x12\x16\n" +
@@ -2210,12 +2210,12 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\x13REPLICA_ROLE_LEADER\x10\x01\x12\x19\n" +
 	"\x15REPLICA_ROLE_FOLLOWER\x10\x02\x12\x1a\n" +
 	"\x16REPLICA_ROLE_CANDIDATE\x10\x03\x12\x18\n" +
-	"\x14REPLICA_ROLE_LEARNER\x10\x04*o\n" +
-	"\tAgreement\x12\x19\n" +
-	"\x15AGREEMENT_UNSPECIFIED\x10\x00\x12\x13\n" +
-	"\x0fAGREEMENT_EQUAL\x10\x01\x12\x19\n" +
-	"\x15AGREEMENT_CATCHING_UP\x10\x02\x12\x17\n" +
-	"\x13AGREEMENT_DIFFERENT\x10\x032\xe3\x04\n" +
+	"\x14REPLICA_ROLE_LEARNER\x10\x04*t\n" +
+	"\tSyncState\x12\x1a\n" +
+	"\x16SYNC_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
+	"\x12SYNC_STATE_IN_SYNC\x10\x01\x12\x1a\n" +
+	"\x16SYNC_STATE_CATCHING_UP\x10\x02\x12\x17\n" +
+	"\x13SYNC_STATE_DIVERGED\x10\x032\xe3\x04\n" +
 	"\x0eClusterService\x12W\n" +
 	"\x10GetClusterStatus\x12 .omma.v1.GetClusterStatusRequest\x1a!.omma.v1.GetClusterStatusResponse\x12B\n" +
 	"\tDrainNode\x12\x19.omma.v1.DrainNodeRequest\x1a\x1a.omma.v1.DrainNodeResponse\x12H\n" +
@@ -2248,7 +2248,7 @@ var file_omma_v1_cluster_service_proto_goTypes = []any{
 	(MovePhase)(0),                   // 2: omma.v1.MovePhase
 	(NodeState)(0),                   // 3: omma.v1.NodeState
 	(ReplicaRole)(0),                 // 4: omma.v1.ReplicaRole
-	(Agreement)(0),                   // 5: omma.v1.Agreement
+	(SyncState)(0),                   // 5: omma.v1.SyncState
 	(*DrainNodeRequest)(nil),         // 6: omma.v1.DrainNodeRequest
 	(*DrainNodeResponse)(nil),        // 7: omma.v1.DrainNodeResponse
 	(*UndrainNodeRequest)(nil),       // 8: omma.v1.UndrainNodeRequest
@@ -2297,7 +2297,7 @@ var file_omma_v1_cluster_service_proto_depIdxs = []int32{
 	26, // 17: omma.v1.NodeStatus.models:type_name -> omma.v1.ModelStatus
 	31, // 18: omma.v1.EncoderStatus.vector_space:type_name -> omma.v1.VectorSpace
 	29, // 19: omma.v1.GroupStatus.replicas:type_name -> omma.v1.ReplicaStatus
-	5,  // 20: omma.v1.GroupStatus.agreement:type_name -> omma.v1.Agreement
+	5,  // 20: omma.v1.GroupStatus.sync_state:type_name -> omma.v1.SyncState
 	4,  // 21: omma.v1.ReplicaStatus.role:type_name -> omma.v1.ReplicaRole
 	22, // 22: omma.v1.ClusterService.GetClusterStatus:input_type -> omma.v1.GetClusterStatusRequest
 	6,  // 23: omma.v1.ClusterService.DrainNode:input_type -> omma.v1.DrainNodeRequest

@@ -33,21 +33,22 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Shows the state of the cluster, and changes which nodes it uses.
+// Reports the status of the cluster, and manages its nodes and shard groups.
 type ClusterServiceClient interface {
-	// Returns the state of the cluster. Asks every shard node; nodes that do not answer are listed as unreachable.
+	// Returns the status of the cluster. Queries every shard node, and lists those that do not respond as unreachable.
 	GetClusterStatus(ctx context.Context, in *GetClusterStatusRequest, opts ...grpc.CallOption) (*GetClusterStatusResponse, error)
-	// Starts to move everything off a node. The state of the node shows when it is drained.
+	// Starts moving all replicas off a node. NodeStatus.state shows when the node is drained.
 	DrainNode(ctx context.Context, in *DrainNodeRequest, opts ...grpc.CallOption) (*DrainNodeResponse, error)
 	// Lets a draining or drained node hold replicas again.
 	UndrainNode(ctx context.Context, in *UndrainNodeRequest, opts ...grpc.CallOption) (*UndrainNodeResponse, error)
-	// Removes a drained node from the cluster for good. It can only return as a new node with an empty data folder.
+	// Permanently removes a drained node. It can only rejoin as a new node with an empty data directory.
 	RemoveNode(ctx context.Context, in *RemoveNodeRequest, opts ...grpc.CallOption) (*RemoveNodeResponse, error)
 	// Pauses all moves of replicas and slots until ResumeMoves. Unfinished moves stay as they are.
 	PauseMoves(ctx context.Context, in *PauseMovesRequest, opts ...grpc.CallOption) (*PauseMovesResponse, error)
 	// Resumes moves of replicas and slots.
 	ResumeMoves(ctx context.Context, in *ResumeMovesRequest, opts ...grpc.CallOption) (*ResumeMovesResponse, error)
-	// Lists replicas that are moving between nodes, at most one of each group, and slots that are moving between groups.
+	// Lists the replicas that are moving between nodes (at most one per group), and the slots that are moving between
+	// groups.
 	ListMoves(ctx context.Context, in *ListMovesRequest, opts ...grpc.CallOption) (*ListMovesResponse, error)
 	// Sets the number of shard groups. The cluster then adds or empties groups and moves slots in the background;
 	// GetClusterStatus and ListMoves show the progress.
@@ -146,21 +147,22 @@ func (c *clusterServiceClient) SetGroupCount(ctx context.Context, in *SetGroupCo
 // All implementations must embed UnimplementedClusterServiceServer
 // for forward compatibility.
 //
-// Shows the state of the cluster, and changes which nodes it uses.
+// Reports the status of the cluster, and manages its nodes and shard groups.
 type ClusterServiceServer interface {
-	// Returns the state of the cluster. Asks every shard node; nodes that do not answer are listed as unreachable.
+	// Returns the status of the cluster. Queries every shard node, and lists those that do not respond as unreachable.
 	GetClusterStatus(context.Context, *GetClusterStatusRequest) (*GetClusterStatusResponse, error)
-	// Starts to move everything off a node. The state of the node shows when it is drained.
+	// Starts moving all replicas off a node. NodeStatus.state shows when the node is drained.
 	DrainNode(context.Context, *DrainNodeRequest) (*DrainNodeResponse, error)
 	// Lets a draining or drained node hold replicas again.
 	UndrainNode(context.Context, *UndrainNodeRequest) (*UndrainNodeResponse, error)
-	// Removes a drained node from the cluster for good. It can only return as a new node with an empty data folder.
+	// Permanently removes a drained node. It can only rejoin as a new node with an empty data directory.
 	RemoveNode(context.Context, *RemoveNodeRequest) (*RemoveNodeResponse, error)
 	// Pauses all moves of replicas and slots until ResumeMoves. Unfinished moves stay as they are.
 	PauseMoves(context.Context, *PauseMovesRequest) (*PauseMovesResponse, error)
 	// Resumes moves of replicas and slots.
 	ResumeMoves(context.Context, *ResumeMovesRequest) (*ResumeMovesResponse, error)
-	// Lists replicas that are moving between nodes, at most one of each group, and slots that are moving between groups.
+	// Lists the replicas that are moving between nodes (at most one per group), and the slots that are moving between
+	// groups.
 	ListMoves(context.Context, *ListMovesRequest) (*ListMovesResponse, error)
 	// Sets the number of shard groups. The cluster then adds or empties groups and moves slots in the background;
 	// GetClusterStatus and ListMoves show the progress.

@@ -22,8 +22,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Precision of the vectors in the index. Hits are always ranked and scored by the original f32 embeddings, so a smaller
-// index costs some recall but no precision.
+// The precision of the vectors in the index. Candidates are always rescored with the stored embeddings, so quantization
+// affects recall, but not scores.
 type Quantization int32
 
 const (
@@ -31,8 +31,8 @@ const (
 	Quantization_QUANTIZATION_UNSPECIFIED Quantization = 0
 	// 2 bytes per dimension, as scaled 16-bit integers.
 	Quantization_QUANTIZATION_I16 Quantization = 2
-	// 1 byte per dimension: the least memory, but a search reads more embeddings. If hundreds of images are nearly
-	// equally near to a query, like frames of a film, it finds fewer of the very best than I16.
+	// 1 byte per dimension. Uses less memory, but a search rescores more candidates. Recall is lower than with I16 if
+	// hundreds of images have almost the same score, as the frames of a video do.
 	Quantization_QUANTIZATION_I8 Quantization = 3
 )
 
@@ -82,11 +82,11 @@ type LearningMethod int32
 
 const (
 	LearningMethod_LEARNING_METHOD_UNSPECIFIED LearningMethod = 0
-	// The embeddings as they are.
+	// No projection.
 	LearningMethod_LEARNING_METHOD_NONE LearningMethod = 1
 	// Shrinks the directions in which images of the same class differ.
 	LearningMethod_LEARNING_METHOD_WHITENING LearningMethod = 2
-	// Linear discriminant analysis: then keeps only the directions in which the classes differ.
+	// Linear discriminant analysis: whitens, and then keeps only the directions in which the classes differ.
 	LearningMethod_LEARNING_METHOD_LDA LearningMethod = 3
 )
 
@@ -136,52 +136,53 @@ func (LearningMethod) EnumDescriptor() ([]byte, []int) {
 // A named set of images.
 type Collection struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
+	// 1 to 64 characters from a-z, 0-9, '-' and '_', beginning with a letter or digit.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Never reused, not even after the collection is deleted.
+	// A unique ID that is never reused, even after the collection is deleted.
 	Uid uint64 `protobuf:"varint,2,opt,name=uid,proto3" json:"uid,omitempty"`
-	// That of the default field.
+	// The vector space of the default field.
 	VectorSpace *VectorSpace           `protobuf:"bytes,3,opt,name=vector_space,json=vectorSpace,proto3" json:"vector_space,omitempty"`
 	CreateTime  *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
-	// Number of images in all shard groups. Only present if one collection is read.
+	// The number of images. Not returned by ListCollections.
 	ImageCount *uint64 `protobuf:"varint,5,opt,name=image_count,json=imageCount,proto3,oneof" json:"image_count,omitempty"`
-	// Unspecified: the shard nodes' setting.
+	// Default: the shard nodes' setting.
 	Quantization Quantization `protobuf:"varint,6,opt,name=quantization,proto3,enum=omma.v1.Quantization" json:"quantization,omitempty"`
-	// Its images have no thumbnails.
+	// The collection stores no thumbnails.
 	WithoutThumbnails bool `protobuf:"varint,7,opt,name=without_thumbnails,json=withoutThumbnails,proto3" json:"without_thumbnails,omitempty"`
-	// URL of the original pictures, for people: "https://…/{id}", where {id} stands for the image's id. May be empty.
-	PictureUrl string `protobuf:"bytes,8,opt,name=picture_url,json=pictureUrl,proto3" json:"picture_url,omitempty"`
-	// Images expire at the time in this attribute: they are no longer found from then on, and deleted soon after. Images
-	// without the attribute do not expire. A write that sets it to anything but a timestamp is rejected.
-	// At most 256 bytes. Empty: no image expires.
+	// A URL template for links to the original images: "https://…/{id}", where {id} is replaced by the image's ID.
+	// Optional.
+	ImageUrl string `protobuf:"bytes,8,opt,name=image_url,json=imageUrl,proto3" json:"image_url,omitempty"`
+	// The name of a timestamp attribute that sets each image's expiry time (TTL). Expired images are no longer returned,
+	// and are deleted soon after. Images without the attribute do not expire. A write that sets it to any other type is
+	// rejected. At most 256 bytes. If empty, no image expires.
 	ExpiryAttribute string `protobuf:"bytes,9,opt,name=expiry_attribute,json=expiryAttribute,proto3" json:"expiry_attribute,omitempty"`
-	// Changes with every image that is added, changed or deleted: if it is the same as before, so are all images. Only
-	// returned by GetCollection, and empty while a shard group has no leader.
+	// A digest of all images, which changes whenever one is added, updated or deleted. Only returned by GetCollection,
+	// and empty while a shard group has no leader.
 	Digest []byte `protobuf:"bytes,10,opt,name=digest,proto3" json:"digest,omitempty"`
-	// Size of all thumbnails; each replica stores as much. Present with image_count.
+	// The size of all thumbnails, without replication. Returned together with image_count.
 	ThumbnailBytes *uint64 `protobuf:"varint,11,opt,name=thumbnail_bytes,json=thumbnailBytes,proto3,oneof" json:"thumbnail_bytes,omitempty"`
-	// Its schema: 1 to 16 fields, the oldest first. At most 8 of them have embeddings.
+	// The schema: 1 to 16 fields, ordered by creation time. At most 8 of them have embeddings.
 	Fields []*Field `protobuf:"bytes,12,rep,name=fields,proto3" json:"fields,omitempty"`
-	// Name of the field that searches use unless they name others.
+	// The field that a search uses if it names none.
 	DefaultField string `protobuf:"bytes,13,opt,name=default_field,json=defaultField,proto3" json:"default_field,omitempty"`
-	// Images keep where their pictures were taken: see Image.file_attributes.
+	// Stores the GPS coordinates from the image files: see Image.file_attributes.
 	KeepGps bool `protobuf:"varint,14,opt,name=keep_gps,json=keepGps,proto3" json:"keep_gps,omitempty"`
-	// Approximate memory of its indexes, ids and attributes in all shard groups; each replica takes as much. Present with
+	// The approximate memory usage of the indexes, IDs and attributes, without replication. Returned together with
 	// image_count.
 	MemoryBytes *uint64 `protobuf:"varint,15,opt,name=memory_bytes,json=memoryBytes,proto3,oneof" json:"memory_bytes,omitempty"`
-	// Name of the field of embeddings that name none: the first VECTOR that the collection was created with, whichever is the
-	// default, so that those of two models never mix. Empty once that is dropped.
+	// The field that an embedding belongs to if a request names none. It is always the collection's first VECTOR field,
+	// even if the default field changes, so that the embeddings of two models never mix. Empty if that field was dropped.
 	EmbeddingField string `protobuf:"bytes,16,opt,name=embedding_field,json=embeddingField,proto3" json:"embedding_field,omitempty"`
-	// The tenant whose account is charged with all that the collection takes. Empty if it was created without credentials: then only
-	// the limits of the whole cluster apply.
+	// The tenant that is charged for the collection's resources. Empty if the collection was created without credentials,
+	// in which case only the cluster-wide limits apply.
 	Tenant string `protobuf:"bytes,17,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Further attributes in which searches look for their words: up to 8 names of at most 64 bytes. See Hit.matches.
+	// Additional attributes for keyword search: up to 8 names of at most 64 bytes. See Hit.matches.
 	TextAttributes []string `protobuf:"bytes,18,rep,name=text_attributes,json=textAttributes,proto3" json:"text_attributes,omitempty"`
-	// The share of the ten nearest images that its searches should find: 0.5 to 0.999. Each index measures itself against exact
-	// search, and chooses the least effort that reaches this. Absent: 0.97.
+	// The target for recall@10: 0.5 to 0.999. Each index measures its recall against exact search, and chooses the
+	// cheapest search parameters that reach the target. Default: 0.97.
 	TargetRecall *float64 `protobuf:"fixed64,19,opt,name=target_recall,json=targetRecall,proto3,oneof" json:"target_recall,omitempty"`
-	// The recall that the index of each field has measured, by the field's name. It lacks the fields that are not measured yet. Only
-	// present if one collection is read.
+	// The measured recall of each field's index, by field name. Omits fields that have not been measured yet. Not
+	// returned by ListCollections.
 	Recalls       map[string]float64 `protobuf:"bytes,20,rep,name=recalls,proto3" json:"recalls,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -266,9 +267,9 @@ func (x *Collection) GetWithoutThumbnails() bool {
 	return false
 }
 
-func (x *Collection) GetPictureUrl() string {
+func (x *Collection) GetImageUrl() string {
 	if x != nil {
-		return x.PictureUrl
+		return x.ImageUrl
 	}
 	return ""
 }
@@ -360,28 +361,29 @@ func (x *Collection) GetRecalls() map[string]float64 {
 type CreateCollectionRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// Short for one entry of fields with this vector space.
+	// Shorthand for one entry in fields with this vector space.
 	VectorSpace *VectorSpace `protobuf:"bytes,2,opt,name=vector_space,json=vectorSpace,proto3" json:"vector_space,omitempty"`
-	// Up to 64 visible ASCII characters that are unique to this request, such as a UUID. If it is empty, a retry is a new request.
-	// A retry with the same request id and the same credentials has no second effect, and gets the answer of the
-	// first call. Another request with the same id is refused. The cluster remembers the latest 1000 such changes of
-	// collections, aliases and nodes; those of the busiest caller are forgotten first.
+	// An idempotency key of up to 64 visible ASCII characters, such as a UUID. A retry with the same request ID and
+	// credentials has no further effect, and returns the original response. A different request with the same ID is
+	// rejected. If empty, a retry counts as a new request. The cluster remembers the latest 1000 changes to collections,
+	// aliases and nodes, and evicts those of the busiest caller first.
 	RequestId string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// Cannot be changed later.
 	Quantization Quantization `protobuf:"varint,4,opt,name=quantization,proto3,enum=omma.v1.Quantization" json:"quantization,omitempty"`
-	// By default a thumbnail of each picture is kept, of about 14 KB.
+	// Stores no thumbnails. By default, each image has a thumbnail of about 14 KB.
 	WithoutThumbnails bool `protobuf:"varint,5,opt,name=without_thumbnails,json=withoutThumbnails,proto3" json:"without_thumbnails,omitempty"`
-	// See Collection.picture_url. At most 1024 bytes, beginning with http:// or https://.
-	PictureUrl string `protobuf:"bytes,6,opt,name=picture_url,json=pictureUrl,proto3" json:"picture_url,omitempty"`
+	// See Collection.image_url. At most 1024 bytes, beginning with http:// or https://.
+	ImageUrl string `protobuf:"bytes,6,opt,name=image_url,json=imageUrl,proto3" json:"image_url,omitempty"`
 	// See Collection.expiry_attribute.
 	ExpiryAttribute string `protobuf:"bytes,7,opt,name=expiry_attribute,json=expiryAttribute,proto3" json:"expiry_attribute,omitempty"`
-	// See Collection.fields. The first VECTOR is the default. Without one and without vector_space, the collection gets one of
-	// the cluster's default model.
+	// See Collection.fields. The first VECTOR field is the default. If there is none and vector_space is absent, the
+	// collection gets a field for the cluster's default model.
 	Fields []*Field `protobuf:"bytes,8,rep,name=fields,proto3" json:"fields,omitempty"`
 	// See Collection.keep_gps.
 	KeepGps bool `protobuf:"varint,9,opt,name=keep_gps,json=keepGps,proto3" json:"keep_gps,omitempty"`
-	// See Collection.tenant; a name like that of a collection. Only an admin of all collections may choose it. The default is the
-	// tenant of the credentials, or else the first collection that they name, or else this one's name.
+	// See Collection.tenant. Follows the rules for collection names. Only an admin of all collections may set it. The
+	// default is the tenant in the credentials, otherwise the first collection that they name, and otherwise this
+	// collection's name.
 	Tenant string `protobuf:"bytes,10,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// See Collection.text_attributes.
 	TextAttributes []string `protobuf:"bytes,11,rep,name=text_attributes,json=textAttributes,proto3" json:"text_attributes,omitempty"`
@@ -456,9 +458,9 @@ func (x *CreateCollectionRequest) GetWithoutThumbnails() bool {
 	return false
 }
 
-func (x *CreateCollectionRequest) GetPictureUrl() string {
+func (x *CreateCollectionRequest) GetImageUrl() string {
 	if x != nil {
-		return x.PictureUrl
+		return x.ImageUrl
 	}
 	return ""
 }
@@ -838,21 +840,22 @@ type UpdateCollectionRequest struct {
 	// See Collection.expiry_attribute. Empty: images no longer expire. Absent: unchanged. Rejected if a stored image
 	// has a value in this attribute that is not a timestamp.
 	ExpiryAttribute *string `protobuf:"bytes,2,opt,name=expiry_attribute,json=expiryAttribute,proto3,oneof" json:"expiry_attribute,omitempty"`
-	// See CreateCollectionRequest.picture_url. Absent: unchanged.
-	PictureUrl *string `protobuf:"bytes,3,opt,name=picture_url,json=pictureUrl,proto3,oneof" json:"picture_url,omitempty"`
+	// See CreateCollectionRequest.image_url. Absent: unchanged.
+	ImageUrl *string `protobuf:"bytes,3,opt,name=image_url,json=imageUrl,proto3,oneof" json:"image_url,omitempty"`
 	// See CreateCollectionRequest.request_id.
 	RequestId string `protobuf:"bytes,4,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// See Collection.default_field. The field may still be backfilling: searches then miss images. Absent: unchanged.
+	// See Collection.default_field. If the field is still backfilling, searches miss some images. Absent: unchanged.
 	DefaultField *string `protobuf:"bytes,5,opt,name=default_field,json=defaultField,proto3,oneof" json:"default_field,omitempty"`
-	// Turns Collection.keep_gps on, for good. Stored images get their places when they are put with NewImage.reencode.
+	// Permanently enables Collection.keep_gps. Existing images get their coordinates when they are upserted with
+	// NewImage.reencode.
 	KeepGps bool `protobuf:"varint,6,opt,name=keep_gps,json=keepGps,proto3" json:"keep_gps,omitempty"`
-	// Hands the collection to another tenant, which only an admin of all collections may do. Absent: unchanged.
+	// Transfers the collection to another tenant. Only an admin of all collections may do this. Absent: unchanged.
 	Tenant *string `protobuf:"bytes,7,opt,name=tenant,proto3,oneof" json:"tenant,omitempty"`
-	// Replaces Collection.text_attributes; that holds for all images at once. Empty: unchanged.
+	// Replaces Collection.text_attributes, with immediate effect on all images. Empty: unchanged.
 	TextAttributes []string `protobuf:"bytes,8,rep,name=text_attributes,json=textAttributes,proto3" json:"text_attributes,omitempty"`
-	// Empties Collection.text_attributes first.
+	// Clears Collection.text_attributes before text_attributes is applied.
 	ClearTextAttributes bool `protobuf:"varint,9,opt,name=clear_text_attributes,json=clearTextAttributes,proto3" json:"clear_text_attributes,omitempty"`
-	// See Collection.target_recall. The indexes follow within seconds for each million images. Absent: unchanged.
+	// See Collection.target_recall. Recalibration takes a few seconds per million images. Absent: unchanged.
 	TargetRecall  *float64 `protobuf:"fixed64,10,opt,name=target_recall,json=targetRecall,proto3,oneof" json:"target_recall,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -902,9 +905,9 @@ func (x *UpdateCollectionRequest) GetExpiryAttribute() string {
 	return ""
 }
 
-func (x *UpdateCollectionRequest) GetPictureUrl() string {
-	if x != nil && x.PictureUrl != nil {
-		return *x.PictureUrl
+func (x *UpdateCollectionRequest) GetImageUrl() string {
+	if x != nil && x.ImageUrl != nil {
+		return *x.ImageUrl
 	}
 	return ""
 }
@@ -1004,7 +1007,7 @@ func (x *UpdateCollectionResponse) GetCollection() *Collection {
 
 type AddFieldRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The collection's own name.
+	// The name of the collection, not an alias.
 	Collection string `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
 	Field      *Field `protobuf:"bytes,2,opt,name=field,proto3" json:"field,omitempty"`
 	// See CreateCollectionRequest.request_id.
@@ -1067,7 +1070,7 @@ func (x *AddFieldRequest) GetRequestId() string {
 type AddFieldResponse struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection *Collection            `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// The job that backfills the field; 0 if callers supply it.
+	// The job that backfills the field, or 0 if clients supply its values.
 	JobId         uint64 `protobuf:"varint,2,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1119,7 +1122,7 @@ func (x *AddFieldResponse) GetJobId() uint64 {
 
 type DropFieldRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The collection's own name.
+	// The name of the collection, not an alias.
 	Collection string `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
 	// The field's name.
 	Field string `protobuf:"bytes,2,opt,name=field,proto3" json:"field,omitempty"`
@@ -1226,19 +1229,20 @@ func (x *DropFieldResponse) GetCollection() *Collection {
 
 type LearnProjectionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The collection's own name.
+	// The name of the collection, not an alias.
 	Collection string `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// The label of each image, by its id: up to 50,000 of at most 256 bytes. Either this or label_attribute.
+	// Labels by image ID: up to 50,000 of at most 256 bytes. Set either this or label_attribute.
 	Labels map[string]string `protobuf:"bytes,2,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The attribute that has the labels, as strings, integers or bools.
+	// The attribute that holds the labels, as strings, integers or booleans.
 	LabelAttribute string `protobuf:"bytes,3,opt,name=label_attribute,json=labelAttribute,proto3" json:"label_attribute,omitempty"`
-	// The field to learn from. Empty: the default field, or the input of that.
+	// The field to learn from. Default: the collection's default field, or its input if that is a projection.
 	Input string `protobuf:"bytes,4,opt,name=input,proto3" json:"input,omitempty"`
 	// Name of the new field. Empty: "learned", with a number if that name is taken.
 	Name string `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
-	// The collection will never have images of other classes than the labels name. A projection may then be worse for these.
+	// Declares that the labels cover every class that the collection will ever contain. The projection may then perform
+	// worse on unseen classes.
 	AllClasses bool `protobuf:"varint,6,opt,name=all_classes,json=allClasses,proto3" json:"all_classes,omitempty"`
-	// Only try the methods, and add nothing.
+	// Evaluates the methods without adding a field.
 	DryRun bool `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// See CreateCollectionRequest.request_id.
 	RequestId     string `protobuf:"bytes,8,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -1334,7 +1338,7 @@ func (x *LearnProjectionRequest) GetRequestId() string {
 
 type LearnProjectionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The first one is that of the input as it is.
+	// One entry for each method. The first is the baseline without a projection.
 	Evaluations []*Evaluation `protobuf:"bytes,1,rep,name=evaluations,proto3" json:"evaluations,omitempty"`
 	// The best method, or NONE if none is better than the input.
 	Method LearningMethod `protobuf:"varint,2,opt,name=method,proto3,enum=omma.v1.LearningMethod" json:"method,omitempty"`
@@ -1342,15 +1346,16 @@ type LearnProjectionResponse struct {
 	Input string `protobuf:"bytes,3,opt,name=input,proto3" json:"input,omitempty"`
 	// Name of the field that was added; empty if none was.
 	Field string `protobuf:"bytes,4,opt,name=field,proto3" json:"field,omitempty"`
-	// The job that backfills it.
+	// The job that backfills the new field.
 	JobId uint64 `protobuf:"varint,5,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	// What it has learned from: at most 20,000 images.
+	// The number of training images: at most 20,000.
 	ImageCount uint32 `protobuf:"varint,6,opt,name=image_count,json=imageCount,proto3" json:"image_count,omitempty"`
 	ClassCount uint32 `protobuf:"varint,7,opt,name=class_count,json=classCount,proto3" json:"class_count,omitempty"`
-	// Labels that were left out: of images that do not exist or lack the input, and of classes with one image.
+	// The number of labels that were ignored because the image does not exist or has no input embedding.
 	UnknownCount uint32 `protobuf:"varint,8,opt,name=unknown_count,json=unknownCount,proto3" json:"unknown_count,omitempty"`
-	SingleCount  uint32 `protobuf:"varint,9,opt,name=single_count,json=singleCount,proto3" json:"single_count,omitempty"`
-	// Up to 10 of the former.
+	// The number of labels that were ignored because their class has only one image.
+	SingleCount uint32 `protobuf:"varint,9,opt,name=single_count,json=singleCount,proto3" json:"single_count,omitempty"`
+	// Up to 10 of the IDs that unknown_count counts.
 	UnknownIds    []string `protobuf:"bytes,10,rep,name=unknown_ids,json=unknownIds,proto3" json:"unknown_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1456,13 +1461,13 @@ func (x *LearnProjectionResponse) GetUnknownIds() []string {
 	return nil
 }
 
-// How well a method did on what it had not learned from.
+// The retrieval quality of a method on held-out data.
 type Evaluation struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Method LearningMethod         `protobuf:"varint,1,opt,name=method,proto3,enum=omma.v1.LearningMethod" json:"method,omitempty"`
-	// On other images of the classes that it has learned from. Absent if there are too few.
+	// The quality on held-out images of the training classes. Absent if there are too few.
 	KnownClasses *Quality `protobuf:"bytes,2,opt,name=known_classes,json=knownClasses,proto3" json:"known_classes,omitempty"`
-	// On classes that it has never seen. Absent if there are too few.
+	// The quality on held-out classes. Absent if there are too few.
 	NewClasses    *Quality `protobuf:"bytes,3,opt,name=new_classes,json=newClasses,proto3" json:"new_classes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1519,10 +1524,10 @@ func (x *Evaluation) GetNewClasses() *Quality {
 	return nil
 }
 
-// How well searches by an image find the others of its class: 0 to 1.
+// How well a search by image retrieves other images of the same class. Both metrics range from 0 to 1.
 type Quality struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The share of searches whose first hit is right.
+	// The fraction of searches whose first hit has the query's class.
 	PrecisionAt_1        float32 `protobuf:"fixed32,1,opt,name=precision_at_1,json=precisionAt1,proto3" json:"precision_at_1,omitempty"`
 	MeanAveragePrecision float32 `protobuf:"fixed32,2,opt,name=mean_average_precision,json=meanAveragePrecision,proto3" json:"mean_average_precision,omitempty"`
 	unknownFields        protoimpl.UnknownFields
@@ -1573,7 +1578,7 @@ func (x *Quality) GetMeanAveragePrecision() float32 {
 	return 0
 }
 
-type GetProjectionRequest struct {
+type GetFieldWeightsRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
 	// The field's name.
@@ -1582,20 +1587,20 @@ type GetProjectionRequest struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *GetProjectionRequest) Reset() {
-	*x = GetProjectionRequest{}
+func (x *GetFieldWeightsRequest) Reset() {
+	*x = GetFieldWeightsRequest{}
 	mi := &file_omma_v1_collection_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *GetProjectionRequest) String() string {
+func (x *GetFieldWeightsRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*GetProjectionRequest) ProtoMessage() {}
+func (*GetFieldWeightsRequest) ProtoMessage() {}
 
-func (x *GetProjectionRequest) ProtoReflect() protoreflect.Message {
+func (x *GetFieldWeightsRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_omma_v1_collection_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1607,46 +1612,46 @@ func (x *GetProjectionRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use GetProjectionRequest.ProtoReflect.Descriptor instead.
-func (*GetProjectionRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use GetFieldWeightsRequest.ProtoReflect.Descriptor instead.
+func (*GetFieldWeightsRequest) Descriptor() ([]byte, []int) {
 	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{19}
 }
 
-func (x *GetProjectionRequest) GetCollection() string {
+func (x *GetFieldWeightsRequest) GetCollection() string {
 	if x != nil {
 		return x.Collection
 	}
 	return ""
 }
 
-func (x *GetProjectionRequest) GetField() string {
+func (x *GetFieldWeightsRequest) GetField() string {
 	if x != nil {
 		return x.Field
 	}
 	return ""
 }
 
-type GetProjectionResponse struct {
+type GetFieldWeightsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Projection    *Projection            `protobuf:"bytes,1,opt,name=projection,proto3" json:"projection,omitempty"`
+	Weights       *Weights               `protobuf:"bytes,1,opt,name=weights,proto3" json:"weights,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *GetProjectionResponse) Reset() {
-	*x = GetProjectionResponse{}
+func (x *GetFieldWeightsResponse) Reset() {
+	*x = GetFieldWeightsResponse{}
 	mi := &file_omma_v1_collection_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *GetProjectionResponse) String() string {
+func (x *GetFieldWeightsResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*GetProjectionResponse) ProtoMessage() {}
+func (*GetFieldWeightsResponse) ProtoMessage() {}
 
-func (x *GetProjectionResponse) ProtoReflect() protoreflect.Message {
+func (x *GetFieldWeightsResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_omma_v1_collection_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1658,24 +1663,24 @@ func (x *GetProjectionResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use GetProjectionResponse.ProtoReflect.Descriptor instead.
-func (*GetProjectionResponse) Descriptor() ([]byte, []int) {
+// Deprecated: Use GetFieldWeightsResponse.ProtoReflect.Descriptor instead.
+func (*GetFieldWeightsResponse) Descriptor() ([]byte, []int) {
 	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{20}
 }
 
-func (x *GetProjectionResponse) GetProjection() *Projection {
+func (x *GetFieldWeightsResponse) GetWeights() *Weights {
 	if x != nil {
-		return x.Projection
+		return x.Weights
 	}
 	return nil
 }
 
-// Another name of a collection.
+// An alternative name for a collection.
 type Alias struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As the name of a collection. No collection has it.
+	// Follows the rules for collection names, and differs from all of them.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The collection's own name.
+	// The name of the collection, not an alias.
 	Collection    string `protobuf:"bytes,2,opt,name=collection,proto3" json:"collection,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1728,7 +1733,7 @@ func (x *Alias) GetCollection() string {
 type SetAliasRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Alias string                 `protobuf:"bytes,1,opt,name=alias,proto3" json:"alias,omitempty"`
-	// The collection's own name, not another alias.
+	// The name of the collection, not an alias.
 	Collection string `protobuf:"bytes,2,opt,name=collection,proto3" json:"collection,omitempty"`
 	// See CreateCollectionRequest.request_id.
 	RequestId     string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -1966,7 +1971,7 @@ func (*ListAliasesRequest) Descriptor() ([]byte, []int) {
 
 type ListAliasesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Those whose collections the caller may see: 1000 at most.
+	// The aliases of the collections that the caller may access: at most 1000.
 	Aliases       []*Alias `protobuf:"bytes,1,rep,name=aliases,proto3" json:"aliases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2102,7 +2107,7 @@ var File_omma_v1_collection_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\n" +
-	" omma/v1/collection_service.proto\x12\aomma.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13omma/v1/field.proto\"\xad\a\n" +
+	" omma/v1/collection_service.proto\x12\aomma.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13omma/v1/field.proto\"\xa9\a\n" +
 	"\n" +
 	"Collection\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
@@ -2113,9 +2118,8 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\vimage_count\x18\x05 \x01(\x04H\x00R\n" +
 	"imageCount\x88\x01\x01\x129\n" +
 	"\fquantization\x18\x06 \x01(\x0e2\x15.omma.v1.QuantizationR\fquantization\x12-\n" +
-	"\x12without_thumbnails\x18\a \x01(\bR\x11withoutThumbnails\x12\x1f\n" +
-	"\vpicture_url\x18\b \x01(\tR\n" +
-	"pictureUrl\x12)\n" +
+	"\x12without_thumbnails\x18\a \x01(\bR\x11withoutThumbnails\x12\x1b\n" +
+	"\timage_url\x18\b \x01(\tR\bimageUrl\x12)\n" +
 	"\x10expiry_attribute\x18\t \x01(\tR\x0fexpiryAttribute\x12\x16\n" +
 	"\x06digest\x18\n" +
 	" \x01(\fR\x06digest\x12,\n" +
@@ -2135,7 +2139,7 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\f_image_countB\x12\n" +
 	"\x10_thumbnail_bytesB\x0f\n" +
 	"\r_memory_bytesB\x10\n" +
-	"\x0e_target_recall\"\x87\x04\n" +
+	"\x0e_target_recall\"\x83\x04\n" +
 	"\x17CreateCollectionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2144,9 +2148,8 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x129\n" +
 	"\fquantization\x18\x04 \x01(\x0e2\x15.omma.v1.QuantizationR\fquantization\x12-\n" +
-	"\x12without_thumbnails\x18\x05 \x01(\bR\x11withoutThumbnails\x12\x1f\n" +
-	"\vpicture_url\x18\x06 \x01(\tR\n" +
-	"pictureUrl\x12)\n" +
+	"\x12without_thumbnails\x18\x05 \x01(\bR\x11withoutThumbnails\x12\x1b\n" +
+	"\timage_url\x18\x06 \x01(\tR\bimageUrl\x12)\n" +
 	"\x10expiry_attribute\x18\a \x01(\tR\x0fexpiryAttribute\x12&\n" +
 	"\x06fields\x18\b \x03(\v2\x0e.omma.v1.FieldR\x06fields\x12\x19\n" +
 	"\bkeep_gps\x18\t \x01(\bR\akeepGps\x12\x16\n" +
@@ -2180,14 +2183,13 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"collection\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x02 \x01(\tR\trequestId\"\x1a\n" +
-	"\x18DeleteCollectionResponse\"\xeb\x03\n" +
+	"\x18DeleteCollectionResponse\"\xe5\x03\n" +
 	"\x17UpdateCollectionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
 	"collection\x12.\n" +
-	"\x10expiry_attribute\x18\x02 \x01(\tH\x00R\x0fexpiryAttribute\x88\x01\x01\x12$\n" +
-	"\vpicture_url\x18\x03 \x01(\tH\x01R\n" +
-	"pictureUrl\x88\x01\x01\x12\x1d\n" +
+	"\x10expiry_attribute\x18\x02 \x01(\tH\x00R\x0fexpiryAttribute\x88\x01\x01\x12 \n" +
+	"\timage_url\x18\x03 \x01(\tH\x01R\bimageUrl\x88\x01\x01\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x04 \x01(\tR\trequestId\x12(\n" +
 	"\rdefault_field\x18\x05 \x01(\tH\x02R\fdefaultField\x88\x01\x01\x12\x19\n" +
@@ -2197,8 +2199,9 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\x15clear_text_attributes\x18\t \x01(\bR\x13clearTextAttributes\x12(\n" +
 	"\rtarget_recall\x18\n" +
 	" \x01(\x01H\x04R\ftargetRecall\x88\x01\x01B\x13\n" +
-	"\x11_expiry_attributeB\x0e\n" +
-	"\f_picture_urlB\x10\n" +
+	"\x11_expiry_attributeB\f\n" +
+	"\n" +
+	"_image_urlB\x10\n" +
 	"\x0e_default_fieldB\t\n" +
 	"\a_tenantB\x10\n" +
 	"\x0e_target_recall\"O\n" +
@@ -2268,16 +2271,14 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"newClasses\"e\n" +
 	"\aQuality\x12$\n" +
 	"\x0eprecision_at_1\x18\x01 \x01(\x02R\fprecisionAt1\x124\n" +
-	"\x16mean_average_precision\x18\x02 \x01(\x02R\x14meanAveragePrecision\"L\n" +
-	"\x14GetProjectionRequest\x12\x1e\n" +
+	"\x16mean_average_precision\x18\x02 \x01(\x02R\x14meanAveragePrecision\"N\n" +
+	"\x16GetFieldWeightsRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
 	"collection\x12\x14\n" +
-	"\x05field\x18\x02 \x01(\tR\x05field\"L\n" +
-	"\x15GetProjectionResponse\x123\n" +
-	"\n" +
-	"projection\x18\x01 \x01(\v2\x13.omma.v1.ProjectionR\n" +
-	"projection\";\n" +
+	"\x05field\x18\x02 \x01(\tR\x05field\"E\n" +
+	"\x17GetFieldWeightsResponse\x12*\n" +
+	"\aweights\x18\x01 \x01(\v2\x10.omma.v1.WeightsR\aweights\";\n" +
 	"\x05Alias\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -2313,7 +2314,7 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\x1bLEARNING_METHOD_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14LEARNING_METHOD_NONE\x10\x01\x12\x1d\n" +
 	"\x19LEARNING_METHOD_WHITENING\x10\x02\x12\x17\n" +
-	"\x13LEARNING_METHOD_LDA\x10\x032\x85\b\n" +
+	"\x13LEARNING_METHOD_LDA\x10\x032\x8b\b\n" +
 	"\x11CollectionService\x12W\n" +
 	"\x10CreateCollection\x12 .omma.v1.CreateCollectionRequest\x1a!.omma.v1.CreateCollectionResponse\x12N\n" +
 	"\rGetCollection\x12\x1d.omma.v1.GetCollectionRequest\x1a\x1e.omma.v1.GetCollectionResponse\x12T\n" +
@@ -2322,8 +2323,8 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\x10UpdateCollection\x12 .omma.v1.UpdateCollectionRequest\x1a!.omma.v1.UpdateCollectionResponse\x12?\n" +
 	"\bAddField\x12\x18.omma.v1.AddFieldRequest\x1a\x19.omma.v1.AddFieldResponse\x12B\n" +
 	"\tDropField\x12\x19.omma.v1.DropFieldRequest\x1a\x1a.omma.v1.DropFieldResponse\x12T\n" +
-	"\x0fLearnProjection\x12\x1f.omma.v1.LearnProjectionRequest\x1a .omma.v1.LearnProjectionResponse\x12N\n" +
-	"\rGetProjection\x12\x1d.omma.v1.GetProjectionRequest\x1a\x1e.omma.v1.GetProjectionResponse\x12?\n" +
+	"\x0fLearnProjection\x12\x1f.omma.v1.LearnProjectionRequest\x1a .omma.v1.LearnProjectionResponse\x12T\n" +
+	"\x0fGetFieldWeights\x12\x1f.omma.v1.GetFieldWeightsRequest\x1a .omma.v1.GetFieldWeightsResponse\x12?\n" +
 	"\bSetAlias\x12\x18.omma.v1.SetAliasRequest\x1a\x19.omma.v1.SetAliasResponse\x12?\n" +
 	"\bGetAlias\x12\x18.omma.v1.GetAliasRequest\x1a\x19.omma.v1.GetAliasResponse\x12H\n" +
 	"\vListAliases\x12\x1b.omma.v1.ListAliasesRequest\x1a\x1c.omma.v1.ListAliasesResponse\x12H\n" +
@@ -2365,8 +2366,8 @@ var file_omma_v1_collection_service_proto_goTypes = []any{
 	(*LearnProjectionResponse)(nil),  // 18: omma.v1.LearnProjectionResponse
 	(*Evaluation)(nil),               // 19: omma.v1.Evaluation
 	(*Quality)(nil),                  // 20: omma.v1.Quality
-	(*GetProjectionRequest)(nil),     // 21: omma.v1.GetProjectionRequest
-	(*GetProjectionResponse)(nil),    // 22: omma.v1.GetProjectionResponse
+	(*GetFieldWeightsRequest)(nil),   // 21: omma.v1.GetFieldWeightsRequest
+	(*GetFieldWeightsResponse)(nil),  // 22: omma.v1.GetFieldWeightsResponse
 	(*Alias)(nil),                    // 23: omma.v1.Alias
 	(*SetAliasRequest)(nil),          // 24: omma.v1.SetAliasRequest
 	(*SetAliasResponse)(nil),         // 25: omma.v1.SetAliasResponse
@@ -2381,7 +2382,7 @@ var file_omma_v1_collection_service_proto_goTypes = []any{
 	(*VectorSpace)(nil),              // 34: omma.v1.VectorSpace
 	(*timestamppb.Timestamp)(nil),    // 35: google.protobuf.Timestamp
 	(*Field)(nil),                    // 36: omma.v1.Field
-	(*Projection)(nil),               // 37: omma.v1.Projection
+	(*Weights)(nil),                  // 37: omma.v1.Weights
 }
 var file_omma_v1_collection_service_proto_depIdxs = []int32{
 	34, // 0: omma.v1.Collection.vector_space:type_name -> omma.v1.VectorSpace
@@ -2405,7 +2406,7 @@ var file_omma_v1_collection_service_proto_depIdxs = []int32{
 	1,  // 18: omma.v1.Evaluation.method:type_name -> omma.v1.LearningMethod
 	20, // 19: omma.v1.Evaluation.known_classes:type_name -> omma.v1.Quality
 	20, // 20: omma.v1.Evaluation.new_classes:type_name -> omma.v1.Quality
-	37, // 21: omma.v1.GetProjectionResponse.projection:type_name -> omma.v1.Projection
+	37, // 21: omma.v1.GetFieldWeightsResponse.weights:type_name -> omma.v1.Weights
 	23, // 22: omma.v1.SetAliasResponse.alias:type_name -> omma.v1.Alias
 	23, // 23: omma.v1.GetAliasResponse.alias:type_name -> omma.v1.Alias
 	23, // 24: omma.v1.ListAliasesResponse.aliases:type_name -> omma.v1.Alias
@@ -2417,7 +2418,7 @@ var file_omma_v1_collection_service_proto_depIdxs = []int32{
 	13, // 30: omma.v1.CollectionService.AddField:input_type -> omma.v1.AddFieldRequest
 	15, // 31: omma.v1.CollectionService.DropField:input_type -> omma.v1.DropFieldRequest
 	17, // 32: omma.v1.CollectionService.LearnProjection:input_type -> omma.v1.LearnProjectionRequest
-	21, // 33: omma.v1.CollectionService.GetProjection:input_type -> omma.v1.GetProjectionRequest
+	21, // 33: omma.v1.CollectionService.GetFieldWeights:input_type -> omma.v1.GetFieldWeightsRequest
 	24, // 34: omma.v1.CollectionService.SetAlias:input_type -> omma.v1.SetAliasRequest
 	26, // 35: omma.v1.CollectionService.GetAlias:input_type -> omma.v1.GetAliasRequest
 	28, // 36: omma.v1.CollectionService.ListAliases:input_type -> omma.v1.ListAliasesRequest
@@ -2430,7 +2431,7 @@ var file_omma_v1_collection_service_proto_depIdxs = []int32{
 	14, // 43: omma.v1.CollectionService.AddField:output_type -> omma.v1.AddFieldResponse
 	16, // 44: omma.v1.CollectionService.DropField:output_type -> omma.v1.DropFieldResponse
 	18, // 45: omma.v1.CollectionService.LearnProjection:output_type -> omma.v1.LearnProjectionResponse
-	22, // 46: omma.v1.CollectionService.GetProjection:output_type -> omma.v1.GetProjectionResponse
+	22, // 46: omma.v1.CollectionService.GetFieldWeights:output_type -> omma.v1.GetFieldWeightsResponse
 	25, // 47: omma.v1.CollectionService.SetAlias:output_type -> omma.v1.SetAliasResponse
 	27, // 48: omma.v1.CollectionService.GetAlias:output_type -> omma.v1.GetAliasResponse
 	29, // 49: omma.v1.CollectionService.ListAliases:output_type -> omma.v1.ListAliasesResponse

@@ -27,7 +27,7 @@ const (
 	CollectionService_AddField_FullMethodName         = "/omma.v1.CollectionService/AddField"
 	CollectionService_DropField_FullMethodName        = "/omma.v1.CollectionService/DropField"
 	CollectionService_LearnProjection_FullMethodName  = "/omma.v1.CollectionService/LearnProjection"
-	CollectionService_GetProjection_FullMethodName    = "/omma.v1.CollectionService/GetProjection"
+	CollectionService_GetFieldWeights_FullMethodName  = "/omma.v1.CollectionService/GetFieldWeights"
 	CollectionService_SetAlias_FullMethodName         = "/omma.v1.CollectionService/SetAlias"
 	CollectionService_GetAlias_FullMethodName         = "/omma.v1.CollectionService/GetAlias"
 	CollectionService_ListAliases_FullMethodName      = "/omma.v1.CollectionService/ListAliases"
@@ -38,43 +38,45 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Creates, lists, changes and deletes collections, and gives them other names.
+// Manages collections, their fields and their aliases.
 type CollectionServiceClient interface {
-	// Creates a collection. ALREADY_EXISTS if the name is taken, unless it was taken by a call with the same request id.
+	// Creates a collection. Fails with ALREADY_EXISTS if the name is taken, unless this is a retry with the same request
+	// ID.
 	CreateCollection(ctx context.Context, in *CreateCollectionRequest, opts ...grpc.CallOption) (*CreateCollectionResponse, error)
 	// Returns one collection.
 	GetCollection(ctx context.Context, in *GetCollectionRequest, opts ...grpc.CallOption) (*GetCollectionResponse, error)
 	// Lists collections, ordered by name.
 	ListCollections(ctx context.Context, in *ListCollectionsRequest, opts ...grpc.CallOption) (*ListCollectionsResponse, error)
-	// Deletes a collection and every image in it. After it returns, no write to the collection can succeed.
-	// COLLECTION_IN_USE if it has an alias.
+	// Deletes a collection and every image in it. After it returns, no write to the collection can succeed. Fails with
+	// COLLECTION_IN_USE if the collection has an alias.
 	DeleteCollection(ctx context.Context, in *DeleteCollectionRequest, opts ...grpc.CallOption) (*DeleteCollectionResponse, error)
-	// Changes the settings that the request has.
+	// Updates the settings that are present in the request.
 	UpdateCollection(ctx context.Context, in *UpdateCollectionRequest, opts ...grpc.CallOption) (*UpdateCollectionResponse, error)
 	// Adds a field: another model (`omma collection add-model`), regions, or a computed value.
-	// Unless callers supply it, a job backfills it from the thumbnails or from its input while the collection
-	// answers. Once every image has a new VECTOR, that becomes the default, unless one was chosen meanwhile.
-	// If the collection has the field already, this starts its job again, unless that is running. FIELD_EXISTS if the name is that
-	// of another field.
+	//
+	// Unless clients supply the values, a job backfills them from the thumbnails or from the input field, without
+	// downtime. A new VECTOR field becomes the default once it is backfilled, unless a default was chosen in the
+	// meantime. Adding an existing field restarts its job, if that is not running. Fails with FIELD_EXISTS if a different
+	// field has the same name.
 	AddField(ctx context.Context, in *AddFieldRequest, opts ...grpc.CallOption) (*AddFieldResponse, error)
-	// Drops a field. Its values are deleted within seconds, and so is its model if no other field uses that and the caller
-	// may delete models. FIELD_IN_USE if a
-	// projection or a subscription needs it, or if it is the default and no other field of a model is ready to take its place.
+	// Drops a field. Its values are deleted within seconds. Its model is deleted too, if no other field uses it and the
+	// caller may delete models. Fails with FIELD_IN_USE if a projection or a subscription depends on the field, or if it
+	// is the default and no other model's field is ready to replace it.
 	DropField(ctx context.Context, in *DropFieldRequest, opts ...grpc.CallOption) (*DropFieldResponse, error)
-	// Fits a linear projection that brings images with the same label together, and tries it on images and on classes that it
-	// has held back. If it is better, it is added as by AddField. This takes some seconds.
+	// Fits a linear projection that brings images with the same label closer together, and evaluates it on held-out
+	// images and classes. If it improves on the input, it is added as by AddField. This takes several seconds.
 	LearnProjection(ctx context.Context, in *LearnProjectionRequest, opts ...grpc.CallOption) (*LearnProjectionResponse, error)
-	// Returns the projection of a field, with its weights.
-	GetProjection(ctx context.Context, in *GetProjectionRequest, opts ...grpc.CallOption) (*GetProjectionResponse, error)
-	// Creates an alias, or switches it to another collection in one step. Every call accepts an alias in place of the
-	// name of its collection, except those that create, change or delete collections. The rights to an alias are those to
-	// its collection. This coordinator follows at once, others within about a second.
+	// Returns the weights of a field whose source is "projection", "tags" or "map".
+	GetFieldWeights(ctx context.Context, in *GetFieldWeightsRequest, opts ...grpc.CallOption) (*GetFieldWeightsResponse, error)
+	// Creates an alias, or atomically switches it to another collection. Every RPC accepts an alias in place of a
+	// collection name, except those that create, update or delete collections. An alias has the permissions of its
+	// collection. This coordinator sees the change immediately, and others within about a second.
 	SetAlias(ctx context.Context, in *SetAliasRequest, opts ...grpc.CallOption) (*SetAliasResponse, error)
-	// Returns one alias. ALIAS_NOT_FOUND if it does not exist.
+	// Returns one alias. Fails with ALIAS_NOT_FOUND if it does not exist.
 	GetAlias(ctx context.Context, in *GetAliasRequest, opts ...grpc.CallOption) (*GetAliasResponse, error)
 	// Lists all aliases, ordered by name.
 	ListAliases(ctx context.Context, in *ListAliasesRequest, opts ...grpc.CallOption) (*ListAliasesResponse, error)
-	// Deletes an alias. The collection stays.
+	// Deletes an alias, but not its collection.
 	DeleteAlias(ctx context.Context, in *DeleteAliasRequest, opts ...grpc.CallOption) (*DeleteAliasResponse, error)
 }
 
@@ -166,10 +168,10 @@ func (c *collectionServiceClient) LearnProjection(ctx context.Context, in *Learn
 	return out, nil
 }
 
-func (c *collectionServiceClient) GetProjection(ctx context.Context, in *GetProjectionRequest, opts ...grpc.CallOption) (*GetProjectionResponse, error) {
+func (c *collectionServiceClient) GetFieldWeights(ctx context.Context, in *GetFieldWeightsRequest, opts ...grpc.CallOption) (*GetFieldWeightsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(GetProjectionResponse)
-	err := c.cc.Invoke(ctx, CollectionService_GetProjection_FullMethodName, in, out, cOpts...)
+	out := new(GetFieldWeightsResponse)
+	err := c.cc.Invoke(ctx, CollectionService_GetFieldWeights_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -220,43 +222,45 @@ func (c *collectionServiceClient) DeleteAlias(ctx context.Context, in *DeleteAli
 // All implementations must embed UnimplementedCollectionServiceServer
 // for forward compatibility.
 //
-// Creates, lists, changes and deletes collections, and gives them other names.
+// Manages collections, their fields and their aliases.
 type CollectionServiceServer interface {
-	// Creates a collection. ALREADY_EXISTS if the name is taken, unless it was taken by a call with the same request id.
+	// Creates a collection. Fails with ALREADY_EXISTS if the name is taken, unless this is a retry with the same request
+	// ID.
 	CreateCollection(context.Context, *CreateCollectionRequest) (*CreateCollectionResponse, error)
 	// Returns one collection.
 	GetCollection(context.Context, *GetCollectionRequest) (*GetCollectionResponse, error)
 	// Lists collections, ordered by name.
 	ListCollections(context.Context, *ListCollectionsRequest) (*ListCollectionsResponse, error)
-	// Deletes a collection and every image in it. After it returns, no write to the collection can succeed.
-	// COLLECTION_IN_USE if it has an alias.
+	// Deletes a collection and every image in it. After it returns, no write to the collection can succeed. Fails with
+	// COLLECTION_IN_USE if the collection has an alias.
 	DeleteCollection(context.Context, *DeleteCollectionRequest) (*DeleteCollectionResponse, error)
-	// Changes the settings that the request has.
+	// Updates the settings that are present in the request.
 	UpdateCollection(context.Context, *UpdateCollectionRequest) (*UpdateCollectionResponse, error)
 	// Adds a field: another model (`omma collection add-model`), regions, or a computed value.
-	// Unless callers supply it, a job backfills it from the thumbnails or from its input while the collection
-	// answers. Once every image has a new VECTOR, that becomes the default, unless one was chosen meanwhile.
-	// If the collection has the field already, this starts its job again, unless that is running. FIELD_EXISTS if the name is that
-	// of another field.
+	//
+	// Unless clients supply the values, a job backfills them from the thumbnails or from the input field, without
+	// downtime. A new VECTOR field becomes the default once it is backfilled, unless a default was chosen in the
+	// meantime. Adding an existing field restarts its job, if that is not running. Fails with FIELD_EXISTS if a different
+	// field has the same name.
 	AddField(context.Context, *AddFieldRequest) (*AddFieldResponse, error)
-	// Drops a field. Its values are deleted within seconds, and so is its model if no other field uses that and the caller
-	// may delete models. FIELD_IN_USE if a
-	// projection or a subscription needs it, or if it is the default and no other field of a model is ready to take its place.
+	// Drops a field. Its values are deleted within seconds. Its model is deleted too, if no other field uses it and the
+	// caller may delete models. Fails with FIELD_IN_USE if a projection or a subscription depends on the field, or if it
+	// is the default and no other model's field is ready to replace it.
 	DropField(context.Context, *DropFieldRequest) (*DropFieldResponse, error)
-	// Fits a linear projection that brings images with the same label together, and tries it on images and on classes that it
-	// has held back. If it is better, it is added as by AddField. This takes some seconds.
+	// Fits a linear projection that brings images with the same label closer together, and evaluates it on held-out
+	// images and classes. If it improves on the input, it is added as by AddField. This takes several seconds.
 	LearnProjection(context.Context, *LearnProjectionRequest) (*LearnProjectionResponse, error)
-	// Returns the projection of a field, with its weights.
-	GetProjection(context.Context, *GetProjectionRequest) (*GetProjectionResponse, error)
-	// Creates an alias, or switches it to another collection in one step. Every call accepts an alias in place of the
-	// name of its collection, except those that create, change or delete collections. The rights to an alias are those to
-	// its collection. This coordinator follows at once, others within about a second.
+	// Returns the weights of a field whose source is "projection", "tags" or "map".
+	GetFieldWeights(context.Context, *GetFieldWeightsRequest) (*GetFieldWeightsResponse, error)
+	// Creates an alias, or atomically switches it to another collection. Every RPC accepts an alias in place of a
+	// collection name, except those that create, update or delete collections. An alias has the permissions of its
+	// collection. This coordinator sees the change immediately, and others within about a second.
 	SetAlias(context.Context, *SetAliasRequest) (*SetAliasResponse, error)
-	// Returns one alias. ALIAS_NOT_FOUND if it does not exist.
+	// Returns one alias. Fails with ALIAS_NOT_FOUND if it does not exist.
 	GetAlias(context.Context, *GetAliasRequest) (*GetAliasResponse, error)
 	// Lists all aliases, ordered by name.
 	ListAliases(context.Context, *ListAliasesRequest) (*ListAliasesResponse, error)
-	// Deletes an alias. The collection stays.
+	// Deletes an alias, but not its collection.
 	DeleteAlias(context.Context, *DeleteAliasRequest) (*DeleteAliasResponse, error)
 	mustEmbedUnimplementedCollectionServiceServer()
 }
@@ -292,8 +296,8 @@ func (UnimplementedCollectionServiceServer) DropField(context.Context, *DropFiel
 func (UnimplementedCollectionServiceServer) LearnProjection(context.Context, *LearnProjectionRequest) (*LearnProjectionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LearnProjection not implemented")
 }
-func (UnimplementedCollectionServiceServer) GetProjection(context.Context, *GetProjectionRequest) (*GetProjectionResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method GetProjection not implemented")
+func (UnimplementedCollectionServiceServer) GetFieldWeights(context.Context, *GetFieldWeightsRequest) (*GetFieldWeightsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetFieldWeights not implemented")
 }
 func (UnimplementedCollectionServiceServer) SetAlias(context.Context, *SetAliasRequest) (*SetAliasResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetAlias not implemented")
@@ -472,20 +476,20 @@ func _CollectionService_LearnProjection_Handler(srv interface{}, ctx context.Con
 	return interceptor(ctx, in, info, handler)
 }
 
-func _CollectionService_GetProjection_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(GetProjectionRequest)
+func _CollectionService_GetFieldWeights_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetFieldWeightsRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
 	if interceptor == nil {
-		return srv.(CollectionServiceServer).GetProjection(ctx, in)
+		return srv.(CollectionServiceServer).GetFieldWeights(ctx, in)
 	}
 	info := &grpc.UnaryServerInfo{
 		Server:     srv,
-		FullMethod: CollectionService_GetProjection_FullMethodName,
+		FullMethod: CollectionService_GetFieldWeights_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(CollectionServiceServer).GetProjection(ctx, req.(*GetProjectionRequest))
+		return srv.(CollectionServiceServer).GetFieldWeights(ctx, req.(*GetFieldWeightsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -602,8 +606,8 @@ var CollectionService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _CollectionService_LearnProjection_Handler,
 		},
 		{
-			MethodName: "GetProjection",
-			Handler:    _CollectionService_GetProjection_Handler,
+			MethodName: "GetFieldWeights",
+			Handler:    _CollectionService_GetFieldWeights_Handler,
 		},
 		{
 			MethodName: "SetAlias",

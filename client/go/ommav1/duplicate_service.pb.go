@@ -21,17 +21,17 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// What Omma says of an image's file.
+// Omma's recommendation for an image file.
 type Verdict int32
 
 const (
 	Verdict_VERDICT_UNSPECIFIED Verdict = 0
-	// It is the best of its copies, it is no copy, or somebody has decided to keep it.
+	// The image is the best copy, or is not a duplicate, or a user has decided to keep it.
 	Verdict_VERDICT_KEEP Verdict = 1
-	// Nothing is lost with it: the kept image has all that it has.
-	Verdict_VERDICT_SPARE Verdict = 2
-	// Look for yourself. It is a copy, but something may be lost with it.
-	Verdict_VERDICT_LOOK Verdict = 3
+	// The preferred copy has all of this file's content and metadata.
+	Verdict_VERDICT_REDUNDANT Verdict = 2
+	// The image is a duplicate, but deleting it might lose something. A user should review it.
+	Verdict_VERDICT_REVIEW Verdict = 3
 )
 
 // Enum value maps for Verdict.
@@ -39,14 +39,14 @@ var (
 	Verdict_name = map[int32]string{
 		0: "VERDICT_UNSPECIFIED",
 		1: "VERDICT_KEEP",
-		2: "VERDICT_SPARE",
-		3: "VERDICT_LOOK",
+		2: "VERDICT_REDUNDANT",
+		3: "VERDICT_REVIEW",
 	}
 	Verdict_value = map[string]int32{
 		"VERDICT_UNSPECIFIED": 0,
 		"VERDICT_KEEP":        1,
-		"VERDICT_SPARE":       2,
-		"VERDICT_LOOK":        3,
+		"VERDICT_REDUNDANT":   2,
+		"VERDICT_REVIEW":      3,
 	}
 )
 
@@ -77,71 +77,71 @@ func (Verdict) EnumDescriptor() ([]byte, []int) {
 	return file_omma_v1_duplicate_service_proto_rawDescGZIP(), []int{0}
 }
 
-// Why a copy is not spare.
-type Doubt int32
+// Why a duplicate needs review.
+type ReviewReason int32
 
 const (
-	Doubt_DOUBT_UNSPECIFIED Doubt = 0
-	// One of the two is cropped, turned or otherwise changed, or has been through an editor.
-	Doubt_DOUBT_EDITED Doubt = 1
-	// See DuplicateImage.extras.
-	Doubt_DOUBT_HAS_MORE Doubt = 2
+	ReviewReason_REVIEW_REASON_UNSPECIFIED ReviewReason = 0
+	// One of the two copies is cropped, rotated or otherwise modified, or was saved by an image editor.
+	ReviewReason_REVIEW_REASON_EDITED ReviewReason = 1
+	// The image has something that the preferred copy lacks: see DuplicateImage.extras.
+	ReviewReason_REVIEW_REASON_EXTRA_DATA ReviewReason = 2
 	// Either file may be the original: they are different encodings of one size, or neither is clearly downscaled from the other.
-	Doubt_DOUBT_EVEN Doubt = 3
-	// It is a page of text or a medical picture, whose small differences thumbnails do not show.
-	Doubt_DOUBT_FINE_DETAIL Doubt = 4
-	// It is a link, or one of several names of one file.
-	Doubt_DOUBT_SAME_FILE Doubt = 5
+	ReviewReason_REVIEW_REASON_AMBIGUOUS ReviewReason = 3
+	// The image is a document page or a medical image, in which differences can be too small for thumbnails to show.
+	ReviewReason_REVIEW_REASON_FINE_DETAIL ReviewReason = 4
+	// The file is a symbolic link or a hard link.
+	ReviewReason_REVIEW_REASON_SAME_FILE ReviewReason = 5
 	// The files of the better copies are missing or damaged, or their images are hidden.
-	Doubt_DOUBT_ONLY_ONE_LEFT Doubt = 6
+	ReviewReason_REVIEW_REASON_LAST_COPY ReviewReason = 6
 )
 
-// Enum value maps for Doubt.
+// Enum value maps for ReviewReason.
 var (
-	Doubt_name = map[int32]string{
-		0: "DOUBT_UNSPECIFIED",
-		1: "DOUBT_EDITED",
-		2: "DOUBT_HAS_MORE",
-		3: "DOUBT_EVEN",
-		4: "DOUBT_FINE_DETAIL",
-		5: "DOUBT_SAME_FILE",
-		6: "DOUBT_ONLY_ONE_LEFT",
+	ReviewReason_name = map[int32]string{
+		0: "REVIEW_REASON_UNSPECIFIED",
+		1: "REVIEW_REASON_EDITED",
+		2: "REVIEW_REASON_EXTRA_DATA",
+		3: "REVIEW_REASON_AMBIGUOUS",
+		4: "REVIEW_REASON_FINE_DETAIL",
+		5: "REVIEW_REASON_SAME_FILE",
+		6: "REVIEW_REASON_LAST_COPY",
 	}
-	Doubt_value = map[string]int32{
-		"DOUBT_UNSPECIFIED":   0,
-		"DOUBT_EDITED":        1,
-		"DOUBT_HAS_MORE":      2,
-		"DOUBT_EVEN":          3,
-		"DOUBT_FINE_DETAIL":   4,
-		"DOUBT_SAME_FILE":     5,
-		"DOUBT_ONLY_ONE_LEFT": 6,
+	ReviewReason_value = map[string]int32{
+		"REVIEW_REASON_UNSPECIFIED": 0,
+		"REVIEW_REASON_EDITED":      1,
+		"REVIEW_REASON_EXTRA_DATA":  2,
+		"REVIEW_REASON_AMBIGUOUS":   3,
+		"REVIEW_REASON_FINE_DETAIL": 4,
+		"REVIEW_REASON_SAME_FILE":   5,
+		"REVIEW_REASON_LAST_COPY":   6,
 	}
 )
 
-func (x Doubt) Enum() *Doubt {
-	p := new(Doubt)
+func (x ReviewReason) Enum() *ReviewReason {
+	p := new(ReviewReason)
 	*p = x
 	return p
 }
 
-func (x Doubt) String() string {
+func (x ReviewReason) String() string {
 	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
 }
 
-func (Doubt) Descriptor() protoreflect.EnumDescriptor {
+func (ReviewReason) Descriptor() protoreflect.EnumDescriptor {
 	return file_omma_v1_duplicate_service_proto_enumTypes[1].Descriptor()
 }
 
-func (Doubt) Type() protoreflect.EnumType {
+func (ReviewReason) Type() protoreflect.EnumType {
 	return &file_omma_v1_duplicate_service_proto_enumTypes[1]
 }
 
-func (x Doubt) Number() protoreflect.EnumNumber {
+func (x ReviewReason) Number() protoreflect.EnumNumber {
 	return protoreflect.EnumNumber(x)
 }
 
-// Deprecated: Use Doubt.Descriptor instead.
-func (Doubt) EnumDescriptor() ([]byte, []int) {
+// Deprecated: Use ReviewReason.Descriptor instead.
+func (ReviewReason) EnumDescriptor() ([]byte, []int) {
 	return file_omma_v1_duplicate_service_proto_rawDescGZIP(), []int{1}
 }
 
@@ -150,22 +150,22 @@ type KeepReason int32
 
 const (
 	KeepReason_KEEP_REASON_UNSPECIFIED KeepReason = 0
-	// Somebody has decided so.
+	// A user chose it.
 	KeepReason_KEEP_REASON_DECIDED     KeepReason = 1
 	KeepReason_KEEP_REASON_NOT_CROPPED KeepReason = 2
 	// See Relation.is_edited.
 	KeepReason_KEEP_REASON_NOT_EDITED KeepReason = 3
 	// The other one is a downscaled copy.
 	KeepReason_KEEP_REASON_MORE_PIXELS KeepReason = 4
-	// They are equally good, and its id is shorter or comes first.
+	// They are equally good, and its ID is shorter or comes first.
 	KeepReason_KEEP_REASON_FIRST_ID KeepReason = 5
 	// The other one has more pixels, but seems to be upscaled.
-	KeepReason_KEEP_REASON_NOT_ENLARGED KeepReason = 6
+	KeepReason_KEEP_REASON_NOT_UPSCALED KeepReason = 6
 	KeepReason_KEEP_REASON_NOT_DAMAGED  KeepReason = 7
 	// The other one's file is missing.
 	KeepReason_KEEP_REASON_NOT_MISSING KeepReason = 8
 	// It has metadata, or words in its file name, that the other one lacks.
-	KeepReason_KEEP_REASON_MORE_DESCRIBED KeepReason = 9
+	KeepReason_KEEP_REASON_MORE_METADATA KeepReason = 9
 )
 
 // Enum value maps for KeepReason.
@@ -177,22 +177,22 @@ var (
 		3: "KEEP_REASON_NOT_EDITED",
 		4: "KEEP_REASON_MORE_PIXELS",
 		5: "KEEP_REASON_FIRST_ID",
-		6: "KEEP_REASON_NOT_ENLARGED",
+		6: "KEEP_REASON_NOT_UPSCALED",
 		7: "KEEP_REASON_NOT_DAMAGED",
 		8: "KEEP_REASON_NOT_MISSING",
-		9: "KEEP_REASON_MORE_DESCRIBED",
+		9: "KEEP_REASON_MORE_METADATA",
 	}
 	KeepReason_value = map[string]int32{
-		"KEEP_REASON_UNSPECIFIED":    0,
-		"KEEP_REASON_DECIDED":        1,
-		"KEEP_REASON_NOT_CROPPED":    2,
-		"KEEP_REASON_NOT_EDITED":     3,
-		"KEEP_REASON_MORE_PIXELS":    4,
-		"KEEP_REASON_FIRST_ID":       5,
-		"KEEP_REASON_NOT_ENLARGED":   6,
-		"KEEP_REASON_NOT_DAMAGED":    7,
-		"KEEP_REASON_NOT_MISSING":    8,
-		"KEEP_REASON_MORE_DESCRIBED": 9,
+		"KEEP_REASON_UNSPECIFIED":   0,
+		"KEEP_REASON_DECIDED":       1,
+		"KEEP_REASON_NOT_CROPPED":   2,
+		"KEEP_REASON_NOT_EDITED":    3,
+		"KEEP_REASON_MORE_PIXELS":   4,
+		"KEEP_REASON_FIRST_ID":      5,
+		"KEEP_REASON_NOT_UPSCALED":  6,
+		"KEEP_REASON_NOT_DAMAGED":   7,
+		"KEEP_REASON_NOT_MISSING":   8,
+		"KEEP_REASON_MORE_METADATA": 9,
 	}
 )
 
@@ -223,11 +223,11 @@ func (KeepReason) EnumDescriptor() ([]byte, []int) {
 	return file_omma_v1_duplicate_service_proto_rawDescGZIP(), []int{2}
 }
 
-// What somebody has decided about an image.
+// A user's decision about a duplicate.
 type Decision int32
 
 const (
-	// Nothing.
+	// No decision.
 	Decision_DECISION_UNSPECIFIED Decision = 0
 	Decision_DECISION_KEPT        Decision = 1
 	Decision_DECISION_HIDDEN      Decision = 2
@@ -274,12 +274,12 @@ func (Decision) EnumDescriptor() ([]byte, []int) {
 	return file_omma_v1_duplicate_service_proto_rawDescGZIP(), []int{3}
 }
 
-// Images that are copies or other shots of one of them, the representative. An image is in one group at most.
+// A representative image with its duplicates and similar shots. An image belongs to at most one group.
 type DuplicateGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The id of the representative.
+	// The ID of the representative.
 	GroupId string `protobuf:"bytes,1,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
-	// 2 to 1000. The representative comes first, then the others by kind and id.
+	// 2 to 1000. The representative comes first, then the others by kind and ID.
 	Images        []*DuplicateImage `protobuf:"bytes,2,rep,name=images,proto3" json:"images,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -329,31 +329,32 @@ func (x *DuplicateGroup) GetImages() []*DuplicateImage {
 	return nil
 }
 
-// An image of a group.
+// A member of a duplicate group.
 type DuplicateImage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// How it relates to the representative. Absent for the representative.
+	// How the image relates to the representative. Absent for the representative.
 	Relation *Relation `protobuf:"bytes,2,opt,name=relation,proto3" json:"relation,omitempty"`
-	// False if it is spare, or if somebody has hidden it.
+	// False if the image is redundant, or if a user has hidden it.
 	Keep bool `protobuf:"varint,3,opt,name=keep,proto3" json:"keep,omitempty"`
-	// Why the image kept_id is preferred, if the evidence says so.
+	// Why the image preferred_id is the better copy, if there is evidence for that.
 	Reason   KeepReason `protobuf:"varint,4,opt,name=reason,proto3,enum=omma.v1.KeepReason" json:"reason,omitempty"`
 	Decision Decision   `protobuf:"varint,5,opt,name=decision,proto3,enum=omma.v1.Decision" json:"decision,omitempty"`
-	// Those of width, height, bytes, format, page, pages, taken, camera, folder and missing that its file knows.
+	// A subset of Image.file_attributes: width, height, bytes, format, page, pages, taken, camera, folder and missing.
 	FileAttributes map[string]*AttributeValue `protobuf:"bytes,6,rep,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Another image of the group, but not the representative, that has the same bytes. The kind of the relation is then IDENTICAL,
-	// and only its transform concerns the representative.
+	// The ID of a byte-identical member other than the representative. If it is set, relation.kind is IDENTICAL, and only
+	// relation.transform refers to the representative.
 	IdenticalTo string  `protobuf:"bytes,7,opt,name=identical_to,json=identicalTo,proto3" json:"identical_to,omitempty"`
 	Verdict     Verdict `protobuf:"varint,8,opt,name=verdict,proto3,enum=omma.v1.Verdict" json:"verdict,omitempty"`
-	// The image that the verdict compares it with, which stays. Empty with KEEP.
-	KeptId string `protobuf:"bytes,9,opt,name=kept_id,json=keptId,proto3" json:"kept_id,omitempty"`
-	// With LOOK: why it is not spare.
-	Doubt Doubt `protobuf:"varint,10,opt,name=doubt,proto3,enum=omma.v1.Doubt" json:"doubt,omitempty"`
-	// With DOUBT_HAS_MORE: what the kept image lacks, such as pixels, pages, taken, keywords, name, lifetime, or an attribute's name.
+	// The copy that Omma recommends keeping instead of this image. Empty if the verdict is KEEP.
+	PreferredId string `protobuf:"bytes,9,opt,name=preferred_id,json=preferredId,proto3" json:"preferred_id,omitempty"`
+	// Why the image needs review. Only set if the verdict is REVIEW.
+	ReviewReason ReviewReason `protobuf:"varint,10,opt,name=review_reason,json=reviewReason,proto3,enum=omma.v1.ReviewReason" json:"review_reason,omitempty"`
+	// For REVIEW_REASON_EXTRA_DATA: what the preferred copy lacks, such as pixels, pages, taken, keywords, name,
+	// lifetime, or the name of an attribute.
 	Extras []string `protobuf:"bytes,11,rep,name=extras,proto3" json:"extras,omitempty"`
-	// If it is hidden: the image that stands in for it.
-	StandInId     string `protobuf:"bytes,12,opt,name=stand_in_id,json=standInId,proto3" json:"stand_in_id,omitempty"`
+	// For a hidden image: the copy that searches return in its place.
+	KeptCopyId    string `protobuf:"bytes,12,opt,name=kept_copy_id,json=keptCopyId,proto3" json:"kept_copy_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -444,18 +445,18 @@ func (x *DuplicateImage) GetVerdict() Verdict {
 	return Verdict_VERDICT_UNSPECIFIED
 }
 
-func (x *DuplicateImage) GetKeptId() string {
+func (x *DuplicateImage) GetPreferredId() string {
 	if x != nil {
-		return x.KeptId
+		return x.PreferredId
 	}
 	return ""
 }
 
-func (x *DuplicateImage) GetDoubt() Doubt {
+func (x *DuplicateImage) GetReviewReason() ReviewReason {
 	if x != nil {
-		return x.Doubt
+		return x.ReviewReason
 	}
-	return Doubt_DOUBT_UNSPECIFIED
+	return ReviewReason_REVIEW_REASON_UNSPECIFIED
 }
 
 func (x *DuplicateImage) GetExtras() []string {
@@ -465,9 +466,9 @@ func (x *DuplicateImage) GetExtras() []string {
 	return nil
 }
 
-func (x *DuplicateImage) GetStandInId() string {
+func (x *DuplicateImage) GetKeptCopyId() string {
 	if x != nil {
-		return x.StandInId
+		return x.KeptCopyId
 	}
 	return ""
 }
@@ -572,13 +573,14 @@ func (x *FindDuplicatesResponse) GetJob() *Job {
 type ListDuplicatesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// Only groups with an image of this kind. Unspecified: all but those that only have other shots.
+	// Only lists groups that contain a duplicate of this kind. Default: all groups, except those that only contain
+	// similar shots.
 	Kind DuplicateKind `protobuf:"varint,2,opt,name=kind,proto3,enum=omma.v1.DuplicateKind" json:"kind,omitempty"`
-	// Most groups per page: 1 to 200; 0 means 100. A page may have fewer or none, even if more pages follow.
+	// The maximum number of groups per page: 1 to 200; 0 means 100. A page may have fewer or none, even if more pages follow.
 	PageSize int32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// next_page_token of the previous page. All other fields must be the same.
+	// The next_page_token of the previous page. All other fields must be the same.
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Also the further frames and pages of identical files. Without it, the first one stands for its whole file.
+	// Lists every frame and page of identical videos and documents. By default, the first one represents the whole file.
 	IncludeParts  bool `protobuf:"varint,5,opt,name=include_parts,json=includeParts,proto3" json:"include_parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -654,7 +656,7 @@ type ListDuplicatesResponse struct {
 	Groups []*DuplicateGroup      `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
 	// Empty after the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Only on the first page: the images of all groups by their kinds, without the representatives.
+	// The number of duplicates of each kind in all groups, excluding representatives. Only set on the first page.
 	Counts        []*DuplicateKindCount `protobuf:"bytes,3,rep,name=counts,proto3" json:"counts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -772,23 +774,25 @@ func (x *DuplicateKindCount) GetHiddenCount() uint64 {
 	return 0
 }
 
-// Names 1 to 1000 images in all, each once. IMAGE_NOT_FOUND if one does not exist, and then nothing is stored.
+// Names 1 to 1000 distinct images in total. If one of them does not exist, the request fails with IMAGE_NOT_FOUND and
+// has no effect.
 type DecideDuplicatesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// Keep these rather than what Omma proposes. They must be in groups.
+	// The images to keep, overriding Omma's verdict. They must belong to groups.
 	Keep []string `protobuf:"bytes,2,rep,name=keep,proto3" json:"keep,omitempty"`
-	// Leave these out of searches; they are still listed and counted. They must be in groups, and another image of each group
-	// must be left to stand in for them. An image is only hidden while that one can be found. A search by folder, keywords,
-	// rating, title or caption finds a hidden image if that one does not satisfy the filter.
+	// The images to exclude from searches. They are still listed and counted. They must belong to groups, and each group
+	// must retain a visible image as the kept copy. A search only hides an image if it can find the kept copy, so a
+	// filter that excludes the kept copy reveals the hidden image.
 	Hide []string `protobuf:"bytes,3,rep,name=hide,proto3" json:"hide,omitempty"`
-	// The images of each list are never in one group again. All but a representative leave their groups at once, and none is hidden.
+	// Sets of images that must never be grouped together again. They are unhidden, and all except a representative leave
+	// their groups immediately.
 	NotDuplicates []*ImageIds `protobuf:"bytes,4,rep,name=not_duplicates,json=notDuplicates,proto3" json:"not_duplicates,omitempty"`
-	// Forget all decisions about these. Those that had left a group come back with the next job.
+	// Clears all decisions about these images. Images that had left a group rejoin it during the next job.
 	Reset_ []string `protobuf:"bytes,5,rep,name=reset,proto3" json:"reset,omitempty"`
-	// See PutImagesRequest.request_id.
+	// See UpsertImagesRequest.request_id.
 	RequestId string `protobuf:"bytes,6,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// Only forget that these are kept or hidden.
+	// Clears only the decisions to keep or hide these images.
 	Unhide        []string `protobuf:"bytes,7,rep,name=unhide,proto3" json:"unhide,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -965,9 +969,9 @@ func (x *DecideDuplicatesResponse) GetSessionToken() *SessionToken {
 type SearchDuplicatesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// An encoded picture. See NewImage.picture.
-	Picture []byte `protobuf:"bytes,2,opt,name=picture,proto3" json:"picture,omitempty"`
-	// Instead of a picture: a stored image, which is not among the copies.
+	// An image file. See NewImage.content.
+	Image []byte `protobuf:"bytes,2,opt,name=image,proto3" json:"image,omitempty"`
+	// The ID of a stored image, as an alternative to image. It is excluded from the results.
 	ImageId       string `protobuf:"bytes,3,opt,name=image_id,json=imageId,proto3" json:"image_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1010,9 +1014,9 @@ func (x *SearchDuplicatesRequest) GetCollection() string {
 	return ""
 }
 
-func (x *SearchDuplicatesRequest) GetPicture() []byte {
+func (x *SearchDuplicatesRequest) GetImage() []byte {
 	if x != nil {
-		return x.Picture
+		return x.Image
 	}
 	return nil
 }
@@ -1026,7 +1030,7 @@ func (x *SearchDuplicatesRequest) GetImageId() string {
 
 type SearchDuplicatesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Up to 16, the closest first. Hidden images are among them.
+	// Up to 16 duplicates, the closest first. Hidden images are included.
 	Duplicates []*Duplicate `protobuf:"bytes,1,rep,name=duplicates,proto3" json:"duplicates,omitempty"`
 	// True if duplicates may be missing, because the image could not be compared with all similar images. This happens if it or
 	// one of them has no thumbnail, if it has no embedding in the vector space of the collection, or if the collection's
@@ -1082,13 +1086,13 @@ func (x *SearchDuplicatesResponse) GetIncomplete() bool {
 
 type CompareCollectionsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The collection whose images are looked for, such as a test set.
+	// The collection whose images are the queries, such as a test set.
 	Collection string `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// The collection in which they are looked for, such as a training set. It may have other models.
+	// The collection to search, such as a training set. It may use different models.
 	Reference string `protobuf:"bytes,2,opt,name=reference,proto3" json:"reference,omitempty"`
-	// Most images that are looked for: 1 to 64; 0 means 32.
+	// The maximum number of images to check: 1 to 64; 0 means 32.
 	PageSize int32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// next_page_token of the previous page.
+	// The next_page_token of the previous page.
 	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1154,11 +1158,11 @@ func (x *CompareCollectionsRequest) GetPageToken() string {
 
 type CompareCollectionsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only those images of the page that have copies or other shots, ordered by id.
+	// The checked images that have duplicates or similar shots, ordered by ID.
 	Images []*DuplicatesOfImage `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
 	// Empty after the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Images that this page has looked for.
+	// The number of images that were checked for this page.
 	CheckedCount uint32 `protobuf:"varint,3,opt,name=checked_count,json=checkedCount,proto3" json:"checked_count,omitempty"`
 	// How many of them could not be compared fully, so that their duplicates may be missing. The cause can be in either
 	// collection: see SearchDuplicatesResponse.incomplete.
@@ -1294,7 +1298,7 @@ const file_omma_v1_duplicate_service_proto_rawDesc = "" +
 	"\x1fomma/v1/duplicate_service.proto\x12\aomma.v1\x1a\x16omma/v1/relation.proto\x1a\x19omma/v1/job_service.proto\x1a\x13omma/v1/types.proto\"\\\n" +
 	"\x0eDuplicateGroup\x12\x19\n" +
 	"\bgroup_id\x18\x01 \x01(\tR\agroupId\x12/\n" +
-	"\x06images\x18\x02 \x03(\v2\x17.omma.v1.DuplicateImageR\x06images\"\xb7\x04\n" +
+	"\x06images\x18\x02 \x03(\v2\x17.omma.v1.DuplicateImageR\x06images\"\xd9\x04\n" +
 	"\x0eDuplicateImage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12-\n" +
 	"\brelation\x18\x02 \x01(\v2\x11.omma.v1.RelationR\brelation\x12\x12\n" +
@@ -1303,12 +1307,13 @@ const file_omma_v1_duplicate_service_proto_rawDesc = "" +
 	"\bdecision\x18\x05 \x01(\x0e2\x11.omma.v1.DecisionR\bdecision\x12T\n" +
 	"\x0ffile_attributes\x18\x06 \x03(\v2+.omma.v1.DuplicateImage.FileAttributesEntryR\x0efileAttributes\x12!\n" +
 	"\fidentical_to\x18\a \x01(\tR\videnticalTo\x12*\n" +
-	"\averdict\x18\b \x01(\x0e2\x10.omma.v1.VerdictR\averdict\x12\x17\n" +
-	"\akept_id\x18\t \x01(\tR\x06keptId\x12$\n" +
-	"\x05doubt\x18\n" +
-	" \x01(\x0e2\x0e.omma.v1.DoubtR\x05doubt\x12\x16\n" +
-	"\x06extras\x18\v \x03(\tR\x06extras\x12\x1e\n" +
-	"\vstand_in_id\x18\f \x01(\tR\tstandInId\x1aZ\n" +
+	"\averdict\x18\b \x01(\x0e2\x10.omma.v1.VerdictR\averdict\x12!\n" +
+	"\fpreferred_id\x18\t \x01(\tR\vpreferredId\x12:\n" +
+	"\rreview_reason\x18\n" +
+	" \x01(\x0e2\x15.omma.v1.ReviewReasonR\freviewReason\x12\x16\n" +
+	"\x06extras\x18\v \x03(\tR\x06extras\x12 \n" +
+	"\fkept_copy_id\x18\f \x01(\tR\n" +
+	"keptCopyId\x1aZ\n" +
 	"\x13FileAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\"V\n" +
@@ -1352,12 +1357,12 @@ const file_omma_v1_duplicate_service_proto_rawDesc = "" +
 	"\bImageIds\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\tR\x03ids\"V\n" +
 	"\x18DecideDuplicatesResponse\x12:\n" +
-	"\rsession_token\x18\x01 \x01(\v2\x15.omma.v1.SessionTokenR\fsessionToken\"n\n" +
+	"\rsession_token\x18\x01 \x01(\v2\x15.omma.v1.SessionTokenR\fsessionToken\"j\n" +
 	"\x17SearchDuplicatesRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
-	"collection\x12\x18\n" +
-	"\apicture\x18\x02 \x01(\fR\apicture\x12\x19\n" +
+	"collection\x12\x14\n" +
+	"\x05image\x18\x02 \x01(\fR\x05image\x12\x19\n" +
 	"\bimage_id\x18\x03 \x01(\tR\aimageId\"n\n" +
 	"\x18SearchDuplicatesResponse\x122\n" +
 	"\n" +
@@ -1386,21 +1391,20 @@ const file_omma_v1_duplicate_service_proto_rawDesc = "" +
 	"duplicates\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\x03 \x01(\bR\n" +
-	"incomplete*Y\n" +
+	"incomplete*_\n" +
 	"\aVerdict\x12\x17\n" +
 	"\x13VERDICT_UNSPECIFIED\x10\x00\x12\x10\n" +
-	"\fVERDICT_KEEP\x10\x01\x12\x11\n" +
-	"\rVERDICT_SPARE\x10\x02\x12\x10\n" +
-	"\fVERDICT_LOOK\x10\x03*\x99\x01\n" +
-	"\x05Doubt\x12\x15\n" +
-	"\x11DOUBT_UNSPECIFIED\x10\x00\x12\x10\n" +
-	"\fDOUBT_EDITED\x10\x01\x12\x12\n" +
-	"\x0eDOUBT_HAS_MORE\x10\x02\x12\x0e\n" +
-	"\n" +
-	"DOUBT_EVEN\x10\x03\x12\x15\n" +
-	"\x11DOUBT_FINE_DETAIL\x10\x04\x12\x13\n" +
-	"\x0fDOUBT_SAME_FILE\x10\x05\x12\x17\n" +
-	"\x13DOUBT_ONLY_ONE_LEFT\x10\x06*\xaa\x02\n" +
+	"\fVERDICT_KEEP\x10\x01\x12\x15\n" +
+	"\x11VERDICT_REDUNDANT\x10\x02\x12\x12\n" +
+	"\x0eVERDICT_REVIEW\x10\x03*\xdb\x01\n" +
+	"\fReviewReason\x12\x1d\n" +
+	"\x19REVIEW_REASON_UNSPECIFIED\x10\x00\x12\x18\n" +
+	"\x14REVIEW_REASON_EDITED\x10\x01\x12\x1c\n" +
+	"\x18REVIEW_REASON_EXTRA_DATA\x10\x02\x12\x1b\n" +
+	"\x17REVIEW_REASON_AMBIGUOUS\x10\x03\x12\x1d\n" +
+	"\x19REVIEW_REASON_FINE_DETAIL\x10\x04\x12\x1b\n" +
+	"\x17REVIEW_REASON_SAME_FILE\x10\x05\x12\x1b\n" +
+	"\x17REVIEW_REASON_LAST_COPY\x10\x06*\xa9\x02\n" +
 	"\n" +
 	"KeepReason\x12\x1b\n" +
 	"\x17KEEP_REASON_UNSPECIFIED\x10\x00\x12\x17\n" +
@@ -1409,10 +1413,10 @@ const file_omma_v1_duplicate_service_proto_rawDesc = "" +
 	"\x16KEEP_REASON_NOT_EDITED\x10\x03\x12\x1b\n" +
 	"\x17KEEP_REASON_MORE_PIXELS\x10\x04\x12\x18\n" +
 	"\x14KEEP_REASON_FIRST_ID\x10\x05\x12\x1c\n" +
-	"\x18KEEP_REASON_NOT_ENLARGED\x10\x06\x12\x1b\n" +
+	"\x18KEEP_REASON_NOT_UPSCALED\x10\x06\x12\x1b\n" +
 	"\x17KEEP_REASON_NOT_DAMAGED\x10\a\x12\x1b\n" +
-	"\x17KEEP_REASON_NOT_MISSING\x10\b\x12\x1e\n" +
-	"\x1aKEEP_REASON_MORE_DESCRIBED\x10\t*L\n" +
+	"\x17KEEP_REASON_NOT_MISSING\x10\b\x12\x1d\n" +
+	"\x19KEEP_REASON_MORE_METADATA\x10\t*L\n" +
 	"\bDecision\x12\x18\n" +
 	"\x14DECISION_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rDECISION_KEPT\x10\x01\x12\x13\n" +
@@ -1440,7 +1444,7 @@ var file_omma_v1_duplicate_service_proto_enumTypes = make([]protoimpl.EnumInfo, 
 var file_omma_v1_duplicate_service_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_omma_v1_duplicate_service_proto_goTypes = []any{
 	(Verdict)(0),                       // 0: omma.v1.Verdict
-	(Doubt)(0),                         // 1: omma.v1.Doubt
+	(ReviewReason)(0),                  // 1: omma.v1.ReviewReason
 	(KeepReason)(0),                    // 2: omma.v1.KeepReason
 	(Decision)(0),                      // 3: omma.v1.Decision
 	(*DuplicateGroup)(nil),             // 4: omma.v1.DuplicateGroup
@@ -1473,7 +1477,7 @@ var file_omma_v1_duplicate_service_proto_depIdxs = []int32{
 	3,  // 3: omma.v1.DuplicateImage.decision:type_name -> omma.v1.Decision
 	19, // 4: omma.v1.DuplicateImage.file_attributes:type_name -> omma.v1.DuplicateImage.FileAttributesEntry
 	0,  // 5: omma.v1.DuplicateImage.verdict:type_name -> omma.v1.Verdict
-	1,  // 6: omma.v1.DuplicateImage.doubt:type_name -> omma.v1.Doubt
+	1,  // 6: omma.v1.DuplicateImage.review_reason:type_name -> omma.v1.ReviewReason
 	21, // 7: omma.v1.FindDuplicatesResponse.job:type_name -> omma.v1.Job
 	22, // 8: omma.v1.ListDuplicatesRequest.kind:type_name -> omma.v1.DuplicateKind
 	4,  // 9: omma.v1.ListDuplicatesResponse.groups:type_name -> omma.v1.DuplicateGroup

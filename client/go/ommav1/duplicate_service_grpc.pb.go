@@ -30,21 +30,22 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Finds copies of pictures. The index names candidates, and geometric verification of their thumbnails decides. Of images without
-// thumbnails, only identical ones are found. Omma deletes nothing.
+// Finds duplicates and near-duplicates. The vector index proposes candidates, and geometric verification of their
+// thumbnails confirms them. Without thumbnails, only identical images are found. This service never deletes an image.
 type DuplicateServiceClient interface {
-	// Starts a job that puts the duplicates of a collection into groups. The result covers every write that was acknowledged
-	// before this request, so the job is queued if another one is running; requests share a job that is still queued. The job
-	// only looks at images that are new or changed since the previous job.
+	// Starts a job that groups the duplicates in a collection. The result covers every write that was acknowledged before
+	// this request, so the job is queued if another one is running. Requests share a job that is still queued. The job
+	// only examines images that are new or changed since the previous job.
 	FindDuplicates(ctx context.Context, in *FindDuplicatesRequest, opts ...grpc.CallOption) (*FindDuplicatesResponse, error)
-	// Lists the groups that the latest job has found, in the order of their ids.
+	// Lists the groups that the latest job found, ordered by ID.
 	ListDuplicates(ctx context.Context, in *ListDuplicatesRequest, opts ...grpc.CallOption) (*ListDuplicatesResponse, error)
-	// Stores decisions about images of groups. They last until they are reset, or the image gets another picture.
+	// Stores a user's decisions about duplicates. A decision lasts until it is reset, or until the image's content is
+	// replaced.
 	DecideDuplicates(ctx context.Context, in *DecideDuplicatesRequest, opts ...grpc.CallOption) (*DecideDuplicatesResponse, error)
-	// Returns the stored copies of one picture. Needs no job, and stores nothing.
+	// Returns the stored duplicates of one image. It needs no job, and stores nothing.
 	SearchDuplicates(ctx context.Context, in *SearchDuplicatesRequest, opts ...grpc.CallOption) (*SearchDuplicatesResponse, error)
-	// Goes through a collection in pages, and lists the images that have copies in another one. Needs no job, and stores
-	// nothing.
+	// Lists the images of a collection that have duplicates in another collection, one page at a time. It needs no job,
+	// and stores nothing.
 	CompareCollections(ctx context.Context, in *CompareCollectionsRequest, opts ...grpc.CallOption) (*CompareCollectionsResponse, error)
 }
 
@@ -110,21 +111,22 @@ func (c *duplicateServiceClient) CompareCollections(ctx context.Context, in *Com
 // All implementations must embed UnimplementedDuplicateServiceServer
 // for forward compatibility.
 //
-// Finds copies of pictures. The index names candidates, and geometric verification of their thumbnails decides. Of images without
-// thumbnails, only identical ones are found. Omma deletes nothing.
+// Finds duplicates and near-duplicates. The vector index proposes candidates, and geometric verification of their
+// thumbnails confirms them. Without thumbnails, only identical images are found. This service never deletes an image.
 type DuplicateServiceServer interface {
-	// Starts a job that puts the duplicates of a collection into groups. The result covers every write that was acknowledged
-	// before this request, so the job is queued if another one is running; requests share a job that is still queued. The job
-	// only looks at images that are new or changed since the previous job.
+	// Starts a job that groups the duplicates in a collection. The result covers every write that was acknowledged before
+	// this request, so the job is queued if another one is running. Requests share a job that is still queued. The job
+	// only examines images that are new or changed since the previous job.
 	FindDuplicates(context.Context, *FindDuplicatesRequest) (*FindDuplicatesResponse, error)
-	// Lists the groups that the latest job has found, in the order of their ids.
+	// Lists the groups that the latest job found, ordered by ID.
 	ListDuplicates(context.Context, *ListDuplicatesRequest) (*ListDuplicatesResponse, error)
-	// Stores decisions about images of groups. They last until they are reset, or the image gets another picture.
+	// Stores a user's decisions about duplicates. A decision lasts until it is reset, or until the image's content is
+	// replaced.
 	DecideDuplicates(context.Context, *DecideDuplicatesRequest) (*DecideDuplicatesResponse, error)
-	// Returns the stored copies of one picture. Needs no job, and stores nothing.
+	// Returns the stored duplicates of one image. It needs no job, and stores nothing.
 	SearchDuplicates(context.Context, *SearchDuplicatesRequest) (*SearchDuplicatesResponse, error)
-	// Goes through a collection in pages, and lists the images that have copies in another one. Needs no job, and stores
-	// nothing.
+	// Lists the images of a collection that have duplicates in another collection, one page at a time. It needs no job,
+	// and stores nothing.
 	CompareCollections(context.Context, *CompareCollectionsRequest) (*CompareCollectionsResponse, error)
 	mustEmbedUnimplementedDuplicateServiceServer()
 }

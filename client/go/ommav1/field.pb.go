@@ -21,24 +21,26 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// What the values of a field are, and how they can be searched.
+// The type of a field's values, which determines how they can be searched.
 type FieldKind int32
 
 const (
 	FieldKind_FIELD_KIND_UNSPECIFIED FieldKind = 0
-	// An embedding of the whole image; in a "-whole" vector space, a long picture has further ones along its length.
+	// An embedding of the whole image. In a "-whole" vector space, a very wide or tall image also has embeddings of
+	// several crops.
 	FieldKind_FIELD_KIND_VECTOR FieldKind = 1
-	// Several embeddings, each of a part of the image.
+	// One embedding for each of several regions of the image.
 	FieldKind_FIELD_KIND_MULTI_VECTOR FieldKind = 2
-	// A float. Filters, counts and orders know it by the field's name, like an attribute.
+	// A float, which can be filtered, counted and sorted like an attribute with the field's name.
 	FieldKind_FIELD_KIND_NUMBER FieldKind = 3
-	// The same with a list of strings.
+	// A list of strings, which can be filtered and counted like an attribute with the field's name.
 	FieldKind_FIELD_KIND_KEYWORDS FieldKind = 4
-	// Attributes with names of their own.
+	// Several attributes: see Field.attributes.
 	FieldKind_FIELD_KIND_ATTRIBUTES FieldKind = 5
 	// Bytes without an index.
 	FieldKind_FIELD_KIND_BYTES FieldKind = 6
-	// Lines of text with their places. Filters know them as one string, by the field's name, and searches look for their words there.
+	// Lines of text with bounding boxes. Keyword search covers them, and filters see them as one string with the field's
+	// name.
 	FieldKind_FIELD_KIND_TEXT FieldKind = 7
 )
 
@@ -93,12 +95,12 @@ func (FieldKind) EnumDescriptor() ([]byte, []int) {
 	return file_omma_v1_field_proto_rawDescGZIP(), []int{0}
 }
 
-// Whether the images from before a field was added have got its values.
+// Whether a field has been computed for the images that existed when it was added.
 type FieldState int32
 
 const (
 	FieldState_FIELD_STATE_UNSPECIFIED FieldState = 0
-	// Not yet. Only searches that name the field use it.
+	// The backfill is incomplete. Only searches that name the field use it.
 	FieldState_FIELD_STATE_BACKFILLING FieldState = 1
 	FieldState_FIELD_STATE_READY       FieldState = 2
 )
@@ -144,61 +146,68 @@ func (FieldState) EnumDescriptor() ([]byte, []int) {
 	return file_omma_v1_field_proto_rawDescGZIP(), []int{1}
 }
 
-// One kind of value that a collection keeps of each image. Its kind decides its index, and its source who computes it.
+// A value that a collection stores for each image. Its kind determines how it is indexed, and its source how it is
+// computed.
 //
-// Each collection also has built-in fields, whose names begin with "omma.": the attributes, what the file knows, the
-// thumbnail, the colours, and the duplicates. They are not listed, and cannot be added or dropped.
+// Each collection also has built-in fields, whose names begin with "omma.": the attributes, file metadata, thumbnail,
+// colors and duplicate information. They are not listed, and cannot be added or dropped.
 type Field struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As the name of a collection. Empty in a request: that of its model, for regions followed by "-regions"; for supplied
-	// embeddings "default"; else that of its source. A projection needs one.
+	// Follows the rules for collection names. The default is the model's name (followed by "-regions" for regions),
+	// "default" for supplied embeddings, and otherwise the source. Required for a projection.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Output only. Never reused within the collection.
 	Id uint32 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
-	// Output only: it follows from the source.
+	// Output only. Determined by the source.
 	Kind FieldKind `protobuf:"varint,3,opt,name=kind,proto3,enum=omma.v1.FieldKind" json:"kind,omitempty"`
-	// Who computes the values. Empty in a request: it follows from model, projection or vector_space.
-	//   - "supplied": callers send embeddings of the vector_space.
-	//   - "model": the model embeds the picture.
-	//   - "regions": the model of the input embeds parts of the picture. Searches by the input also compare these, and the best
-	//     one counts. They cannot be named in a query, and are dropped with their input.
-	//   - "projection": it maps the embeddings of the input. Queries are those of the input, also embeddings, and pass through it.
-	//   - "ocr": the model reads the text in the picture. That needs the picture itself: see Image.needs_picture. A collection
-	//     has at most one such field.
-	//   - "tags": the one of the words that fits the input's embedding best, or none.
-	//   - "map": a place on a map of the collection, where alike images lie together: NAME.x and NAME.y from 0 to 1, and
-	//     NAME.cluster. The call lays out a sample of the images, which may take a minute; all others are put beside these.
-	//   - "outlier": how far an image is from its nearest neighbours, from 0 to 2.
-	//   - "mislabelled": NAME.label is the label that its neighbours suggest, and NAME.score how much they contradict its own, from
-	//     0 to 1. This field and the previous one are as of the time when they were computed, and always in the background.
-	//   - Another source of the shard nodes, which needs no further settings. The error for an unknown one lists them.
+	// How the values are computed. If empty, it is inferred from model, projection or vector_space.
+	//   - "supplied": clients send embeddings in the given vector_space.
+	//   - "model": the model embeds the image.
+	//   - "regions": the input field's model embeds regions of the image. A search on the input field also compares the
+	//     regions, and uses the best score. A query cannot name this field, and it is dropped together with its input.
+	//   - "projection": a linear projection of the input field. Queries are embedded as for the input, and then projected.
+	//   - "ocr": the model recognizes the text in the image. This requires the original file: see Image.needs_content. A
+	//     collection has at most one such field.
+	//   - "tags": the tag that best matches the input embedding, if any.
+	//   - "map": the image's position on a map of the collection (NAME.x and NAME.y, from 0 to 1), and its cluster
+	//     (NAME.cluster). AddField lays out a sample, which may take a minute. Other images are placed next to the most
+	//     similar sampled images.
+	//   - "outlier": the distance to the image's nearest neighbors, from 0 to 2.
+	//   - "mislabeled": NAME.label is the label that the nearest neighbors suggest, and NAME.score is how strongly they
+	//     contradict the image's label, from 0 to 1.
+	//   - Other sources, such as "sharpness", need no settings. The error for an unknown source lists them.
+	//
+	// "outlier" and "mislabeled" are always computed in the background, and are not updated when the neighbors change.
 	Source string `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`
-	// Name of the field that this one belongs to: a ready VECTOR that is no projection. Empty in a request for regions: the
-	// field with their model, or else the default field. For tags, a map, outliers and labels: the default field, or its input.
+	// The field that this one is derived from: a ready VECTOR field that is not a projection. For regions, the default is
+	// the field of the given model, or else the collection's default field. For "tags", "map", "outlier" and
+	// "mislabeled", it is the default field, or its input if that is a projection.
 	Input string `protobuf:"bytes,5,opt,name=input,proto3" json:"input,omitempty"`
 	// One of the cluster's models: see ModelService.
 	Model string `protobuf:"bytes,6,opt,name=model,proto3" json:"model,omitempty"`
-	// Of embeddings. With a model, absent in a request means that it sees all of each picture: the id is then the model's,
-	// followed by "-whole". The model's own vector space means that pictures are prepared as by its publisher, who may crop them.
+	// The vector space of the embeddings. For a model, the default is the model's space with the suffix "-whole", in
+	// which images are embedded without cropping. Set the model's own space to use its publisher's preprocessing, which
+	// may crop images.
 	VectorSpace *VectorSpace `protobuf:"bytes,7,opt,name=vector_space,json=vectorSpace,proto3" json:"vector_space,omitempty"`
-	// Its weights are only in requests, and in the answer to GetProjection. Tags and a map have one, too, which the server makes if a
-	// request has none.
-	Projection *Projection `protobuf:"bytes,8,opt,name=projection,proto3" json:"projection,omitempty"`
-	// Writes do not wait for its values: a job follows them. The source must need no more than the thumbnail.
+	// Computes the values in a job, so that writes do not wait for them. The source must not require the original file.
 	Background bool `protobuf:"varint,9,opt,name=background,proto3" json:"background,omitempty"`
 	// Output only.
 	State FieldState `protobuf:"varint,10,opt,name=state,proto3,enum=omma.v1.FieldState" json:"state,omitempty"`
 	// Output only: the number of images that have a value. Present with Collection.image_count.
 	ImageCount *uint64 `protobuf:"varint,11,opt,name=image_count,json=imageCount,proto3,oneof" json:"image_count,omitempty"`
-	// For text that a model reads: pictures in whose thumbnail it sees none are not read. That is much quicker, and misses small text.
-	Gated bool `protobuf:"varint,12,opt,name=gated,proto3" json:"gated,omitempty"`
-	// Up to 256 of at most 64 bytes. For tags: the tags. For a map: the names of its clusters; in a request without a projection, the
-	// words to choose them from. Empty there: everyday words.
-	Words []string `protobuf:"bytes,13,rep,name=words,proto3" json:"words,omitempty"`
-	// For "mislabelled": the attribute with the labels, as strings, numbers or bools. Of a list, the first string counts.
-	LabelAttribute string `protobuf:"bytes,14,opt,name=label_attribute,json=labelAttribute,proto3" json:"label_attribute,omitempty"`
-	// Output only, of the kind ATTRIBUTES: the names by which filters, counts and orders know its values.
-	Attributes    []string `protobuf:"bytes,15,rep,name=attributes,proto3" json:"attributes,omitempty"`
+	// Output only. For the kind ATTRIBUTES: the attribute names under which the values can be filtered, counted and
+	// sorted.
+	Attributes []string `protobuf:"bytes,15,rep,name=attributes,proto3" json:"attributes,omitempty"`
+	// The settings of the source "projection". Each of the settings messages is only allowed with its own source.
+	Projection *ProjectionSettings `protobuf:"bytes,16,opt,name=projection,proto3" json:"projection,omitempty"`
+	// The settings of the source "ocr".
+	Ocr *OcrSettings `protobuf:"bytes,17,opt,name=ocr,proto3" json:"ocr,omitempty"`
+	// The settings of the source "tags".
+	Tags *TagSettings `protobuf:"bytes,18,opt,name=tags,proto3" json:"tags,omitempty"`
+	// The settings of the source "map".
+	Map *MapSettings `protobuf:"bytes,19,opt,name=map,proto3" json:"map,omitempty"`
+	// The settings of the source "mislabeled".
+	Mislabeled    *MislabeledSettings `protobuf:"bytes,20,opt,name=mislabeled,proto3" json:"mislabeled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -282,13 +291,6 @@ func (x *Field) GetVectorSpace() *VectorSpace {
 	return nil
 }
 
-func (x *Field) GetProjection() *Projection {
-	if x != nil {
-		return x.Projection
-	}
-	return nil
-}
-
 func (x *Field) GetBackground() bool {
 	if x != nil {
 		return x.Background
@@ -310,27 +312,6 @@ func (x *Field) GetImageCount() uint64 {
 	return 0
 }
 
-func (x *Field) GetGated() bool {
-	if x != nil {
-		return x.Gated
-	}
-	return false
-}
-
-func (x *Field) GetWords() []string {
-	if x != nil {
-		return x.Words
-	}
-	return nil
-}
-
-func (x *Field) GetLabelAttribute() string {
-	if x != nil {
-		return x.LabelAttribute
-	}
-	return ""
-}
-
 func (x *Field) GetAttributes() []string {
 	if x != nil {
 		return x.Attributes
@@ -338,7 +319,42 @@ func (x *Field) GetAttributes() []string {
 	return nil
 }
 
-// What makes embeddings comparable: model, preprocessing and dimension.
+func (x *Field) GetProjection() *ProjectionSettings {
+	if x != nil {
+		return x.Projection
+	}
+	return nil
+}
+
+func (x *Field) GetOcr() *OcrSettings {
+	if x != nil {
+		return x.Ocr
+	}
+	return nil
+}
+
+func (x *Field) GetTags() *TagSettings {
+	if x != nil {
+		return x.Tags
+	}
+	return nil
+}
+
+func (x *Field) GetMap() *MapSettings {
+	if x != nil {
+		return x.Map
+	}
+	return nil
+}
+
+func (x *Field) GetMislabeled() *MislabeledSettings {
+	if x != nil {
+		return x.Mislabeled
+	}
+	return nil
+}
+
+// A model with its preprocessing and dimension. Only embeddings in the same vector space are comparable.
 type VectorSpace struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "omma-enc-…" for an encoder's space (a digest of model file, preprocessing and dimension; see Field.vector_space),
@@ -394,37 +410,34 @@ func (x *VectorSpace) GetDimension() uint32 {
 	return 0
 }
 
-// A linear map of embeddings: each one less a centre, times a matrix, and scaled to unit length.
-type Projection struct {
+// A linear projection: subtracts a center from an embedding, multiplies by a matrix, and normalizes to unit length.
+type ProjectionSettings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Packed little-endian floats: the centre, then a row for each dimension of the result. The input has at most 2048
-	// dimensions, and there are at most as many rows. Tags have a row for each word, whose product is the word's score. A map has 64
-	// rows, and then for each image of its sample the 64 products, x, y, and the position of its cluster among the words.
-	Weights []byte `protobuf:"bytes,1,opt,name=weights,proto3" json:"weights,omitempty"`
-	// The usual score of unrelated images, and the lowest one of images that match. If they are equal, hits have no relevance.
+	// A matrix of shape [1 + output dimensions, input dimensions], whose first row is the center. The input has at most
+	// 2048 dimensions, and the output has no more than the input.
+	Weights *Weights `protobuf:"bytes,1,opt,name=weights,proto3" json:"weights,omitempty"`
+	// The typical score of unrelated images. If it equals match_threshold, hits have no relevance.
 	UnrelatedScore float32 `protobuf:"fixed32,2,opt,name=unrelated_score,json=unrelatedScore,proto3" json:"unrelated_score,omitempty"`
+	// The lowest score of a matching image.
 	MatchThreshold float32 `protobuf:"fixed32,3,opt,name=match_threshold,json=matchThreshold,proto3" json:"match_threshold,omitempty"`
-	// Output only: BLAKE3-256 of the weights, and their size.
-	Digest        []byte `protobuf:"bytes,4,opt,name=digest,proto3" json:"digest,omitempty"`
-	SizeBytes     uint64 `protobuf:"varint,5,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
-func (x *Projection) Reset() {
-	*x = Projection{}
+func (x *ProjectionSettings) Reset() {
+	*x = ProjectionSettings{}
 	mi := &file_omma_v1_field_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Projection) String() string {
+func (x *ProjectionSettings) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Projection) ProtoMessage() {}
+func (*ProjectionSettings) ProtoMessage() {}
 
-func (x *Projection) ProtoReflect() protoreflect.Message {
+func (x *ProjectionSettings) ProtoReflect() protoreflect.Message {
 	mi := &file_omma_v1_field_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -436,62 +449,329 @@ func (x *Projection) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Projection.ProtoReflect.Descriptor instead.
-func (*Projection) Descriptor() ([]byte, []int) {
+// Deprecated: Use ProjectionSettings.ProtoReflect.Descriptor instead.
+func (*ProjectionSettings) Descriptor() ([]byte, []int) {
 	return file_omma_v1_field_proto_rawDescGZIP(), []int{2}
 }
 
-func (x *Projection) GetWeights() []byte {
+func (x *ProjectionSettings) GetWeights() *Weights {
 	if x != nil {
 		return x.Weights
 	}
 	return nil
 }
 
-func (x *Projection) GetUnrelatedScore() float32 {
+func (x *ProjectionSettings) GetUnrelatedScore() float32 {
 	if x != nil {
 		return x.UnrelatedScore
 	}
 	return 0
 }
 
-func (x *Projection) GetMatchThreshold() float32 {
+func (x *ProjectionSettings) GetMatchThreshold() float32 {
 	if x != nil {
 		return x.MatchThreshold
 	}
 	return 0
 }
 
-func (x *Projection) GetDigest() []byte {
+// Optical character recognition.
+type OcrSettings struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Skips images in whose thumbnail no text is detected. This is much faster, but misses small text.
+	Prefilter     bool `protobuf:"varint,1,opt,name=prefilter,proto3" json:"prefilter,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OcrSettings) Reset() {
+	*x = OcrSettings{}
+	mi := &file_omma_v1_field_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OcrSettings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OcrSettings) ProtoMessage() {}
+
+func (x *OcrSettings) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_field_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OcrSettings.ProtoReflect.Descriptor instead.
+func (*OcrSettings) Descriptor() ([]byte, []int) {
+	return file_omma_v1_field_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *OcrSettings) GetPrefilter() bool {
+	if x != nil {
+		return x.Prefilter
+	}
+	return false
+}
+
+// Zero-shot classification: each image gets the tag whose embedding is most similar to its own.
+type TagSettings struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The candidate tags: up to 256 distinct strings of at most 64 bytes.
+	Names []string `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	// A matrix of shape [1 + names, input dimensions]: a center that is subtracted from the image's embedding, then one
+	// embedding for each name. If AddField omits it, the server embeds the names with the model of the input field.
+	Embeddings *Weights `protobuf:"bytes,2,opt,name=embeddings,proto3" json:"embeddings,omitempty"`
+	// An image gets no tag if its best score is lower than this: -1 to 1. If the server embeds the names, the default
+	// depends on the model. Otherwise it is 0.
+	MinScore      *float32 `protobuf:"fixed32,3,opt,name=min_score,json=minScore,proto3,oneof" json:"min_score,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TagSettings) Reset() {
+	*x = TagSettings{}
+	mi := &file_omma_v1_field_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TagSettings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TagSettings) ProtoMessage() {}
+
+func (x *TagSettings) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_field_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TagSettings.ProtoReflect.Descriptor instead.
+func (*TagSettings) Descriptor() ([]byte, []int) {
+	return file_omma_v1_field_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *TagSettings) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *TagSettings) GetEmbeddings() *Weights {
+	if x != nil {
+		return x.Embeddings
+	}
+	return nil
+}
+
+func (x *TagSettings) GetMinScore() float32 {
+	if x != nil && x.MinScore != nil {
+		return *x.MinScore
+	}
+	return 0
+}
+
+// A two-dimensional map of the collection, on which similar images are close together.
+type MapSettings struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The names of the map's clusters: up to 256 distinct strings of at most 64 bytes. In a request without a layout,
+	// these are the candidates from which the server chooses, and the default is a list of everyday words.
+	ClusterNames []string `protobuf:"bytes,1,rep,name=cluster_names,json=clusterNames,proto3" json:"cluster_names,omitempty"`
+	// A projection of shape [1 + 64, input dimensions], whose first row is the center, followed by the sampled images as
+	// a matrix of shape [images, 67]: 64 projected values, x, y, and an index into cluster_names. If AddField omits it,
+	// the server computes it with UMAP.
+	Layout        *Weights `protobuf:"bytes,2,opt,name=layout,proto3" json:"layout,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MapSettings) Reset() {
+	*x = MapSettings{}
+	mi := &file_omma_v1_field_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MapSettings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MapSettings) ProtoMessage() {}
+
+func (x *MapSettings) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_field_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MapSettings.ProtoReflect.Descriptor instead.
+func (*MapSettings) Descriptor() ([]byte, []int) {
+	return file_omma_v1_field_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *MapSettings) GetClusterNames() []string {
+	if x != nil {
+		return x.ClusterNames
+	}
+	return nil
+}
+
+func (x *MapSettings) GetLayout() *Weights {
+	if x != nil {
+		return x.Layout
+	}
+	return nil
+}
+
+// Detection of wrong labels, by comparison with the labels of the nearest neighbors.
+type MislabeledSettings struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The attribute that holds the labels, as strings, numbers or booleans. For a list, the first string is used.
+	LabelAttribute string `protobuf:"bytes,1,opt,name=label_attribute,json=labelAttribute,proto3" json:"label_attribute,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *MislabeledSettings) Reset() {
+	*x = MislabeledSettings{}
+	mi := &file_omma_v1_field_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MislabeledSettings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MislabeledSettings) ProtoMessage() {}
+
+func (x *MislabeledSettings) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_field_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MislabeledSettings.ProtoReflect.Descriptor instead.
+func (*MislabeledSettings) Descriptor() ([]byte, []int) {
+	return file_omma_v1_field_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *MislabeledSettings) GetLabelAttribute() string {
+	if x != nil {
+		return x.LabelAttribute
+	}
+	return ""
+}
+
+// The numeric parameters of a field. They are stored outside the schema, which identifies them by digest.
+type Weights struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Packed little-endian 32-bit floats, in row-major order. Among responses, only GetFieldWeights returns them.
+	Data []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	// Output only. The BLAKE3-256 digest of the data.
+	Digest []byte `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
+	// Output only. The size of the data.
+	SizeBytes     uint64 `protobuf:"varint,3,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Weights) Reset() {
+	*x = Weights{}
+	mi := &file_omma_v1_field_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Weights) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Weights) ProtoMessage() {}
+
+func (x *Weights) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_field_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Weights.ProtoReflect.Descriptor instead.
+func (*Weights) Descriptor() ([]byte, []int) {
+	return file_omma_v1_field_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Weights) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *Weights) GetDigest() []byte {
 	if x != nil {
 		return x.Digest
 	}
 	return nil
 }
 
-func (x *Projection) GetSizeBytes() uint64 {
+func (x *Weights) GetSizeBytes() uint64 {
 	if x != nil {
 		return x.SizeBytes
 	}
 	return 0
 }
 
-// A value of the kind VECTOR or MULTI_VECTOR, as it is stored. All its embeddings have unit length.
+// The stored form of a VECTOR or MULTI_VECTOR value. All embeddings have unit length.
 type EmbeddingsValue struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// That of the whole image; empty in a MULTI_VECTOR.
+	// The embedding of the whole image. Empty in a MULTI_VECTOR.
 	Whole []byte `protobuf:"bytes,1,opt,name=whole,proto3" json:"whole,omitempty"`
 	// Up to 24.
 	Parts []*PartEmbedding `protobuf:"bytes,2,rep,name=parts,proto3" json:"parts,omitempty"`
-	// The numbers are little-endian 16-bit integers, in steps of 1/32,767. Otherwise they are little-endian floats.
-	IsRounded     bool `protobuf:"varint,3,opt,name=is_rounded,json=isRounded,proto3" json:"is_rounded,omitempty"`
+	// The embeddings are little-endian 16-bit integers in units of 1/32,767. Otherwise they are little-endian 32-bit
+	// floats.
+	IsQuantized   bool `protobuf:"varint,3,opt,name=is_quantized,json=isQuantized,proto3" json:"is_quantized,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *EmbeddingsValue) Reset() {
 	*x = EmbeddingsValue{}
-	mi := &file_omma_v1_field_proto_msgTypes[3]
+	mi := &file_omma_v1_field_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -503,7 +783,7 @@ func (x *EmbeddingsValue) String() string {
 func (*EmbeddingsValue) ProtoMessage() {}
 
 func (x *EmbeddingsValue) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_field_proto_msgTypes[3]
+	mi := &file_omma_v1_field_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -516,7 +796,7 @@ func (x *EmbeddingsValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmbeddingsValue.ProtoReflect.Descriptor instead.
 func (*EmbeddingsValue) Descriptor() ([]byte, []int) {
-	return file_omma_v1_field_proto_rawDescGZIP(), []int{3}
+	return file_omma_v1_field_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *EmbeddingsValue) GetWhole() []byte {
@@ -533,9 +813,9 @@ func (x *EmbeddingsValue) GetParts() []*PartEmbedding {
 	return nil
 }
 
-func (x *EmbeddingsValue) GetIsRounded() bool {
+func (x *EmbeddingsValue) GetIsQuantized() bool {
 	if x != nil {
-		return x.IsRounded
+		return x.IsQuantized
 	}
 	return false
 }
@@ -544,14 +824,14 @@ func (x *EmbeddingsValue) GetIsRounded() bool {
 type PartEmbedding struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Box           *BoundingBox           `protobuf:"bytes,1,opt,name=box,proto3" json:"box,omitempty"`
-	Numbers       []byte                 `protobuf:"bytes,2,opt,name=numbers,proto3" json:"numbers,omitempty"`
+	Values        []byte                 `protobuf:"bytes,2,opt,name=values,proto3" json:"values,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PartEmbedding) Reset() {
 	*x = PartEmbedding{}
-	mi := &file_omma_v1_field_proto_msgTypes[4]
+	mi := &file_omma_v1_field_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -563,7 +843,7 @@ func (x *PartEmbedding) String() string {
 func (*PartEmbedding) ProtoMessage() {}
 
 func (x *PartEmbedding) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_field_proto_msgTypes[4]
+	mi := &file_omma_v1_field_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -576,7 +856,7 @@ func (x *PartEmbedding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartEmbedding.ProtoReflect.Descriptor instead.
 func (*PartEmbedding) Descriptor() ([]byte, []int) {
-	return file_omma_v1_field_proto_rawDescGZIP(), []int{4}
+	return file_omma_v1_field_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PartEmbedding) GetBox() *BoundingBox {
@@ -586,18 +866,18 @@ func (x *PartEmbedding) GetBox() *BoundingBox {
 	return nil
 }
 
-func (x *PartEmbedding) GetNumbers() []byte {
+func (x *PartEmbedding) GetValues() []byte {
 	if x != nil {
-		return x.Numbers
+		return x.Values
 	}
 	return nil
 }
 
-// A value of the kind ATTRIBUTES, as it is stored.
+// The stored form of an ATTRIBUTES value.
 type AttributesValue struct {
 	state      protoimpl.MessageState     `protogen:"open.v1"`
 	Attributes map[string]*AttributeValue `protobuf:"bytes,1,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// What else the source keeps. It has no index.
+	// Additional data of the source, which is not indexed.
 	Payload       []byte `protobuf:"bytes,2,opt,name=payload,proto3" json:"payload,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -605,7 +885,7 @@ type AttributesValue struct {
 
 func (x *AttributesValue) Reset() {
 	*x = AttributesValue{}
-	mi := &file_omma_v1_field_proto_msgTypes[5]
+	mi := &file_omma_v1_field_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -617,7 +897,7 @@ func (x *AttributesValue) String() string {
 func (*AttributesValue) ProtoMessage() {}
 
 func (x *AttributesValue) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_field_proto_msgTypes[5]
+	mi := &file_omma_v1_field_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -630,7 +910,7 @@ func (x *AttributesValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttributesValue.ProtoReflect.Descriptor instead.
 func (*AttributesValue) Descriptor() ([]byte, []int) {
-	return file_omma_v1_field_proto_rawDescGZIP(), []int{5}
+	return file_omma_v1_field_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AttributesValue) GetAttributes() map[string]*AttributeValue {
@@ -647,10 +927,10 @@ func (x *AttributesValue) GetPayload() []byte {
 	return nil
 }
 
-// A value of the kind TEXT, as it is stored. It can be read as an AttributeValue.
+// The stored form of a TEXT value. It is wire-compatible with AttributeValue.
 type TextValue struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The lines, with line feeds between them: up to 8 KiB. Never absent.
+	// The lines, separated by line feeds: up to 8 KiB. Always present.
 	Text *string `protobuf:"bytes,1,opt,name=text,proto3,oneof" json:"text,omitempty"`
 	// One for each line.
 	Boxes         []*BoundingBox `protobuf:"bytes,16,rep,name=boxes,proto3" json:"boxes,omitempty"`
@@ -660,7 +940,7 @@ type TextValue struct {
 
 func (x *TextValue) Reset() {
 	*x = TextValue{}
-	mi := &file_omma_v1_field_proto_msgTypes[6]
+	mi := &file_omma_v1_field_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -672,7 +952,7 @@ func (x *TextValue) String() string {
 func (*TextValue) ProtoMessage() {}
 
 func (x *TextValue) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_field_proto_msgTypes[6]
+	mi := &file_omma_v1_field_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -685,7 +965,7 @@ func (x *TextValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TextValue.ProtoReflect.Descriptor instead.
 func (*TextValue) Descriptor() ([]byte, []int) {
-	return file_omma_v1_field_proto_rawDescGZIP(), []int{6}
+	return file_omma_v1_field_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *TextValue) GetText() string {
@@ -706,7 +986,7 @@ var File_omma_v1_field_proto protoreflect.FileDescriptor
 
 const file_omma_v1_field_proto_rawDesc = "" +
 	"\n" +
-	"\x13omma/v1/field.proto\x12\aomma.v1\x1a\x13omma/v1/types.proto\"\xfb\x03\n" +
+	"\x13omma/v1/field.proto\x12\aomma.v1\x1a\x13omma/v1/types.proto\"\xe5\x04\n" +
 	"\x05Field\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\rR\x02id\x12&\n" +
@@ -714,43 +994,61 @@ const file_omma_v1_field_proto_rawDesc = "" +
 	"\x06source\x18\x04 \x01(\tR\x06source\x12\x14\n" +
 	"\x05input\x18\x05 \x01(\tR\x05input\x12\x14\n" +
 	"\x05model\x18\x06 \x01(\tR\x05model\x127\n" +
-	"\fvector_space\x18\a \x01(\v2\x14.omma.v1.VectorSpaceR\vvectorSpace\x123\n" +
-	"\n" +
-	"projection\x18\b \x01(\v2\x13.omma.v1.ProjectionR\n" +
-	"projection\x12\x1e\n" +
+	"\fvector_space\x18\a \x01(\v2\x14.omma.v1.VectorSpaceR\vvectorSpace\x12\x1e\n" +
 	"\n" +
 	"background\x18\t \x01(\bR\n" +
 	"background\x12)\n" +
 	"\x05state\x18\n" +
 	" \x01(\x0e2\x13.omma.v1.FieldStateR\x05state\x12$\n" +
 	"\vimage_count\x18\v \x01(\x04H\x00R\n" +
-	"imageCount\x88\x01\x01\x12\x14\n" +
-	"\x05gated\x18\f \x01(\bR\x05gated\x12\x14\n" +
-	"\x05words\x18\r \x03(\tR\x05words\x12'\n" +
-	"\x0flabel_attribute\x18\x0e \x01(\tR\x0elabelAttribute\x12\x1e\n" +
+	"imageCount\x88\x01\x01\x12\x1e\n" +
 	"\n" +
 	"attributes\x18\x0f \x03(\tR\n" +
-	"attributesB\x0e\n" +
+	"attributes\x12;\n" +
+	"\n" +
+	"projection\x18\x10 \x01(\v2\x1b.omma.v1.ProjectionSettingsR\n" +
+	"projection\x12&\n" +
+	"\x03ocr\x18\x11 \x01(\v2\x14.omma.v1.OcrSettingsR\x03ocr\x12(\n" +
+	"\x04tags\x18\x12 \x01(\v2\x14.omma.v1.TagSettingsR\x04tags\x12&\n" +
+	"\x03map\x18\x13 \x01(\v2\x14.omma.v1.MapSettingsR\x03map\x12;\n" +
+	"\n" +
+	"mislabeled\x18\x14 \x01(\v2\x1b.omma.v1.MislabeledSettingsR\n" +
+	"mislabeledB\x0e\n" +
 	"\f_image_count\";\n" +
 	"\vVectorSpace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
-	"\tdimension\x18\x02 \x01(\rR\tdimension\"\xaf\x01\n" +
-	"\n" +
-	"Projection\x12\x18\n" +
-	"\aweights\x18\x01 \x01(\fR\aweights\x12'\n" +
+	"\tdimension\x18\x02 \x01(\rR\tdimension\"\x92\x01\n" +
+	"\x12ProjectionSettings\x12*\n" +
+	"\aweights\x18\x01 \x01(\v2\x10.omma.v1.WeightsR\aweights\x12'\n" +
 	"\x0funrelated_score\x18\x02 \x01(\x02R\x0eunrelatedScore\x12'\n" +
-	"\x0fmatch_threshold\x18\x03 \x01(\x02R\x0ematchThreshold\x12\x16\n" +
-	"\x06digest\x18\x04 \x01(\fR\x06digest\x12\x1d\n" +
+	"\x0fmatch_threshold\x18\x03 \x01(\x02R\x0ematchThreshold\"+\n" +
+	"\vOcrSettings\x12\x1c\n" +
+	"\tprefilter\x18\x01 \x01(\bR\tprefilter\"\x85\x01\n" +
+	"\vTagSettings\x12\x14\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\x120\n" +
 	"\n" +
-	"size_bytes\x18\x05 \x01(\x04R\tsizeBytes\"t\n" +
+	"embeddings\x18\x02 \x01(\v2\x10.omma.v1.WeightsR\n" +
+	"embeddings\x12 \n" +
+	"\tmin_score\x18\x03 \x01(\x02H\x00R\bminScore\x88\x01\x01B\f\n" +
+	"\n" +
+	"_min_score\"\\\n" +
+	"\vMapSettings\x12#\n" +
+	"\rcluster_names\x18\x01 \x03(\tR\fclusterNames\x12(\n" +
+	"\x06layout\x18\x02 \x01(\v2\x10.omma.v1.WeightsR\x06layout\"=\n" +
+	"\x12MislabeledSettings\x12'\n" +
+	"\x0flabel_attribute\x18\x01 \x01(\tR\x0elabelAttribute\"T\n" +
+	"\aWeights\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12\x16\n" +
+	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x1d\n" +
+	"\n" +
+	"size_bytes\x18\x03 \x01(\x04R\tsizeBytes\"x\n" +
 	"\x0fEmbeddingsValue\x12\x14\n" +
 	"\x05whole\x18\x01 \x01(\fR\x05whole\x12,\n" +
-	"\x05parts\x18\x02 \x03(\v2\x16.omma.v1.PartEmbeddingR\x05parts\x12\x1d\n" +
-	"\n" +
-	"is_rounded\x18\x03 \x01(\bR\tisRounded\"Q\n" +
+	"\x05parts\x18\x02 \x03(\v2\x16.omma.v1.PartEmbeddingR\x05parts\x12!\n" +
+	"\fis_quantized\x18\x03 \x01(\bR\visQuantized\"O\n" +
 	"\rPartEmbedding\x12&\n" +
-	"\x03box\x18\x01 \x01(\v2\x14.omma.v1.BoundingBoxR\x03box\x12\x18\n" +
-	"\anumbers\x18\x02 \x01(\fR\anumbers\"\xcd\x01\n" +
+	"\x03box\x18\x01 \x01(\v2\x14.omma.v1.BoundingBoxR\x03box\x12\x16\n" +
+	"\x06values\x18\x02 \x01(\fR\x06values\"\xcd\x01\n" +
 	"\x0fAttributesValue\x12H\n" +
 	"\n" +
 	"attributes\x18\x01 \x03(\v2(.omma.v1.AttributesValue.AttributesEntryR\n" +
@@ -791,36 +1089,48 @@ func file_omma_v1_field_proto_rawDescGZIP() []byte {
 }
 
 var file_omma_v1_field_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_omma_v1_field_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_omma_v1_field_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_omma_v1_field_proto_goTypes = []any{
-	(FieldKind)(0),          // 0: omma.v1.FieldKind
-	(FieldState)(0),         // 1: omma.v1.FieldState
-	(*Field)(nil),           // 2: omma.v1.Field
-	(*VectorSpace)(nil),     // 3: omma.v1.VectorSpace
-	(*Projection)(nil),      // 4: omma.v1.Projection
-	(*EmbeddingsValue)(nil), // 5: omma.v1.EmbeddingsValue
-	(*PartEmbedding)(nil),   // 6: omma.v1.PartEmbedding
-	(*AttributesValue)(nil), // 7: omma.v1.AttributesValue
-	(*TextValue)(nil),       // 8: omma.v1.TextValue
-	nil,                     // 9: omma.v1.AttributesValue.AttributesEntry
-	(*BoundingBox)(nil),     // 10: omma.v1.BoundingBox
-	(*AttributeValue)(nil),  // 11: omma.v1.AttributeValue
+	(FieldKind)(0),             // 0: omma.v1.FieldKind
+	(FieldState)(0),            // 1: omma.v1.FieldState
+	(*Field)(nil),              // 2: omma.v1.Field
+	(*VectorSpace)(nil),        // 3: omma.v1.VectorSpace
+	(*ProjectionSettings)(nil), // 4: omma.v1.ProjectionSettings
+	(*OcrSettings)(nil),        // 5: omma.v1.OcrSettings
+	(*TagSettings)(nil),        // 6: omma.v1.TagSettings
+	(*MapSettings)(nil),        // 7: omma.v1.MapSettings
+	(*MislabeledSettings)(nil), // 8: omma.v1.MislabeledSettings
+	(*Weights)(nil),            // 9: omma.v1.Weights
+	(*EmbeddingsValue)(nil),    // 10: omma.v1.EmbeddingsValue
+	(*PartEmbedding)(nil),      // 11: omma.v1.PartEmbedding
+	(*AttributesValue)(nil),    // 12: omma.v1.AttributesValue
+	(*TextValue)(nil),          // 13: omma.v1.TextValue
+	nil,                        // 14: omma.v1.AttributesValue.AttributesEntry
+	(*BoundingBox)(nil),        // 15: omma.v1.BoundingBox
+	(*AttributeValue)(nil),     // 16: omma.v1.AttributeValue
 }
 var file_omma_v1_field_proto_depIdxs = []int32{
 	0,  // 0: omma.v1.Field.kind:type_name -> omma.v1.FieldKind
 	3,  // 1: omma.v1.Field.vector_space:type_name -> omma.v1.VectorSpace
-	4,  // 2: omma.v1.Field.projection:type_name -> omma.v1.Projection
-	1,  // 3: omma.v1.Field.state:type_name -> omma.v1.FieldState
-	6,  // 4: omma.v1.EmbeddingsValue.parts:type_name -> omma.v1.PartEmbedding
-	10, // 5: omma.v1.PartEmbedding.box:type_name -> omma.v1.BoundingBox
-	9,  // 6: omma.v1.AttributesValue.attributes:type_name -> omma.v1.AttributesValue.AttributesEntry
-	10, // 7: omma.v1.TextValue.boxes:type_name -> omma.v1.BoundingBox
-	11, // 8: omma.v1.AttributesValue.AttributesEntry.value:type_name -> omma.v1.AttributeValue
-	9,  // [9:9] is the sub-list for method output_type
-	9,  // [9:9] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	1,  // 2: omma.v1.Field.state:type_name -> omma.v1.FieldState
+	4,  // 3: omma.v1.Field.projection:type_name -> omma.v1.ProjectionSettings
+	5,  // 4: omma.v1.Field.ocr:type_name -> omma.v1.OcrSettings
+	6,  // 5: omma.v1.Field.tags:type_name -> omma.v1.TagSettings
+	7,  // 6: omma.v1.Field.map:type_name -> omma.v1.MapSettings
+	8,  // 7: omma.v1.Field.mislabeled:type_name -> omma.v1.MislabeledSettings
+	9,  // 8: omma.v1.ProjectionSettings.weights:type_name -> omma.v1.Weights
+	9,  // 9: omma.v1.TagSettings.embeddings:type_name -> omma.v1.Weights
+	9,  // 10: omma.v1.MapSettings.layout:type_name -> omma.v1.Weights
+	11, // 11: omma.v1.EmbeddingsValue.parts:type_name -> omma.v1.PartEmbedding
+	15, // 12: omma.v1.PartEmbedding.box:type_name -> omma.v1.BoundingBox
+	14, // 13: omma.v1.AttributesValue.attributes:type_name -> omma.v1.AttributesValue.AttributesEntry
+	15, // 14: omma.v1.TextValue.boxes:type_name -> omma.v1.BoundingBox
+	16, // 15: omma.v1.AttributesValue.AttributesEntry.value:type_name -> omma.v1.AttributeValue
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_field_proto_init() }
@@ -830,14 +1140,15 @@ func file_omma_v1_field_proto_init() {
 	}
 	file_omma_v1_types_proto_init()
 	file_omma_v1_field_proto_msgTypes[0].OneofWrappers = []any{}
-	file_omma_v1_field_proto_msgTypes[6].OneofWrappers = []any{}
+	file_omma_v1_field_proto_msgTypes[4].OneofWrappers = []any{}
+	file_omma_v1_field_proto_msgTypes[11].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_field_proto_rawDesc), len(file_omma_v1_field_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   8,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -21,13 +21,14 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Selects images by their attributes and ids. At most 8 levels deep, with 64 conditions, 10,000 values or ids in its lists, and
-// 512 KiB in total. A parameter counts each time that it is used. The filter of a job may have 64 KiB, and no empty list or text.
+// Selects images by their attributes and IDs. A filter is limited to 8 levels of nesting, 64 conditions, 10,000 list
+// values and 512 KiB. A parameter counts each time it is used. A job's filter is limited to 64 KiB, and must not
+// contain an empty list or an empty expression.
 //
-// Values are compared by type. Strings, bools and timestamps only compare with values of the same type. Integers and
-// floats compare with each other by their exact mathematical value: 3 equals 3.0, and 9007199254740993 does not equal
-// 9007199254740992.0. A list of strings equals each string that it contains. If an attribute is missing, or has a type
-// that does not compare with the value, no comparison holds, and so its negation holds.
+// Strings, booleans and timestamps are only comparable with values of the same type. Integers and floats are compared
+// by their exact mathematical value: 3 equals 3.0, and 9007199254740993 does not equal 9007199254740992.0. A list of
+// strings equals each string that it contains. If an attribute is missing or has an incomparable type, the comparison
+// is false, and its negation is true.
 type Filter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Condition:
@@ -45,10 +46,10 @@ type Filter struct {
 	//	*Filter_HasWords
 	//	*Filter_BeginsWith
 	Condition isFilter_Condition `protobuf_oneof:"condition"`
-	// The value of each $name in this message's own text, without the "$": ASCII letters, digits and "_".
-	// A value is never read as a filter, so it needs no quotes.
+	// The value of each $name in this message's expression. Names omit the "$", and consist of ASCII letters, digits and
+	// "_". Values are never parsed, so they need no quoting.
 	Parameters map[string]*AttributeValue `protobuf:"bytes,11,rep,name=parameters,proto3" json:"parameters,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The same for the lists of "in $name". A list of strings may also be among the parameters.
+	// The list for each "in $name". A list of strings may also be passed in parameters.
 	ListParameters map[string]*ValueList `protobuf:"bytes,12,rep,name=list_parameters,json=listParameters,proto3" json:"list_parameters,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -234,24 +235,25 @@ type Filter_Exists struct {
 }
 
 type Filter_AllOf struct {
-	// All filters hold.
+	// Logical AND.
 	AllOf *FilterList `protobuf:"bytes,5,opt,name=all_of,json=allOf,proto3,oneof"`
 }
 
 type Filter_AnyOf struct {
-	// At least one of the filters holds.
+	// Logical OR.
 	AnyOf *FilterList `protobuf:"bytes,6,opt,name=any_of,json=anyOf,proto3,oneof"`
 }
 
 type Filter_Not struct {
-	// The filter does not hold.
+	// Logical NOT.
 	Not *Filter `protobuf:"bytes,7,opt,name=not,proto3,oneof"`
 }
 
 type Filter_Text struct {
-	// A filter as text, such as "colour = 'red' and price < $most". It has =, !=, <, <=, >, >=, between, in (…), in $list,
-	// exists(…), has words, begins with, within … km of (…), and, or, not and parentheses. The word id means the image's id. As a part of another filter,
-	// it cannot change what the other parts mean. An empty text is no filter: it may stand alone, or in all_of.
+	// A filter expression, such as "color = 'red' and price < $limit". It supports =, !=, <, <=, >, >=, between, in
+	// (…), in $list, exists(…), has words, begins with, within … km of (…), and, or, not and parentheses. The name id
+	// refers to the image's ID. A nested expression is parsed on its own, so it cannot affect the rest of the filter.
+	// An empty expression matches all images, and is only allowed at the top level or in all_of.
 	Text string `protobuf:"bytes,8,opt,name=text,proto3,oneof"`
 }
 
@@ -264,14 +266,14 @@ type Filter_Ids struct {
 }
 
 type Filter_HasWords struct {
-	// A string, or the strings of a list together, have all words of the text, in any order. This is not a substring match:
-	// case, accents and punctuation are ignored, so "2019-07-03" also matches "2019-03-07". Words end at punctuation and where
-	// letters meet digits. The text has 1 to 32 words.
+	// Full-text match: the string, or the list of strings, contains all of the 1 to 32 words, in any order. This is not
+	// a substring match: case, accents and punctuation are ignored, so "2019-07-03" also matches "2019-03-07". Words
+	// are split at punctuation, and between letters and digits.
 	HasWords *TextCondition `protobuf:"bytes,13,opt,name=has_words,json=hasWords,proto3,oneof"`
 }
 
 type Filter_BeginsWith struct {
-	// A string, or one of a list, begins with exactly these bytes: 1 to 128, or for ids up to 256.
+	// Prefix match on a string, or on any string of a list. The prefix has 1 to 128 bytes, or up to 256 for IDs.
 	BeginsWith *TextCondition `protobuf:"bytes,14,opt,name=begins_with,json=beginsWith,proto3,oneof"`
 }
 
@@ -344,7 +346,7 @@ func (x *ValueList) GetValues() []*AttributeValue {
 	return nil
 }
 
-// The image has one of these ids. Without any, no image does.
+// Matches the images with these IDs. An empty list matches nothing.
 type IdCondition struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ids           []string               `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
@@ -389,10 +391,10 @@ func (x *IdCondition) GetIds() []string {
 	return nil
 }
 
-// Compares strings with a text.
+// The operands of a string condition.
 type TextCondition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: the image's id.
+	// Empty: the image's ID.
 	Attribute     string `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
 	Text          string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -546,7 +548,7 @@ func (x *EqualsCondition) GetValue() *AttributeValue {
 type InCondition struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Attribute string                 `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
-	// Of any type except lists of strings. Without any, the condition holds for no image.
+	// Values of any type except lists of strings. An empty list matches nothing.
 	Values        []*AttributeValue `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -607,7 +609,7 @@ type RangeCondition struct {
 	//	*RangeCondition_GreaterThan
 	//	*RangeCondition_AtLeast
 	Lower isRangeCondition_Lower `protobuf_oneof:"lower"`
-	// Must compare with the lower bound.
+	// Must be comparable with the lower bound.
 	//
 	// Types that are valid to be assigned to Upper:
 	//
@@ -782,8 +784,8 @@ func (x *ExistsCondition) GetAttribute() string {
 	return ""
 }
 
-// A place is at most a distance away from a point, along the surface of the earth. A place consists of two attributes with
-// numbers of degrees: "place.latitude" and "place.longitude", if it is called "place".
+// Geo radius match, by great-circle distance. A location named "place" consists of the numeric attributes
+// "place.latitude" and "place.longitude", in degrees.
 type WithinCondition struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Attribute string                 `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
@@ -791,7 +793,7 @@ type WithinCondition struct {
 	Latitude float64 `protobuf:"fixed64,2,opt,name=latitude,proto3" json:"latitude,omitempty"`
 	// -180 to 180; east is positive.
 	Longitude float64 `protobuf:"fixed64,3,opt,name=longitude,proto3" json:"longitude,omitempty"`
-	// Not negative.
+	// The radius. Must not be negative.
 	Meters        float64 `protobuf:"fixed64,4,opt,name=meters,proto3" json:"meters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -21,63 +21,63 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Effect of a put or an update.
-type PutEffect int32
+// The effect of an upsert or an update.
+type WriteEffect int32
 
 const (
-	PutEffect_PUT_EFFECT_UNSPECIFIED PutEffect = 0
-	// There was no image with this id.
-	PutEffect_PUT_EFFECT_CREATED PutEffect = 1
-	// The image with this id was replaced, or updated.
-	PutEffect_PUT_EFFECT_REPLACED PutEffect = 2
-	// The same picture and attributes were already stored.
-	PutEffect_PUT_EFFECT_UNCHANGED PutEffect = 3
+	WriteEffect_WRITE_EFFECT_UNSPECIFIED WriteEffect = 0
+	// There was no image with this ID.
+	WriteEffect_WRITE_EFFECT_CREATED WriteEffect = 1
+	// The image with this ID was replaced, or updated.
+	WriteEffect_WRITE_EFFECT_UPDATED WriteEffect = 2
+	// The same content and attributes were already stored.
+	WriteEffect_WRITE_EFFECT_UNCHANGED WriteEffect = 3
 )
 
-// Enum value maps for PutEffect.
+// Enum value maps for WriteEffect.
 var (
-	PutEffect_name = map[int32]string{
-		0: "PUT_EFFECT_UNSPECIFIED",
-		1: "PUT_EFFECT_CREATED",
-		2: "PUT_EFFECT_REPLACED",
-		3: "PUT_EFFECT_UNCHANGED",
+	WriteEffect_name = map[int32]string{
+		0: "WRITE_EFFECT_UNSPECIFIED",
+		1: "WRITE_EFFECT_CREATED",
+		2: "WRITE_EFFECT_UPDATED",
+		3: "WRITE_EFFECT_UNCHANGED",
 	}
-	PutEffect_value = map[string]int32{
-		"PUT_EFFECT_UNSPECIFIED": 0,
-		"PUT_EFFECT_CREATED":     1,
-		"PUT_EFFECT_REPLACED":    2,
-		"PUT_EFFECT_UNCHANGED":   3,
+	WriteEffect_value = map[string]int32{
+		"WRITE_EFFECT_UNSPECIFIED": 0,
+		"WRITE_EFFECT_CREATED":     1,
+		"WRITE_EFFECT_UPDATED":     2,
+		"WRITE_EFFECT_UNCHANGED":   3,
 	}
 )
 
-func (x PutEffect) Enum() *PutEffect {
-	p := new(PutEffect)
+func (x WriteEffect) Enum() *WriteEffect {
+	p := new(WriteEffect)
 	*p = x
 	return p
 }
 
-func (x PutEffect) String() string {
+func (x WriteEffect) String() string {
 	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
 }
 
-func (PutEffect) Descriptor() protoreflect.EnumDescriptor {
+func (WriteEffect) Descriptor() protoreflect.EnumDescriptor {
 	return file_omma_v1_image_service_proto_enumTypes[0].Descriptor()
 }
 
-func (PutEffect) Type() protoreflect.EnumType {
+func (WriteEffect) Type() protoreflect.EnumType {
 	return &file_omma_v1_image_service_proto_enumTypes[0]
 }
 
-func (x PutEffect) Number() protoreflect.EnumNumber {
+func (x WriteEffect) Number() protoreflect.EnumNumber {
 	return protoreflect.EnumNumber(x)
 }
 
-// Deprecated: Use PutEffect.Descriptor instead.
-func (PutEffect) EnumDescriptor() ([]byte, []int) {
+// Deprecated: Use WriteEffect.Descriptor instead.
+func (WriteEffect) EnumDescriptor() ([]byte, []int) {
 	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{0}
 }
 
-// A unit of the calendar.
+// A calendar interval.
 type Period int32
 
 const (
@@ -135,44 +135,45 @@ type NewImage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// See Image.id.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Types that are valid to be assigned to Content:
+	// Types that are valid to be assigned to Data:
 	//
-	//	*NewImage_Picture
+	//	*NewImage_Content
 	//	*NewImage_Embedding
-	Content isNewImage_Content `protobuf_oneof:"content"`
-	// At most 64 attributes with names of up to 256 bytes, 64 KiB in total. They replace all previous ones. No
-	// name may begin with "omma.", or be that of a field of the kind NUMBER or KEYWORDS.
+	Data isNewImage_Data `protobuf_oneof:"data"`
+	// Replaces all previous attributes. At most 64 attributes with names of up to 256 bytes, and 64 KiB in total. A name
+	// must not begin with "omma.", or be the name of a NUMBER or KEYWORDS field.
 	Attributes map[string]*AttributeValue `protobuf:"bytes,4,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Encodes the picture even if the same one is stored under this id: its embedding and thumbnail may be of an older
-	// version of Omma. Supplied embeddings, boxes and file attributes are kept. Without effect on an embedding.
+	// Recomputes the embeddings and the thumbnail even if the same file is already stored under this ID, for example
+	// after an upgrade. Supplied embeddings, boxes and file attributes are kept. Ignored without content.
 	Reencode bool `protobuf:"varint,5,opt,name=reencode,proto3" json:"reencode,omitempty"`
-	// Stores the image only if the stored one has this Image.etag, so that no change of another client is undone. Otherwise
-	// its error is IMAGE_CHANGED: read the image again. Empty: no condition.
+	// Optimistic concurrency control: only stores the image if its current Image.etag has this value. Otherwise it fails
+	// with IMAGE_CHANGED. Optional.
 	IfMatch string `protobuf:"bytes,6,opt,name=if_match,json=ifMatch,proto3" json:"if_match,omitempty"`
-	// Like if_match, but there must be no image with this id. An image that has expired counts as absent.
+	// Only stores the image if its ID does not exist or has expired. Otherwise it fails with IMAGE_CHANGED.
 	IfAbsent bool `protobuf:"varint,7,opt,name=if_absent,json=ifAbsent,proto3" json:"if_absent,omitempty"`
-	// Embeddings that were computed elsewhere, by the names of their fields. They may stand alone. Beside a picture, they
-	// can only be for supplied fields. An image that gets its first picture, or the same one again, keeps those
-	// that the put leaves out.
+	// Precomputed embeddings, by field name. Together with content, they are only allowed for supplied fields. Stored
+	// embeddings that are omitted here are kept if the content is unchanged, or if the image had no content before.
 	Embeddings map[string]*Embedding `protobuf:"bytes,8,rep,name=embeddings,proto3" json:"embeddings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Changes only these supplied fields of the stored image, by their names. A field that this message lacks is removed. There
-	// must be neither a picture nor attributes, which UpdateAttributes changes. IMAGE_NOT_FOUND if there is no such image.
+	// Updates only these supplied fields of a stored image. A listed field that has no value in this message is removed.
+	// The message must have neither content nor attributes (use UpdateAttributes). Fails with IMAGE_NOT_FOUND if the
+	// image does not exist.
 	UpdateMask []string `protobuf:"bytes,9,rep,name=update_mask,json=updateMask,proto3" json:"update_mask,omitempty"`
-	// What the sender knows of the picture's file, such as its folder or the content of a sidecar: see
-	// Image.file_attributes for the names. These win over what the server reads. They need a picture, and stay while it does.
+	// File metadata that only the client knows, such as the folder or the contents of a sidecar file. See
+	// Image.file_attributes for the names. These values override what the server extracts. They require content, and are
+	// kept until it changes.
 	FileAttributes map[string]*AttributeValue `protobuf:"bytes,10,rep,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Asks whether the picture is here already: see PutResult.duplicates. It is stored either way. Needs the right to read.
+	// Reports stored duplicates in WriteResult.duplicates. The image is stored either way. Requires read permission.
 	FindDuplicates bool `protobuf:"varint,11,opt,name=find_duplicates,json=findDuplicates,proto3" json:"find_duplicates,omitempty"`
-	// Up to 16 things in the picture, such as a detector finds. They are its regions, in place of a grid, and stay while the
-	// picture does. The collection must have regions: see Field.source.
+	// Up to 16 bounding boxes, for example from an object detector. They replace the default grid of regions, and are
+	// kept until the content changes. The collection must have a regions field: see Field.source.
 	Boxes []*BoundingBox `protobuf:"bytes,12,rep,name=boxes,proto3" json:"boxes,omitempty"`
-	// Renames an image: the Image.carry_over that it had under its old id, in this collection. If the picture is the same, the
-	// new image gets the old one's supplied embeddings, boxes and file attributes (except those that describe the old file, such as
-	// folder and bytes), and what is known and decided about its duplicates.
-	CarryOver []byte `protobuf:"bytes,13,opt,name=carry_over,json=carryOver,proto3" json:"carry_over,omitempty"`
-	// Lets embeddings replace an image that was stored as a picture, which loses its thumbnail, its digest and all else that came
-	// from the picture. Otherwise the error of such a put is IMAGE_HAS_PICTURE.
-	DropPicture   bool `protobuf:"varint,14,opt,name=drop_picture,json=dropPicture,proto3" json:"drop_picture,omitempty"`
+	// For renaming an image within a collection: the Image.rename_token of its old ID. If the content is the same, the
+	// new image inherits the supplied embeddings, boxes, duplicate information and file attributes, except those that
+	// describe the old file, such as folder and bytes.
+	RenameToken []byte `protobuf:"bytes,13,opt,name=rename_token,json=renameToken,proto3" json:"rename_token,omitempty"`
+	// Allows embeddings to replace an image that was stored from a file. It loses its thumbnail, its digest and
+	// everything else that was computed from the file. Without this flag, such an upsert fails with IMAGE_HAS_CONTENT.
+	DropContent   bool `protobuf:"varint,14,opt,name=drop_content,json=dropContent,proto3" json:"drop_content,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -214,17 +215,17 @@ func (x *NewImage) GetId() string {
 	return ""
 }
 
-func (x *NewImage) GetContent() isNewImage_Content {
+func (x *NewImage) GetData() isNewImage_Data {
 	if x != nil {
-		return x.Content
+		return x.Data
 	}
 	return nil
 }
 
-func (x *NewImage) GetPicture() []byte {
+func (x *NewImage) GetContent() []byte {
 	if x != nil {
-		if x, ok := x.Content.(*NewImage_Picture); ok {
-			return x.Picture
+		if x, ok := x.Data.(*NewImage_Content); ok {
+			return x.Content
 		}
 	}
 	return nil
@@ -232,7 +233,7 @@ func (x *NewImage) GetPicture() []byte {
 
 func (x *NewImage) GetEmbedding() *Embedding {
 	if x != nil {
-		if x, ok := x.Content.(*NewImage_Embedding); ok {
+		if x, ok := x.Data.(*NewImage_Embedding); ok {
 			return x.Embedding
 		}
 	}
@@ -302,28 +303,29 @@ func (x *NewImage) GetBoxes() []*BoundingBox {
 	return nil
 }
 
-func (x *NewImage) GetCarryOver() []byte {
+func (x *NewImage) GetRenameToken() []byte {
 	if x != nil {
-		return x.CarryOver
+		return x.RenameToken
 	}
 	return nil
 }
 
-func (x *NewImage) GetDropPicture() bool {
+func (x *NewImage) GetDropContent() bool {
 	if x != nil {
-		return x.DropPicture
+		return x.DropContent
 	}
 	return false
 }
 
-type isNewImage_Content interface {
-	isNewImage_Content()
+type isNewImage_Data interface {
+	isNewImage_Data()
 }
 
-type NewImage_Picture struct {
-	// An encoded picture: JPEG, PNG, GIF, WebP, BMP, TIFF, HEIC, AVIF, JPEG XL, DICOM, or a camera's raw file, whose
-	// preview is used. Of an animation, the first frame that shows something is used; of several pages, the first.
-	Picture []byte `protobuf:"bytes,2,opt,name=picture,proto3,oneof"`
+type NewImage_Content struct {
+	// An image file: JPEG, PNG, GIF, WebP, BMP, TIFF, HEIC, AVIF, JPEG XL, DICOM, or a camera raw file, whose embedded
+	// preview is used. For an animation, the first frame that is not blank is used. For a file with several pages, the
+	// first page is used.
+	Content []byte `protobuf:"bytes,2,opt,name=content,proto3,oneof"`
 }
 
 type NewImage_Embedding struct {
@@ -331,21 +333,21 @@ type NewImage_Embedding struct {
 	Embedding *Embedding `protobuf:"bytes,3,opt,name=embedding,proto3,oneof"`
 }
 
-func (*NewImage_Picture) isNewImage_Content() {}
+func (*NewImage_Content) isNewImage_Data() {}
 
-func (*NewImage_Embedding) isNewImage_Content() {}
+func (*NewImage_Embedding) isNewImage_Data() {}
 
 // The result for one image.
-type PutResult struct {
+type WriteResult struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Id     string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Effect PutEffect              `protobuf:"varint,2,opt,name=effect,proto3,enum=omma.v1.PutEffect" json:"effect,omitempty"`
+	Effect WriteEffect            `protobuf:"varint,2,opt,name=effect,proto3,enum=omma.v1.WriteEffect" json:"effect,omitempty"`
 	// Absent or code 0 if the image is stored.
 	Error *Status `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	// With find_duplicates: see SearchDuplicatesResponse.duplicates. Images that are stored at the same time do not find each other.
 	Duplicates []*Duplicate `protobuf:"bytes,4,rep,name=duplicates,proto3" json:"duplicates,omitempty"`
-	// The fields in which the replaced image had a value, and in which this one neither has one nor will get one: such as supplied
-	// embeddings of another picture, or omma.thumbnail.
+	// The fields whose values this write removed, and which will not be recomputed. Examples are the supplied embeddings
+	// of the previous content, and omma.thumbnail.
 	DroppedFields []string `protobuf:"bytes,5,rep,name=dropped_fields,json=droppedFields,proto3" json:"dropped_fields,omitempty"`
 	// With find_duplicates: see SearchDuplicatesResponse.incomplete.
 	DuplicatesIncomplete bool `protobuf:"varint,6,opt,name=duplicates_incomplete,json=duplicatesIncomplete,proto3" json:"duplicates_incomplete,omitempty"`
@@ -353,20 +355,20 @@ type PutResult struct {
 	sizeCache            protoimpl.SizeCache
 }
 
-func (x *PutResult) Reset() {
-	*x = PutResult{}
+func (x *WriteResult) Reset() {
+	*x = WriteResult{}
 	mi := &file_omma_v1_image_service_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *PutResult) String() string {
+func (x *WriteResult) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*PutResult) ProtoMessage() {}
+func (*WriteResult) ProtoMessage() {}
 
-func (x *PutResult) ProtoReflect() protoreflect.Message {
+func (x *WriteResult) ProtoReflect() protoreflect.Message {
 	mi := &file_omma_v1_image_service_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -378,84 +380,85 @@ func (x *PutResult) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use PutResult.ProtoReflect.Descriptor instead.
-func (*PutResult) Descriptor() ([]byte, []int) {
+// Deprecated: Use WriteResult.ProtoReflect.Descriptor instead.
+func (*WriteResult) Descriptor() ([]byte, []int) {
 	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{1}
 }
 
-func (x *PutResult) GetId() string {
+func (x *WriteResult) GetId() string {
 	if x != nil {
 		return x.Id
 	}
 	return ""
 }
 
-func (x *PutResult) GetEffect() PutEffect {
+func (x *WriteResult) GetEffect() WriteEffect {
 	if x != nil {
 		return x.Effect
 	}
-	return PutEffect_PUT_EFFECT_UNSPECIFIED
+	return WriteEffect_WRITE_EFFECT_UNSPECIFIED
 }
 
-func (x *PutResult) GetError() *Status {
+func (x *WriteResult) GetError() *Status {
 	if x != nil {
 		return x.Error
 	}
 	return nil
 }
 
-func (x *PutResult) GetDuplicates() []*Duplicate {
+func (x *WriteResult) GetDuplicates() []*Duplicate {
 	if x != nil {
 		return x.Duplicates
 	}
 	return nil
 }
 
-func (x *PutResult) GetDroppedFields() []string {
+func (x *WriteResult) GetDroppedFields() []string {
 	if x != nil {
 		return x.DroppedFields
 	}
 	return nil
 }
 
-func (x *PutResult) GetDuplicatesIncomplete() bool {
+func (x *WriteResult) GetDuplicatesIncomplete() bool {
 	if x != nil {
 		return x.DuplicatesIncomplete
 	}
 	return false
 }
 
-type PutImagesRequest struct {
+type UpsertImagesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// 1 to 256 images with different ids.
+	// 1 to 256 images with distinct IDs.
 	Images []*NewImage `protobuf:"bytes,2,rep,name=images,proto3" json:"images,omitempty"`
-	// Up to 64 visible ASCII characters that are unique to this request, such as a UUID. If it is empty, a retry is a new request.
-	// A retry with the same request id and the same credentials has no second effect and gets the answer of the
-	// first call, even if the alias has been switched since. Images that the first call did not store go to the collection
-	// that has the alias then. A retry is refused if the collection or the alias was deleted, or if the alias now leads to
-	// another vector space. Another request with the same id is refused by the shard groups that got the first one. The
-	// cluster remembers a request for at least ten minutes (the shard nodes' `--retry-window`), whatever the load. A later
-	// retry counts as a new request.
+	// An idempotency key of up to 64 visible ASCII characters, such as a UUID. A retry with the same request ID and
+	// credentials has no further effect, and returns the original response. If empty, a retry counts as a new request.
+	// The cluster remembers a request for at least ten minutes (the shard nodes' `--retry-window`), regardless of load. A
+	// different request with the same ID is rejected by the shard groups that received the first one.
+	//
+	// Retries are recognized even after an alias is switched. Images that the first attempt did not store then go to the
+	// alias's new collection. The retry is rejected if the collection or the alias was deleted, or if the new collection
+	// has a different vector space.
 	RequestId     string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *PutImagesRequest) Reset() {
-	*x = PutImagesRequest{}
+func (x *UpsertImagesRequest) Reset() {
+	*x = UpsertImagesRequest{}
 	mi := &file_omma_v1_image_service_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *PutImagesRequest) String() string {
+func (x *UpsertImagesRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*PutImagesRequest) ProtoMessage() {}
+func (*UpsertImagesRequest) ProtoMessage() {}
 
-func (x *PutImagesRequest) ProtoReflect() protoreflect.Message {
+func (x *UpsertImagesRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_omma_v1_image_service_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -467,55 +470,55 @@ func (x *PutImagesRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use PutImagesRequest.ProtoReflect.Descriptor instead.
-func (*PutImagesRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use UpsertImagesRequest.ProtoReflect.Descriptor instead.
+func (*UpsertImagesRequest) Descriptor() ([]byte, []int) {
 	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{2}
 }
 
-func (x *PutImagesRequest) GetCollection() string {
+func (x *UpsertImagesRequest) GetCollection() string {
 	if x != nil {
 		return x.Collection
 	}
 	return ""
 }
 
-func (x *PutImagesRequest) GetImages() []*NewImage {
+func (x *UpsertImagesRequest) GetImages() []*NewImage {
 	if x != nil {
 		return x.Images
 	}
 	return nil
 }
 
-func (x *PutImagesRequest) GetRequestId() string {
+func (x *UpsertImagesRequest) GetRequestId() string {
 	if x != nil {
 		return x.RequestId
 	}
 	return ""
 }
 
-type PutImagesResponse struct {
+type UpsertImagesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In the order of the request.
-	Results       []*PutResult  `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
-	SessionToken  *SessionToken `protobuf:"bytes,2,opt,name=session_token,json=sessionToken,proto3" json:"session_token,omitempty"`
+	Results       []*WriteResult `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	SessionToken  *SessionToken  `protobuf:"bytes,2,opt,name=session_token,json=sessionToken,proto3" json:"session_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *PutImagesResponse) Reset() {
-	*x = PutImagesResponse{}
+func (x *UpsertImagesResponse) Reset() {
+	*x = UpsertImagesResponse{}
 	mi := &file_omma_v1_image_service_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *PutImagesResponse) String() string {
+func (x *UpsertImagesResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*PutImagesResponse) ProtoMessage() {}
+func (*UpsertImagesResponse) ProtoMessage() {}
 
-func (x *PutImagesResponse) ProtoReflect() protoreflect.Message {
+func (x *UpsertImagesResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_omma_v1_image_service_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -527,19 +530,19 @@ func (x *PutImagesResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use PutImagesResponse.ProtoReflect.Descriptor instead.
-func (*PutImagesResponse) Descriptor() ([]byte, []int) {
+// Deprecated: Use UpsertImagesResponse.ProtoReflect.Descriptor instead.
+func (*UpsertImagesResponse) Descriptor() ([]byte, []int) {
 	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{3}
 }
 
-func (x *PutImagesResponse) GetResults() []*PutResult {
+func (x *UpsertImagesResponse) GetResults() []*WriteResult {
 	if x != nil {
 		return x.Results
 	}
 	return nil
 }
 
-func (x *PutImagesResponse) GetSessionToken() *SessionToken {
+func (x *UpsertImagesResponse) GetSessionToken() *SessionToken {
 	if x != nil {
 		return x.SessionToken
 	}
@@ -548,17 +551,17 @@ func (x *PutImagesResponse) GetSessionToken() *SessionToken {
 
 type IngestImagesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Required in the first message; later ones may leave it out. If it is an alias, the stream keeps the collection that
-	// had the alias at the beginning.
+	// Required in the first message only. An alias is resolved once, at the start of the stream.
 	Collection string `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// Chosen by the caller. The answer has the same number.
+	// A number chosen by the client, which the response echoes.
 	Sequence uint64    `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	Image    *NewImage `protobuf:"bytes,3,opt,name=image,proto3" json:"image,omitempty"`
-	// See PutImagesRequest.request_id. Covers this image only. A stream through an alias that begins with the same request
-	// id as an earlier one writes to that one's collection.
+	// See UpsertImagesRequest.request_id. It covers this image only. If a stream to an alias begins with the same request
+	// ID as an earlier stream, it writes to the same collection as that stream.
 	RequestId string `protobuf:"bytes,4,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// Keeps an operation of several calls in one collection: set it to the collection_uid of the first answer. The call is
-	// then about that collection, whichever one has the name or alias by now; NOT_FOUND if it was deleted. 0: by name.
+	// Pins a sequence of requests to one collection, even if its name or alias is reassigned. Set it to the
+	// collection_uid of the first response. Fails with NOT_FOUND if that collection was deleted. If 0, the collection is
+	// resolved by name.
 	CollectionUid uint64 `protobuf:"varint,5,opt,name=collection_uid,json=collectionUid,proto3" json:"collection_uid,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -631,9 +634,9 @@ func (x *IngestImagesRequest) GetCollectionUid() uint64 {
 
 type IngestImagesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Number of the request that this answers.
+	// The sequence number of the request.
 	Sequence     uint64        `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	Result       *PutResult    `protobuf:"bytes,2,opt,name=result,proto3" json:"result,omitempty"`
+	Result       *WriteResult  `protobuf:"bytes,2,opt,name=result,proto3" json:"result,omitempty"`
 	SessionToken *SessionToken `protobuf:"bytes,3,opt,name=session_token,json=sessionToken,proto3" json:"session_token,omitempty"`
 	// Collection.uid of the collection that was written to; 0 if the write did not get that far.
 	CollectionUid uint64 `protobuf:"varint,4,opt,name=collection_uid,json=collectionUid,proto3" json:"collection_uid,omitempty"`
@@ -678,7 +681,7 @@ func (x *IngestImagesResponse) GetSequence() uint64 {
 	return 0
 }
 
-func (x *IngestImagesResponse) GetResult() *PutResult {
+func (x *IngestImagesResponse) GetResult() *WriteResult {
 	if x != nil {
 		return x.Result
 	}
@@ -699,14 +702,15 @@ func (x *IngestImagesResponse) GetCollectionUid() uint64 {
 	return 0
 }
 
-// A change of the attributes of one stored image.
+// A partial update of one stored image.
 type AttributeUpdate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// IMAGE_NOT_FOUND if there is no such image, or it has expired; with if_match, IMAGE_CHANGED.
+	// If the image does not exist or has expired, the update fails with IMAGE_NOT_FOUND, or with IMAGE_CHANGED if
+	// if_match is set.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Attributes to add or overwrite. The limits of NewImage.attributes hold for all that the image has afterwards.
+	// The attributes to add or overwrite. The limits of NewImage.attributes apply to the result.
 	Set map[string]*AttributeValue `protobuf:"bytes,2,rep,name=set,proto3" json:"set,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Names of up to 64 attributes to remove, none of them in set. The image need not have them.
+	// Up to 64 attributes to remove, which must not appear in set. Missing attributes are ignored.
 	Remove []string `protobuf:"bytes,3,rep,name=remove,proto3" json:"remove,omitempty"`
 	// Removes all attributes that are not in set.
 	RemoveOthers bool `protobuf:"varint,4,opt,name=remove_others,json=removeOthers,proto3" json:"remove_others,omitempty"`
@@ -715,7 +719,8 @@ type AttributeUpdate struct {
 	// Updates the image only if it satisfies this filter of up to 4 KiB, such as "revision < 7". Otherwise its error is
 	// CONDITION_NOT_MET.
 	Condition *Filter `protobuf:"bytes,6,opt,name=condition,proto3" json:"condition,omitempty"`
-	// File attributes to add or overwrite, except boxes: see NewImage.file_attributes. The image must have been stored as a picture.
+	// The file attributes to add or overwrite, except boxes: see NewImage.file_attributes. The image must have been
+	// stored from a file.
 	FileAttributes map[string]*AttributeValue `protobuf:"bytes,7,rep,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -803,9 +808,9 @@ func (x *AttributeUpdate) GetFileAttributes() map[string]*AttributeValue {
 type UpdateAttributesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// 1 to 1000 updates with different ids. Their conditions may have 256 KiB in total.
+	// 1 to 1000 updates with different IDs. Their conditions may have 256 KiB in total.
 	Updates []*AttributeUpdate `protobuf:"bytes,2,rep,name=updates,proto3" json:"updates,omitempty"`
-	// See PutImagesRequest.request_id.
+	// See UpsertImagesRequest.request_id.
 	RequestId string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// See IngestImagesRequest.collection_uid.
 	CollectionUid uint64 `protobuf:"varint,4,opt,name=collection_uid,json=collectionUid,proto3" json:"collection_uid,omitempty"`
@@ -873,9 +878,9 @@ func (x *UpdateAttributesRequest) GetCollectionUid() uint64 {
 
 type UpdateAttributesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In the order of the request. Each has the effect REPLACED or UNCHANGED, or an error.
-	Results       []*PutResult  `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
-	SessionToken  *SessionToken `protobuf:"bytes,2,opt,name=session_token,json=sessionToken,proto3" json:"session_token,omitempty"`
+	// In the order of the request. Each has the effect UPDATED or UNCHANGED, or an error.
+	Results       []*WriteResult `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	SessionToken  *SessionToken  `protobuf:"bytes,2,opt,name=session_token,json=sessionToken,proto3" json:"session_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -910,7 +915,7 @@ func (*UpdateAttributesResponse) Descriptor() ([]byte, []int) {
 	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{8}
 }
 
-func (x *UpdateAttributesResponse) GetResults() []*PutResult {
+func (x *UpdateAttributesResponse) GetResults() []*WriteResult {
 	if x != nil {
 		return x.Results
 	}
@@ -939,7 +944,7 @@ type UpdateMatchingImagesRequest struct {
 	AllowUnknownAttributes bool `protobuf:"varint,6,opt,name=allow_unknown_attributes,json=allowUnknownAttributes,proto3" json:"allow_unknown_attributes,omitempty"`
 	// See IngestImagesRequest.collection_uid.
 	CollectionUid uint64 `protobuf:"varint,7,opt,name=collection_uid,json=collectionUid,proto3" json:"collection_uid,omitempty"`
-	// See CreateCollectionRequest.request_id. A retry gets the job of the first call.
+	// See CreateCollectionRequest.request_id. A retry returns the original job.
 	RequestId     string `protobuf:"bytes,8,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1033,14 +1038,14 @@ func (x *UpdateMatchingImagesRequest) GetRequestId() string {
 
 type UpdateMatchingImagesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its done_count is the number of images that it has changed, and its skipped_count of those whose attributes would have
-	// exceeded a limit. Unless it is done, follow it with GetJob.
+	// Its done_count is the number of updated images. Its skipped_count is the number of images whose attributes would
+	// have exceeded a limit. Poll GetJob until it is done.
 	Job *Job `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
-	// Collection.uid of the collection that the call was about.
+	// The Collection.uid that the request resolved to.
 	CollectionUid uint64 `protobuf:"varint,2,opt,name=collection_uid,json=collectionUid,proto3" json:"collection_uid,omitempty"`
 	// See ListImagesResponse.unknown_attributes.
 	UnknownAttributes []string `protobuf:"bytes,3,rep,name=unknown_attributes,json=unknownAttributes,proto3" json:"unknown_attributes,omitempty"`
-	// For each field in the filter, the number of images that lacked it when the request arrived. The job may pass them over.
+	// For each field in the filter, the number of images that lacked it when the request arrived. The job may miss them.
 	MissingCounts map[string]uint64 `protobuf:"bytes,4,rep,name=missing_counts,json=missingCounts,proto3" json:"missing_counts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1236,14 +1241,14 @@ type BatchGetImagesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
 	// 1 to 1000.
-	Ids               []string        `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`
-	IncludeEmbeddings bool            `protobuf:"varint,3,opt,name=include_embeddings,json=includeEmbeddings,proto3" json:"include_embeddings,omitempty"`
-	Consistency       Consistency     `protobuf:"varint,4,opt,name=consistency,proto3,enum=omma.v1.Consistency" json:"consistency,omitempty"`
-	SessionTokens     []*SessionToken `protobuf:"bytes,5,rep,name=session_tokens,json=sessionTokens,proto3" json:"session_tokens,omitempty"`
-	IncludeThumbnail  bool            `protobuf:"varint,6,opt,name=include_thumbnail,json=includeThumbnail,proto3" json:"include_thumbnail,omitempty"`
-	IncludeCarryOver  bool            `protobuf:"varint,7,opt,name=include_carry_over,json=includeCarryOver,proto3" json:"include_carry_over,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	Ids                []string        `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`
+	IncludeEmbeddings  bool            `protobuf:"varint,3,opt,name=include_embeddings,json=includeEmbeddings,proto3" json:"include_embeddings,omitempty"`
+	Consistency        Consistency     `protobuf:"varint,4,opt,name=consistency,proto3,enum=omma.v1.Consistency" json:"consistency,omitempty"`
+	SessionTokens      []*SessionToken `protobuf:"bytes,5,rep,name=session_tokens,json=sessionTokens,proto3" json:"session_tokens,omitempty"`
+	IncludeThumbnail   bool            `protobuf:"varint,6,opt,name=include_thumbnail,json=includeThumbnail,proto3" json:"include_thumbnail,omitempty"`
+	IncludeRenameToken bool            `protobuf:"varint,7,opt,name=include_rename_token,json=includeRenameToken,proto3" json:"include_rename_token,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *BatchGetImagesRequest) Reset() {
@@ -1318,9 +1323,9 @@ func (x *BatchGetImagesRequest) GetIncludeThumbnail() bool {
 	return false
 }
 
-func (x *BatchGetImagesRequest) GetIncludeCarryOver() bool {
+func (x *BatchGetImagesRequest) GetIncludeRenameToken() bool {
 	if x != nil {
-		return x.IncludeCarryOver
+		return x.IncludeRenameToken
 	}
 	return false
 }
@@ -1329,7 +1334,7 @@ type BatchGetImagesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In the order of the request, without those that do not exist.
 	Images []*Image `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
-	// The last ids of the request, if the answer had no room for their images. They may well exist: ask for them again.
+	// The trailing IDs of the request that did not fit into the response. Request them again.
 	RemainingIds  []string `protobuf:"bytes,2,rep,name=remaining_ids,json=remainingIds,proto3" json:"remaining_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1384,11 +1389,11 @@ type DeleteImagesRequest struct {
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
 	// 1 to 1000.
 	Ids []string `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`
-	// See PutImagesRequest.request_id.
+	// See UpsertImagesRequest.request_id.
 	RequestId string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// See IngestImagesRequest.collection_uid.
 	CollectionUid uint64 `protobuf:"varint,4,opt,name=collection_uid,json=collectionUid,proto3" json:"collection_uid,omitempty"`
-	// For some of the ids, the Image.etag that the image must still have. Otherwise it stays, and is not counted.
+	// Optional expected values of Image.etag, by ID. An image with a different etag is neither deleted nor counted.
 	IfMatch       map[string]string `protobuf:"bytes,5,rep,name=if_match,json=ifMatch,proto3" json:"if_match,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1464,7 +1469,7 @@ type DeleteImagesResponse struct {
 	// Number of images that were deleted.
 	DeletedCount uint32        `protobuf:"varint,1,opt,name=deleted_count,json=deletedCount,proto3" json:"deleted_count,omitempty"`
 	SessionToken *SessionToken `protobuf:"bytes,2,opt,name=session_token,json=sessionToken,proto3" json:"session_token,omitempty"`
-	// Collection.uid of the collection that the call was about.
+	// The Collection.uid that the request resolved to.
 	CollectionUid uint64 `protobuf:"varint,3,opt,name=collection_uid,json=collectionUid,proto3" json:"collection_uid,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1526,14 +1531,14 @@ type ListImagesRequest struct {
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
 	// Absent: all images.
 	Filter *Filter `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
-	// Only images whose id begins with this.
+	// Only lists images whose ID has this prefix.
 	IdPrefix string `protobuf:"bytes,3,opt,name=id_prefix,json=idPrefix,proto3" json:"id_prefix,omitempty"`
-	// Absent: ordered by id, byte by byte.
+	// Absent: ordered by ID, byte by byte.
 	Order *ImageOrder `protobuf:"bytes,4,opt,name=order,proto3" json:"order,omitempty"`
-	// Most images per page: 1 to 1000; 0 means 100. A page may have fewer, even if more pages follow.
+	// The maximum number of images per page: 1 to 1000; 0 means 100. A page may have fewer, even if more pages follow.
 	PageSize int32 `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// next_page_token of the previous page. All other fields must be the same. If the collection's name is an alias, all
-	// pages are of the collection that had it for the first one.
+	// The next_page_token of the previous page. All other fields must be the same. An alias is resolved once, for the
+	// first page.
 	PageToken         string          `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	IncludeEmbeddings bool            `protobuf:"varint,7,opt,name=include_embeddings,json=includeEmbeddings,proto3" json:"include_embeddings,omitempty"`
 	IncludeThumbnail  bool            `protobuf:"varint,8,opt,name=include_thumbnail,json=includeThumbnail,proto3" json:"include_thumbnail,omitempty"`
@@ -1643,7 +1648,7 @@ func (x *ListImagesRequest) GetSessionTokens() []*SessionToken {
 	return nil
 }
 
-// Orders by a number or a time. Images with equal values are ordered by id, ascending. Images without the attribute are not
+// Sorts by a numeric or timestamp attribute. Ties are ordered by ascending ID. Images without the attribute are not
 // listed.
 type ImageOrder struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -1651,7 +1656,7 @@ type ImageOrder struct {
 	Descending bool                   `protobuf:"varint,2,opt,name=descending,proto3" json:"descending,omitempty"`
 	// Order by Image.create_time instead of an attribute.
 	ByCreateTime bool `protobuf:"varint,3,opt,name=by_create_time,json=byCreateTime,proto3" json:"by_create_time,omitempty"`
-	// Order by a hash of the id instead, so that the first images are a random sample, and always the same one.
+	// Sorts by a hash of the ID instead, so that the first images are a reproducible random sample.
 	Shuffled      bool `protobuf:"varint,4,opt,name=shuffled,proto3" json:"shuffled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1720,7 +1725,7 @@ type ListImagesResponse struct {
 	Images []*Image               `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
 	// Empty after the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it.
+	// Filter attributes that no image has, and that are probably misspelled. Only set if no image matches the filter.
 	UnknownAttributes []string `protobuf:"bytes,3,rep,name=unknown_attributes,json=unknownAttributes,proto3" json:"unknown_attributes,omitempty"`
 	// See SearchResponse.mistyped_attributes.
 	MistypedAttributes []string `protobuf:"bytes,4,rep,name=mistyped_attributes,json=mistypedAttributes,proto3" json:"mistyped_attributes,omitempty"`
@@ -1802,11 +1807,11 @@ type CountImagesRequest struct {
 	Filter *Filter `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
 	// Also count the images for each value of these attributes: up to 16.
 	Attributes []string `protobuf:"bytes,3,rep,name=attributes,proto3" json:"attributes,omitempty"`
-	// Most values per attribute, most frequent first: 1 to 1000; 0 means 100.
+	// The maximum number of values per attribute, most frequent first: 1 to 1000; 0 means 100.
 	MaxValues     uint32          `protobuf:"varint,4,opt,name=max_values,json=maxValues,proto3" json:"max_values,omitempty"`
 	Consistency   Consistency     `protobuf:"varint,5,opt,name=consistency,proto3,enum=omma.v1.Consistency" json:"consistency,omitempty"`
 	SessionTokens []*SessionToken `protobuf:"bytes,6,rep,name=session_tokens,json=sessionTokens,proto3" json:"session_tokens,omitempty"`
-	// Counts each time as the beginning of its day, month or year in UTC. Unspecified: as it is.
+	// Truncates timestamps to the day, month or year in UTC, which gives a date histogram. Default: no truncation.
 	Period        Period `protobuf:"varint,7,opt,name=period,proto3,enum=omma.v1.Period" json:"period,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1896,7 +1901,7 @@ type CountImagesResponse struct {
 	ImageCount uint64                 `protobuf:"varint,1,opt,name=image_count,json=imageCount,proto3" json:"image_count,omitempty"`
 	// One for each attribute of the request.
 	Attributes []*AttributeCounts `protobuf:"bytes,2,rep,name=attributes,proto3" json:"attributes,omitempty"`
-	// Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it.
+	// Filter attributes that no image has, and that are probably misspelled. Only set if no image matches the filter.
 	UnknownAttributes []string `protobuf:"bytes,3,rep,name=unknown_attributes,json=unknownAttributes,proto3" json:"unknown_attributes,omitempty"`
 	// See SearchResponse.mistyped_attributes.
 	MistypedAttributes []string `protobuf:"bytes,4,rep,name=mistyped_attributes,json=mistypedAttributes,proto3" json:"mistyped_attributes,omitempty"`
@@ -1975,10 +1980,10 @@ func (x *CountImagesResponse) GetMissingCounts() map[string]uint64 {
 type AttributeCounts struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Attribute string                 `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
-	// Most frequent first.
+	// The maximum number of frequent first.
 	Values []*ValueCount `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty"`
-	// There are more values than were asked for, or than fit into the answer.
-	// If a shard group has more than 1000, or more than 512 KiB of them, the counts may be too low.
+	// Some values were omitted because of max_values or the size of the response. If a shard group has more than 1000
+	// distinct values, or more than 512 KiB of them, the counts may be too low.
 	Truncated     bool `protobuf:"varint,3,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2090,14 +2095,14 @@ func (x *ValueCount) GetImageCount() uint64 {
 type DeleteMatchingImagesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// Required. Images that change during the call and no longer satisfy the filter are kept.
+	// Required. An image is kept if it changes during the job and no longer matches.
 	Filter *Filter `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
-	// Also delete if the filter negates a condition on an attribute that no image has. Otherwise this is an error:
-	// "colour != 'red'" holds for all images if the attribute's name is misspelt.
+	// Allows the filter to negate a condition on an attribute that no image has. By default this is an error, because
+	// "color != 'red'" would match every image if the attribute's name were misspelled.
 	AllowUnknownAttributes bool `protobuf:"varint,3,opt,name=allow_unknown_attributes,json=allowUnknownAttributes,proto3" json:"allow_unknown_attributes,omitempty"`
 	// See IngestImagesRequest.collection_uid.
 	CollectionUid uint64 `protobuf:"varint,4,opt,name=collection_uid,json=collectionUid,proto3" json:"collection_uid,omitempty"`
-	// See CreateCollectionRequest.request_id. A retry gets the job of the first call.
+	// See CreateCollectionRequest.request_id. A retry returns the original job.
 	RequestId     string `protobuf:"bytes,5,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2170,13 +2175,13 @@ func (x *DeleteMatchingImagesRequest) GetRequestId() string {
 
 type DeleteMatchingImagesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its done_count is the number of deleted images. Unless it is done, follow it with GetJob.
+	// Its done_count is the number of deleted images. Poll GetJob until it is done.
 	Job *Job `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
-	// Collection.uid of the collection that the call was about.
+	// The Collection.uid that the request resolved to.
 	CollectionUid uint64 `protobuf:"varint,2,opt,name=collection_uid,json=collectionUid,proto3" json:"collection_uid,omitempty"`
 	// See ListImagesResponse.unknown_attributes.
 	UnknownAttributes []string `protobuf:"bytes,3,rep,name=unknown_attributes,json=unknownAttributes,proto3" json:"unknown_attributes,omitempty"`
-	// For each field in the filter, the number of images that lacked it when the request arrived. The job may pass them over.
+	// For each field in the filter, the number of images that lacked it when the request arrived. The job may miss them.
 	MissingCounts map[string]uint64 `protobuf:"bytes,4,rep,name=missing_counts,json=missingCounts,proto3" json:"missing_counts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2244,10 +2249,10 @@ var File_omma_v1_image_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\n" +
-	"\x1bomma/v1/image_service.proto\x12\aomma.v1\x1a\x16omma/v1/relation.proto\x1a\x14omma/v1/filter.proto\x1a\x19omma/v1/job_service.proto\x1a\x13omma/v1/types.proto\"\xde\x06\n" +
+	"\x1bomma/v1/image_service.proto\x12\aomma.v1\x1a\x16omma/v1/relation.proto\x1a\x14omma/v1/filter.proto\x1a\x19omma/v1/job_service.proto\x1a\x13omma/v1/types.proto\"\xdf\x06\n" +
 	"\bNewImage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
-	"\apicture\x18\x02 \x01(\fH\x00R\apicture\x122\n" +
+	"\acontent\x18\x02 \x01(\fH\x00R\acontent\x122\n" +
 	"\tembedding\x18\x03 \x01(\v2\x12.omma.v1.EmbeddingH\x00R\tembedding\x12A\n" +
 	"\n" +
 	"attributes\x18\x04 \x03(\v2!.omma.v1.NewImage.AttributesEntryR\n" +
@@ -2263,10 +2268,9 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\x0ffile_attributes\x18\n" +
 	" \x03(\v2%.omma.v1.NewImage.FileAttributesEntryR\x0efileAttributes\x12'\n" +
 	"\x0ffind_duplicates\x18\v \x01(\bR\x0efindDuplicates\x12*\n" +
-	"\x05boxes\x18\f \x03(\v2\x14.omma.v1.BoundingBoxR\x05boxes\x12\x1d\n" +
-	"\n" +
-	"carry_over\x18\r \x01(\fR\tcarryOver\x12!\n" +
-	"\fdrop_picture\x18\x0e \x01(\bR\vdropPicture\x1aV\n" +
+	"\x05boxes\x18\f \x03(\v2\x14.omma.v1.BoundingBoxR\x05boxes\x12!\n" +
+	"\frename_token\x18\r \x01(\fR\vrenameToken\x12!\n" +
+	"\fdrop_content\x18\x0e \x01(\bR\vdropContent\x1aV\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\x1aQ\n" +
@@ -2275,26 +2279,26 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x12.omma.v1.EmbeddingR\x05value:\x028\x01\x1aZ\n" +
 	"\x13FileAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
-	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01B\t\n" +
-	"\acontent\"\xfe\x01\n" +
-	"\tPutResult\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12*\n" +
-	"\x06effect\x18\x02 \x01(\x0e2\x12.omma.v1.PutEffectR\x06effect\x12%\n" +
+	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01B\x06\n" +
+	"\x04data\"\x82\x02\n" +
+	"\vWriteResult\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12,\n" +
+	"\x06effect\x18\x02 \x01(\x0e2\x14.omma.v1.WriteEffectR\x06effect\x12%\n" +
 	"\x05error\x18\x03 \x01(\v2\x0f.omma.v1.StatusR\x05error\x122\n" +
 	"\n" +
 	"duplicates\x18\x04 \x03(\v2\x12.omma.v1.DuplicateR\n" +
 	"duplicates\x12%\n" +
 	"\x0edropped_fields\x18\x05 \x03(\tR\rdroppedFields\x123\n" +
-	"\x15duplicates_incomplete\x18\x06 \x01(\bR\x14duplicatesIncomplete\"|\n" +
-	"\x10PutImagesRequest\x12\x1e\n" +
+	"\x15duplicates_incomplete\x18\x06 \x01(\bR\x14duplicatesIncomplete\"\x7f\n" +
+	"\x13UpsertImagesRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
 	"collection\x12)\n" +
 	"\x06images\x18\x02 \x03(\v2\x11.omma.v1.NewImageR\x06images\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x03 \x01(\tR\trequestId\"}\n" +
-	"\x11PutImagesResponse\x12,\n" +
-	"\aresults\x18\x01 \x03(\v2\x12.omma.v1.PutResultR\aresults\x12:\n" +
+	"request_id\x18\x03 \x01(\tR\trequestId\"\x82\x01\n" +
+	"\x14UpsertImagesResponse\x12.\n" +
+	"\aresults\x18\x01 \x03(\v2\x14.omma.v1.WriteResultR\aresults\x12:\n" +
 	"\rsession_token\x18\x02 \x01(\v2\x15.omma.v1.SessionTokenR\fsessionToken\"\xc0\x01\n" +
 	"\x13IngestImagesRequest\x12\x1e\n" +
 	"\n" +
@@ -2304,10 +2308,10 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\x05image\x18\x03 \x01(\v2\x11.omma.v1.NewImageR\x05image\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x04 \x01(\tR\trequestId\x12%\n" +
-	"\x0ecollection_uid\x18\x05 \x01(\x04R\rcollectionUid\"\xc1\x01\n" +
+	"\x0ecollection_uid\x18\x05 \x01(\x04R\rcollectionUid\"\xc3\x01\n" +
 	"\x14IngestImagesResponse\x12\x1a\n" +
-	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12*\n" +
-	"\x06result\x18\x02 \x01(\v2\x12.omma.v1.PutResultR\x06result\x12:\n" +
+	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12,\n" +
+	"\x06result\x18\x02 \x01(\v2\x14.omma.v1.WriteResultR\x06result\x12:\n" +
 	"\rsession_token\x18\x03 \x01(\v2\x15.omma.v1.SessionTokenR\fsessionToken\x12%\n" +
 	"\x0ecollection_uid\x18\x04 \x01(\x04R\rcollectionUid\"\xe1\x03\n" +
 	"\x0fAttributeUpdate\x12\x0e\n" +
@@ -2331,9 +2335,9 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\aupdates\x18\x02 \x03(\v2\x18.omma.v1.AttributeUpdateR\aupdates\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12%\n" +
-	"\x0ecollection_uid\x18\x04 \x01(\x04R\rcollectionUid\"\x84\x01\n" +
-	"\x18UpdateAttributesResponse\x12,\n" +
-	"\aresults\x18\x01 \x03(\v2\x12.omma.v1.PutResultR\aresults\x12:\n" +
+	"\x0ecollection_uid\x18\x04 \x01(\x04R\rcollectionUid\"\x86\x01\n" +
+	"\x18UpdateAttributesResponse\x12.\n" +
+	"\aresults\x18\x01 \x03(\v2\x14.omma.v1.WriteResultR\aresults\x12:\n" +
 	"\rsession_token\x18\x02 \x01(\v2\x15.omma.v1.SessionTokenR\fsessionToken\"\xaf\x03\n" +
 	"\x1bUpdateMatchingImagesRequest\x12\x1e\n" +
 	"\n" +
@@ -2369,7 +2373,7 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\x0esession_tokens\x18\x05 \x03(\v2\x15.omma.v1.SessionTokenR\rsessionTokens\x12+\n" +
 	"\x11include_thumbnail\x18\x06 \x01(\bR\x10includeThumbnail\"8\n" +
 	"\x10GetImageResponse\x12$\n" +
-	"\x05image\x18\x01 \x01(\v2\x0e.omma.v1.ImageR\x05image\"\xc9\x02\n" +
+	"\x05image\x18\x01 \x01(\v2\x0e.omma.v1.ImageR\x05image\"\xcd\x02\n" +
 	"\x15BatchGetImagesRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2378,8 +2382,8 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\x12include_embeddings\x18\x03 \x01(\bR\x11includeEmbeddings\x126\n" +
 	"\vconsistency\x18\x04 \x01(\x0e2\x14.omma.v1.ConsistencyR\vconsistency\x12<\n" +
 	"\x0esession_tokens\x18\x05 \x03(\v2\x15.omma.v1.SessionTokenR\rsessionTokens\x12+\n" +
-	"\x11include_thumbnail\x18\x06 \x01(\bR\x10includeThumbnail\x12,\n" +
-	"\x12include_carry_over\x18\a \x01(\bR\x10includeCarryOver\"e\n" +
+	"\x11include_thumbnail\x18\x06 \x01(\bR\x10includeThumbnail\x120\n" +
+	"\x14include_rename_token\x18\a \x01(\bR\x12includeRenameToken\"e\n" +
 	"\x16BatchGetImagesResponse\x12&\n" +
 	"\x06images\x18\x01 \x03(\v2\x0e.omma.v1.ImageR\x06images\x12#\n" +
 	"\rremaining_ids\x18\x02 \x03(\tR\fremainingIds\"\x8f\x02\n" +
@@ -2481,20 +2485,20 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\x0emissing_counts\x18\x04 \x03(\v28.omma.v1.DeleteMatchingImagesResponse.MissingCountsEntryR\rmissingCounts\x1a@\n" +
 	"\x12MissingCountsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01*r\n" +
-	"\tPutEffect\x12\x1a\n" +
-	"\x16PUT_EFFECT_UNSPECIFIED\x10\x00\x12\x16\n" +
-	"\x12PUT_EFFECT_CREATED\x10\x01\x12\x17\n" +
-	"\x13PUT_EFFECT_REPLACED\x10\x02\x12\x18\n" +
-	"\x14PUT_EFFECT_UNCHANGED\x10\x03*S\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01*{\n" +
+	"\vWriteEffect\x12\x1c\n" +
+	"\x18WRITE_EFFECT_UNSPECIFIED\x10\x00\x12\x18\n" +
+	"\x14WRITE_EFFECT_CREATED\x10\x01\x12\x18\n" +
+	"\x14WRITE_EFFECT_UPDATED\x10\x02\x12\x1a\n" +
+	"\x16WRITE_EFFECT_UNCHANGED\x10\x03*S\n" +
 	"\x06Period\x12\x16\n" +
 	"\x12PERIOD_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
 	"PERIOD_DAY\x10\x01\x12\x10\n" +
 	"\fPERIOD_MONTH\x10\x02\x12\x0f\n" +
-	"\vPERIOD_YEAR\x10\x032\xb8\x06\n" +
-	"\fImageService\x12B\n" +
-	"\tPutImages\x12\x19.omma.v1.PutImagesRequest\x1a\x1a.omma.v1.PutImagesResponse\x12O\n" +
+	"\vPERIOD_YEAR\x10\x032\xc1\x06\n" +
+	"\fImageService\x12K\n" +
+	"\fUpsertImages\x12\x1c.omma.v1.UpsertImagesRequest\x1a\x1d.omma.v1.UpsertImagesResponse\x12O\n" +
 	"\fIngestImages\x12\x1c.omma.v1.IngestImagesRequest\x1a\x1d.omma.v1.IngestImagesResponse(\x010\x01\x12W\n" +
 	"\x10UpdateAttributes\x12 .omma.v1.UpdateAttributesRequest\x1a!.omma.v1.UpdateAttributesResponse\x12c\n" +
 	"\x14UpdateMatchingImages\x12$.omma.v1.UpdateMatchingImagesRequest\x1a%.omma.v1.UpdateMatchingImagesResponse\x12?\n" +
@@ -2521,12 +2525,12 @@ func file_omma_v1_image_service_proto_rawDescGZIP() []byte {
 var file_omma_v1_image_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_omma_v1_image_service_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_omma_v1_image_service_proto_goTypes = []any{
-	(PutEffect)(0),                       // 0: omma.v1.PutEffect
+	(WriteEffect)(0),                     // 0: omma.v1.WriteEffect
 	(Period)(0),                          // 1: omma.v1.Period
 	(*NewImage)(nil),                     // 2: omma.v1.NewImage
-	(*PutResult)(nil),                    // 3: omma.v1.PutResult
-	(*PutImagesRequest)(nil),             // 4: omma.v1.PutImagesRequest
-	(*PutImagesResponse)(nil),            // 5: omma.v1.PutImagesResponse
+	(*WriteResult)(nil),                  // 3: omma.v1.WriteResult
+	(*UpsertImagesRequest)(nil),          // 4: omma.v1.UpsertImagesRequest
+	(*UpsertImagesResponse)(nil),         // 5: omma.v1.UpsertImagesResponse
 	(*IngestImagesRequest)(nil),          // 6: omma.v1.IngestImagesRequest
 	(*IngestImagesResponse)(nil),         // 7: omma.v1.IngestImagesResponse
 	(*AttributeUpdate)(nil),              // 8: omma.v1.AttributeUpdate
@@ -2577,20 +2581,20 @@ var file_omma_v1_image_service_proto_depIdxs = []int32{
 	29, // 2: omma.v1.NewImage.embeddings:type_name -> omma.v1.NewImage.EmbeddingsEntry
 	30, // 3: omma.v1.NewImage.file_attributes:type_name -> omma.v1.NewImage.FileAttributesEntry
 	40, // 4: omma.v1.NewImage.boxes:type_name -> omma.v1.BoundingBox
-	0,  // 5: omma.v1.PutResult.effect:type_name -> omma.v1.PutEffect
-	41, // 6: omma.v1.PutResult.error:type_name -> omma.v1.Status
-	42, // 7: omma.v1.PutResult.duplicates:type_name -> omma.v1.Duplicate
-	2,  // 8: omma.v1.PutImagesRequest.images:type_name -> omma.v1.NewImage
-	3,  // 9: omma.v1.PutImagesResponse.results:type_name -> omma.v1.PutResult
-	43, // 10: omma.v1.PutImagesResponse.session_token:type_name -> omma.v1.SessionToken
+	0,  // 5: omma.v1.WriteResult.effect:type_name -> omma.v1.WriteEffect
+	41, // 6: omma.v1.WriteResult.error:type_name -> omma.v1.Status
+	42, // 7: omma.v1.WriteResult.duplicates:type_name -> omma.v1.Duplicate
+	2,  // 8: omma.v1.UpsertImagesRequest.images:type_name -> omma.v1.NewImage
+	3,  // 9: omma.v1.UpsertImagesResponse.results:type_name -> omma.v1.WriteResult
+	43, // 10: omma.v1.UpsertImagesResponse.session_token:type_name -> omma.v1.SessionToken
 	2,  // 11: omma.v1.IngestImagesRequest.image:type_name -> omma.v1.NewImage
-	3,  // 12: omma.v1.IngestImagesResponse.result:type_name -> omma.v1.PutResult
+	3,  // 12: omma.v1.IngestImagesResponse.result:type_name -> omma.v1.WriteResult
 	43, // 13: omma.v1.IngestImagesResponse.session_token:type_name -> omma.v1.SessionToken
 	31, // 14: omma.v1.AttributeUpdate.set:type_name -> omma.v1.AttributeUpdate.SetEntry
 	44, // 15: omma.v1.AttributeUpdate.condition:type_name -> omma.v1.Filter
 	32, // 16: omma.v1.AttributeUpdate.file_attributes:type_name -> omma.v1.AttributeUpdate.FileAttributesEntry
 	8,  // 17: omma.v1.UpdateAttributesRequest.updates:type_name -> omma.v1.AttributeUpdate
-	3,  // 18: omma.v1.UpdateAttributesResponse.results:type_name -> omma.v1.PutResult
+	3,  // 18: omma.v1.UpdateAttributesResponse.results:type_name -> omma.v1.WriteResult
 	43, // 19: omma.v1.UpdateAttributesResponse.session_token:type_name -> omma.v1.SessionToken
 	44, // 20: omma.v1.UpdateMatchingImagesRequest.filter:type_name -> omma.v1.Filter
 	33, // 21: omma.v1.UpdateMatchingImagesRequest.set:type_name -> omma.v1.UpdateMatchingImagesRequest.SetEntry
@@ -2627,7 +2631,7 @@ var file_omma_v1_image_service_proto_depIdxs = []int32{
 	48, // 52: omma.v1.AttributeUpdate.SetEntry.value:type_name -> omma.v1.AttributeValue
 	48, // 53: omma.v1.AttributeUpdate.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
 	48, // 54: omma.v1.UpdateMatchingImagesRequest.SetEntry.value:type_name -> omma.v1.AttributeValue
-	4,  // 55: omma.v1.ImageService.PutImages:input_type -> omma.v1.PutImagesRequest
+	4,  // 55: omma.v1.ImageService.UpsertImages:input_type -> omma.v1.UpsertImagesRequest
 	6,  // 56: omma.v1.ImageService.IngestImages:input_type -> omma.v1.IngestImagesRequest
 	9,  // 57: omma.v1.ImageService.UpdateAttributes:input_type -> omma.v1.UpdateAttributesRequest
 	11, // 58: omma.v1.ImageService.UpdateMatchingImages:input_type -> omma.v1.UpdateMatchingImagesRequest
@@ -2637,7 +2641,7 @@ var file_omma_v1_image_service_proto_depIdxs = []int32{
 	19, // 62: omma.v1.ImageService.ListImages:input_type -> omma.v1.ListImagesRequest
 	22, // 63: omma.v1.ImageService.CountImages:input_type -> omma.v1.CountImagesRequest
 	26, // 64: omma.v1.ImageService.DeleteMatchingImages:input_type -> omma.v1.DeleteMatchingImagesRequest
-	5,  // 65: omma.v1.ImageService.PutImages:output_type -> omma.v1.PutImagesResponse
+	5,  // 65: omma.v1.ImageService.UpsertImages:output_type -> omma.v1.UpsertImagesResponse
 	7,  // 66: omma.v1.ImageService.IngestImages:output_type -> omma.v1.IngestImagesResponse
 	10, // 67: omma.v1.ImageService.UpdateAttributes:output_type -> omma.v1.UpdateAttributesResponse
 	12, // 68: omma.v1.ImageService.UpdateMatchingImages:output_type -> omma.v1.UpdateMatchingImagesResponse
@@ -2664,7 +2668,7 @@ func file_omma_v1_image_service_proto_init() {
 	file_omma_v1_job_service_proto_init()
 	file_omma_v1_types_proto_init()
 	file_omma_v1_image_service_proto_msgTypes[0].OneofWrappers = []any{
-		(*NewImage_Picture)(nil),
+		(*NewImage_Content)(nil),
 		(*NewImage_Embedding)(nil),
 	}
 	type x struct{}

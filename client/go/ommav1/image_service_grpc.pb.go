@@ -19,7 +19,7 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	ImageService_PutImages_FullMethodName            = "/omma.v1.ImageService/PutImages"
+	ImageService_UpsertImages_FullMethodName         = "/omma.v1.ImageService/UpsertImages"
 	ImageService_IngestImages_FullMethodName         = "/omma.v1.ImageService/IngestImages"
 	ImageService_UpdateAttributes_FullMethodName     = "/omma.v1.ImageService/UpdateAttributes"
 	ImageService_UpdateMatchingImages_FullMethodName = "/omma.v1.ImageService/UpdateMatchingImages"
@@ -38,31 +38,31 @@ const (
 // Writes and reads images. A write is acknowledged when a majority of its shard group's replicas has it on disk. Every
 // search that starts afterwards can find the image.
 type ImageServiceClient interface {
-	// Stores a few images and answers once for all of them. Each image has its own outcome. Shortly before the deadline (30 s if
-	// the call has none), the pictures that are done are stored, and the others get OVERLOADED: send those again, or repeat the
-	// request, which goes on with them. If none is done, the call fails with that error.
-	PutImages(ctx context.Context, in *PutImagesRequest, opts ...grpc.CallOption) (*PutImagesResponse, error)
-	// Stores a stream of images. Each is answered when it is durable, in any order. Images with the same id are written
-	// in the order in which they were sent. A bad image gets an error and does not end the stream. The server stops
-	// reading while too many images are unanswered. It may end the stream early with UNAVAILABLE, if it shuts down or the
-	// connection is too old: send the unanswered images again on a new stream.
+	// Inserts or replaces a batch of images, with a separate result for each. Shortly before the deadline (30 s by
+	// default), the images that have been processed are stored, and the others fail with OVERLOADED. Resend those, or
+	// retry the request to resume it. If no image has been processed, the whole request fails with OVERLOADED.
+	UpsertImages(ctx context.Context, in *UpsertImagesRequest, opts ...grpc.CallOption) (*UpsertImagesResponse, error)
+	// Upserts a stream of images. Each is acknowledged when it is durable, in any order. Images with the same ID are
+	// written in the order in which they were sent. An invalid image gets an error, but does not end the stream. The
+	// server applies backpressure while too many images are in flight. It ends the stream with UNAVAILABLE if it shuts
+	// down or the connection is too old. In that case, resend the unacknowledged images on a new stream.
 	IngestImages(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[IngestImagesRequest, IngestImagesResponse], error)
-	// Sets and removes attributes of stored images, and leaves all else as it is. Each update is atomic and has its own outcome,
-	// so concurrent updates of different attributes all take effect.
+	// Sets and removes attributes of stored images (a partial update). Each update is atomic and has its own result, so
+	// concurrent updates of different attributes all take effect.
 	UpdateAttributes(ctx context.Context, in *UpdateAttributesRequest, opts ...grpc.CallOption) (*UpdateAttributesResponse, error)
 	// Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end.
 	// The job is queued behind the collection's earlier updates and deletions by filter.
 	UpdateMatchingImages(ctx context.Context, in *UpdateMatchingImagesRequest, opts ...grpc.CallOption) (*UpdateMatchingImagesResponse, error)
-	// Returns one image. NOT_FOUND if it does not exist.
+	// Returns one image. Fails with NOT_FOUND if it does not exist.
 	GetImage(ctx context.Context, in *GetImageRequest, opts ...grpc.CallOption) (*GetImageResponse, error)
-	// Returns up to 1000 images. Omits those that do not exist, and names those that do not fit into the answer's 4 MiB.
+	// Returns up to 1000 images, omitting those that do not exist. The response is limited to 4 MiB: see remaining_ids.
 	BatchGetImages(ctx context.Context, in *BatchGetImagesRequest, opts ...grpc.CallOption) (*BatchGetImagesResponse, error)
-	// Deletes images by id. Ignores ids that do not exist.
+	// Deletes images by ID. Ignores IDs that do not exist.
 	DeleteImages(ctx context.Context, in *DeleteImagesRequest, opts ...grpc.CallOption) (*DeleteImagesResponse, error)
-	// Lists images in pages, ordered by id, by the time when they were first stored, or by an attribute. The pages
-	// contain every image exactly once that exists the whole time, and whose attribute of the order keeps its value.
+	// Lists images with pagination, ordered by ID, creation time or an attribute. An image is returned exactly once if it
+	// exists during the whole listing and its sort key does not change.
 	ListImages(ctx context.Context, in *ListImagesRequest, opts ...grpc.CallOption) (*ListImagesResponse, error)
-	// Counts the images that satisfy a filter, in total and for each value of some attributes.
+	// Counts the images that match a filter, in total and for each value of some attributes (facets).
 	CountImages(ctx context.Context, in *CountImagesRequest, opts ...grpc.CallOption) (*CountImagesResponse, error)
 	// Starts a job that deletes the images that satisfy a filter, and waits up to two seconds for it to end.
 	// The job is queued behind the collection's earlier updates and deletions by filter.
@@ -77,10 +77,10 @@ func NewImageServiceClient(cc grpc.ClientConnInterface) ImageServiceClient {
 	return &imageServiceClient{cc}
 }
 
-func (c *imageServiceClient) PutImages(ctx context.Context, in *PutImagesRequest, opts ...grpc.CallOption) (*PutImagesResponse, error) {
+func (c *imageServiceClient) UpsertImages(ctx context.Context, in *UpsertImagesRequest, opts ...grpc.CallOption) (*UpsertImagesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(PutImagesResponse)
-	err := c.cc.Invoke(ctx, ImageService_PutImages_FullMethodName, in, out, cOpts...)
+	out := new(UpsertImagesResponse)
+	err := c.cc.Invoke(ctx, ImageService_UpsertImages_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -187,31 +187,31 @@ func (c *imageServiceClient) DeleteMatchingImages(ctx context.Context, in *Delet
 // Writes and reads images. A write is acknowledged when a majority of its shard group's replicas has it on disk. Every
 // search that starts afterwards can find the image.
 type ImageServiceServer interface {
-	// Stores a few images and answers once for all of them. Each image has its own outcome. Shortly before the deadline (30 s if
-	// the call has none), the pictures that are done are stored, and the others get OVERLOADED: send those again, or repeat the
-	// request, which goes on with them. If none is done, the call fails with that error.
-	PutImages(context.Context, *PutImagesRequest) (*PutImagesResponse, error)
-	// Stores a stream of images. Each is answered when it is durable, in any order. Images with the same id are written
-	// in the order in which they were sent. A bad image gets an error and does not end the stream. The server stops
-	// reading while too many images are unanswered. It may end the stream early with UNAVAILABLE, if it shuts down or the
-	// connection is too old: send the unanswered images again on a new stream.
+	// Inserts or replaces a batch of images, with a separate result for each. Shortly before the deadline (30 s by
+	// default), the images that have been processed are stored, and the others fail with OVERLOADED. Resend those, or
+	// retry the request to resume it. If no image has been processed, the whole request fails with OVERLOADED.
+	UpsertImages(context.Context, *UpsertImagesRequest) (*UpsertImagesResponse, error)
+	// Upserts a stream of images. Each is acknowledged when it is durable, in any order. Images with the same ID are
+	// written in the order in which they were sent. An invalid image gets an error, but does not end the stream. The
+	// server applies backpressure while too many images are in flight. It ends the stream with UNAVAILABLE if it shuts
+	// down or the connection is too old. In that case, resend the unacknowledged images on a new stream.
 	IngestImages(grpc.BidiStreamingServer[IngestImagesRequest, IngestImagesResponse]) error
-	// Sets and removes attributes of stored images, and leaves all else as it is. Each update is atomic and has its own outcome,
-	// so concurrent updates of different attributes all take effect.
+	// Sets and removes attributes of stored images (a partial update). Each update is atomic and has its own result, so
+	// concurrent updates of different attributes all take effect.
 	UpdateAttributes(context.Context, *UpdateAttributesRequest) (*UpdateAttributesResponse, error)
 	// Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end.
 	// The job is queued behind the collection's earlier updates and deletions by filter.
 	UpdateMatchingImages(context.Context, *UpdateMatchingImagesRequest) (*UpdateMatchingImagesResponse, error)
-	// Returns one image. NOT_FOUND if it does not exist.
+	// Returns one image. Fails with NOT_FOUND if it does not exist.
 	GetImage(context.Context, *GetImageRequest) (*GetImageResponse, error)
-	// Returns up to 1000 images. Omits those that do not exist, and names those that do not fit into the answer's 4 MiB.
+	// Returns up to 1000 images, omitting those that do not exist. The response is limited to 4 MiB: see remaining_ids.
 	BatchGetImages(context.Context, *BatchGetImagesRequest) (*BatchGetImagesResponse, error)
-	// Deletes images by id. Ignores ids that do not exist.
+	// Deletes images by ID. Ignores IDs that do not exist.
 	DeleteImages(context.Context, *DeleteImagesRequest) (*DeleteImagesResponse, error)
-	// Lists images in pages, ordered by id, by the time when they were first stored, or by an attribute. The pages
-	// contain every image exactly once that exists the whole time, and whose attribute of the order keeps its value.
+	// Lists images with pagination, ordered by ID, creation time or an attribute. An image is returned exactly once if it
+	// exists during the whole listing and its sort key does not change.
 	ListImages(context.Context, *ListImagesRequest) (*ListImagesResponse, error)
-	// Counts the images that satisfy a filter, in total and for each value of some attributes.
+	// Counts the images that match a filter, in total and for each value of some attributes (facets).
 	CountImages(context.Context, *CountImagesRequest) (*CountImagesResponse, error)
 	// Starts a job that deletes the images that satisfy a filter, and waits up to two seconds for it to end.
 	// The job is queued behind the collection's earlier updates and deletions by filter.
@@ -226,8 +226,8 @@ type ImageServiceServer interface {
 // pointer dereference when methods are called.
 type UnimplementedImageServiceServer struct{}
 
-func (UnimplementedImageServiceServer) PutImages(context.Context, *PutImagesRequest) (*PutImagesResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method PutImages not implemented")
+func (UnimplementedImageServiceServer) UpsertImages(context.Context, *UpsertImagesRequest) (*UpsertImagesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method UpsertImages not implemented")
 }
 func (UnimplementedImageServiceServer) IngestImages(grpc.BidiStreamingServer[IngestImagesRequest, IngestImagesResponse]) error {
 	return status.Error(codes.Unimplemented, "method IngestImages not implemented")
@@ -277,20 +277,20 @@ func RegisterImageServiceServer(s grpc.ServiceRegistrar, srv ImageServiceServer)
 	s.RegisterService(&ImageService_ServiceDesc, srv)
 }
 
-func _ImageService_PutImages_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(PutImagesRequest)
+func _ImageService_UpsertImages_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UpsertImagesRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
 	if interceptor == nil {
-		return srv.(ImageServiceServer).PutImages(ctx, in)
+		return srv.(ImageServiceServer).UpsertImages(ctx, in)
 	}
 	info := &grpc.UnaryServerInfo{
 		Server:     srv,
-		FullMethod: ImageService_PutImages_FullMethodName,
+		FullMethod: ImageService_UpsertImages_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ImageServiceServer).PutImages(ctx, req.(*PutImagesRequest))
+		return srv.(ImageServiceServer).UpsertImages(ctx, req.(*UpsertImagesRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -454,8 +454,8 @@ var ImageService_ServiceDesc = grpc.ServiceDesc{
 	HandlerType: (*ImageServiceServer)(nil),
 	Methods: []grpc.MethodDesc{
 		{
-			MethodName: "PutImages",
-			Handler:    _ImageService_PutImages_Handler,
+			MethodName: "UpsertImages",
+			Handler:    _ImageService_UpsertImages_Handler,
 		},
 		{
 			MethodName: "UpdateAttributes",

@@ -32,7 +32,7 @@ const (
 	JobKind_JOB_KIND_DELETE_MATCHING JobKind = 1
 	// Computes a field for the images that lack it.
 	JobKind_JOB_KIND_BACKFILL JobKind = 2
-	// Looks for the copies of each image. When none remains, it forms the groups.
+	// Searches for the duplicates of each image, and then forms the groups.
 	JobKind_JOB_KIND_FIND_DUPLICATES JobKind = 3
 	// Sets and removes attributes of the images that satisfy a filter.
 	JobKind_JOB_KIND_UPDATE_MATCHING JobKind = 4
@@ -83,21 +83,21 @@ func (JobKind) EnumDescriptor() ([]byte, []int) {
 	return file_omma_v1_job_service_proto_rawDescGZIP(), []int{0}
 }
 
-// Where a job stands.
+// The state of a job.
 type JobState int32
 
 const (
 	JobState_JOB_STATE_UNSPECIFIED JobState = 0
 	JobState_JOB_STATE_RUNNING     JobState = 1
 	JobState_JOB_STATE_PAUSED      JobState = 2
-	// The job has done all that it can for now, and goes on by itself: it waits for the pictures of skipped images, or
-	// follows the writes for a field in the background.
+	// The job is idle, and continues automatically. It waits either for the files of skipped images, or for new writes to
+	// a collection with a background field.
 	JobState_JOB_STATE_WAITING JobState = 3
 	JobState_JOB_STATE_DONE    JobState = 4
-	// By CancelJob, or because its collection or its field is gone.
+	// The job was stopped by CancelJob, or because its collection or field was deleted.
 	JobState_JOB_STATE_CANCELLED JobState = 5
-	// It has made no progress for too long, and last_error says why. Like a paused job it has not ended: ResumeJob goes on
-	// with it, and the call that started it replaces it, unless other updates or deletions are queued behind it.
+	// The job made no progress for too long, and last_error gives the reason. ResumeJob continues it. Repeating the
+	// original request replaces it, unless other updates or deletions are queued behind it.
 	JobState_JOB_STATE_FAILED JobState = 6
 	// The job starts automatically when the earlier jobs in its queue are done or canceled. Each collection has one queue for
 	// updates and deletions by filter, and one for finding duplicates.
@@ -160,14 +160,14 @@ type SkipReason int32
 
 const (
 	SkipReason_SKIP_REASON_UNSPECIFIED SkipReason = 0
-	// Put its picture again. Until then, only identical images are found as its duplicates.
+	// The image has no thumbnail. Upsert its file again. Until then, only identical images are found as its duplicates.
 	SkipReason_SKIP_REASON_NO_THUMBNAIL SkipReason = 1
-	// It lacks the field whose index names the candidates for duplicates.
+	// The image has no embedding in the field that is searched for duplicate candidates.
 	SkipReason_SKIP_REASON_NO_EMBEDDING SkipReason = 2
-	// The field cannot be computed from what is stored. For duplicates: its thumbnail and that of a candidate cannot be compared.
+	// The field cannot be computed from the stored data, or the thumbnail cannot be compared with a duplicate candidate.
 	SkipReason_SKIP_REASON_UNUSABLE SkipReason = 3
-	// The field needs more than a thumbnail: put its picture again.
-	SkipReason_SKIP_REASON_NEEDS_PICTURE SkipReason = 4
+	// The field requires the original file. Upsert it again.
+	SkipReason_SKIP_REASON_NEEDS_CONTENT SkipReason = 4
 )
 
 // Enum value maps for SkipReason.
@@ -177,14 +177,14 @@ var (
 		1: "SKIP_REASON_NO_THUMBNAIL",
 		2: "SKIP_REASON_NO_EMBEDDING",
 		3: "SKIP_REASON_UNUSABLE",
-		4: "SKIP_REASON_NEEDS_PICTURE",
+		4: "SKIP_REASON_NEEDS_CONTENT",
 	}
 	SkipReason_value = map[string]int32{
 		"SKIP_REASON_UNSPECIFIED":   0,
 		"SKIP_REASON_NO_THUMBNAIL":  1,
 		"SKIP_REASON_NO_EMBEDDING":  2,
 		"SKIP_REASON_UNUSABLE":      3,
-		"SKIP_REASON_NEEDS_PICTURE": 4,
+		"SKIP_REASON_NEEDS_CONTENT": 4,
 	}
 )
 
@@ -215,35 +215,35 @@ func (SkipReason) EnumDescriptor() ([]byte, []int) {
 	return file_omma_v1_job_service_proto_rawDescGZIP(), []int{2}
 }
 
-// Long work on the images of a collection.
+// A long-running operation on the images of a collection.
 type Job struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Never reused.
 	JobId uint64 `protobuf:"varint,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	// The collection's own name.
+	// The name of the collection, not an alias.
 	Collection string  `protobuf:"bytes,2,opt,name=collection,proto3" json:"collection,omitempty"`
 	Kind       JobKind `protobuf:"varint,3,opt,name=kind,proto3,enum=omma.v1.JobKind" json:"kind,omitempty"`
 	// Name of the field that the job backfills; empty for other kinds.
 	Field string   `protobuf:"bytes,4,opt,name=field,proto3" json:"field,omitempty"`
 	State JobState `protobuf:"varint,5,opt,name=state,proto3,enum=omma.v1.JobState" json:"state,omitempty"`
-	// Images that the job has dealt with. May be too low if a shard node has failed meanwhile.
+	// The number of processed images. It may be too low after a failover.
 	DoneCount uint64 `protobuf:"varint,6,opt,name=done_count,json=doneCount,proto3" json:"done_count,omitempty"`
-	// Approximate number of images that it has yet to deal with.
+	// The approximate number of images that remain to be processed.
 	RemainingCount uint64 `protobuf:"varint,7,opt,name=remaining_count,json=remainingCount,proto3" json:"remaining_count,omitempty"`
-	// Images that it cannot deal with, or only in part: see ListSkippedImages. For duplicates, also those of earlier jobs.
-	// Those of an update are only counted.
+	// The number of images that could not be fully processed: see ListSkippedImages. For duplicate detection, it includes
+	// the images that earlier jobs skipped. The images that an update skips cannot be listed.
 	SkippedCount uint64 `protobuf:"varint,8,opt,name=skipped_count,json=skippedCount,proto3" json:"skipped_count,omitempty"`
-	// Recent rate; 0 unless the job is running.
+	// The recent throughput, or 0 if the job is not running.
 	ImagesPerSecond float64 `protobuf:"fixed64,9,opt,name=images_per_second,json=imagesPerSecond,proto3" json:"images_per_second,omitempty"`
 	// Absent if there is no estimate.
 	TimeLeft   *durationpb.Duration   `protobuf:"bytes,10,opt,name=time_left,json=timeLeft,proto3" json:"time_left,omitempty"`
 	CreateTime *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
-	// Absent until the job is done or cancelled.
+	// Absent until the job is done or canceled.
 	EndTime *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=end_time,json=endTime,proto3" json:"end_time,omitempty"`
-	// Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again.
-	// While it is queued: that the job it waits for is paused or has failed.
+	// For a failed job, the cause. For a running job, the latest error that it is retrying, other than overload. For a
+	// queued job, a note if the job ahead of it is paused or has failed.
 	LastError string `protobuf:"bytes,13,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
-	// Covers all that the job has done so far.
+	// Covers all of the job's writes so far.
 	SessionToken *SessionToken `protobuf:"bytes,14,opt,name=session_token,json=sessionToken,proto3" json:"session_token,omitempty"`
 	// While the job is queued: the job at the head of its queue. Otherwise 0.
 	BlockingJobId uint64 `protobuf:"varint,15,opt,name=blocking_job_id,json=blockingJobId,proto3" json:"blocking_job_id,omitempty"`
@@ -388,7 +388,7 @@ func (x *Job) GetBlockingJobId() uint64 {
 
 type ListJobsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only the jobs of this collection or alias. Empty: of all collections that the caller may see.
+	// Only lists the jobs of this collection or alias. Default: all collections that the caller may access.
 	Collection    string `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -566,9 +566,9 @@ func (x *GetJobResponse) GetJob() *Job {
 type ListSkippedImagesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId uint64                 `protobuf:"varint,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	// Most images per page: 1 to 1000; 0 means 100. A page may have fewer or none, even if more pages follow.
+	// The maximum number of images per page: 1 to 1000; 0 means 100. A page may have fewer or none, even if more pages follow.
 	PageSize int32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// next_page_token of the previous page.
+	// The next_page_token of the previous page.
 	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -678,7 +678,7 @@ func (x *ListSkippedImagesResponse) GetNextPageToken() string {
 	return ""
 }
 
-// An image that a job cannot deal with.
+// An image that a job could not process.
 type SkippedImage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1109,7 +1109,7 @@ const file_omma_v1_job_service_proto_rawDesc = "" +
 	"\x18SKIP_REASON_NO_THUMBNAIL\x10\x01\x12\x1c\n" +
 	"\x18SKIP_REASON_NO_EMBEDDING\x10\x02\x12\x18\n" +
 	"\x14SKIP_REASON_UNUSABLE\x10\x03\x12\x1d\n" +
-	"\x19SKIP_REASON_NEEDS_PICTURE\x10\x042\xad\x03\n" +
+	"\x19SKIP_REASON_NEEDS_CONTENT\x10\x042\xad\x03\n" +
 	"\n" +
 	"JobService\x12?\n" +
 	"\bListJobs\x12\x18.omma.v1.ListJobsRequest\x1a\x19.omma.v1.ListJobsResponse\x129\n" +

@@ -31,24 +31,24 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Shows and controls long work. AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates start jobs. The cluster
-// runs them at a lower priority than requests, and goes on with them after the failure of a node or a move.
+// Monitors and controls background jobs, which AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates
+// start. Jobs run at a lower priority than requests, and continue after a failover or a resharding.
 //
-// The updates and deletions by filter of a collection run one at a time, in the order in which they were accepted.
+// A collection's updates and deletions by filter run one at a time, in the order in which they were accepted.
 type JobServiceClient interface {
-	// Lists the jobs that have not ended and the latest 100 that have, the newest first.
+	// Lists all unfinished jobs and the latest 100 finished ones, newest first.
 	ListJobs(ctx context.Context, in *ListJobsRequest, opts ...grpc.CallOption) (*ListJobsResponse, error)
-	// Returns one job. JOB_NOT_FOUND if it does not exist, or ended long ago.
+	// Returns one job. Fails with JOB_NOT_FOUND if it does not exist, or is no longer retained.
 	GetJob(ctx context.Context, in *GetJobRequest, opts ...grpc.CallOption) (*GetJobResponse, error)
-	// Lists the images that a job has skipped and that are still so, ordered by id. It needs the right to read them.
+	// Lists the images that a job skipped and that are still unprocessed, ordered by ID. Requires read permission.
 	ListSkippedImages(ctx context.Context, in *ListSkippedImagesRequest, opts ...grpc.CallOption) (*ListSkippedImagesResponse, error)
-	// Pauses a job until ResumeJob. Each shard group finishes its step first, which takes about two seconds. JOB_ENDED if
-	// the job is done or cancelled. Only admins control backfills.
+	// Pauses a job until ResumeJob. Each shard group first finishes its current step, which takes about two seconds.
+	// Fails with JOB_ENDED if the job is done or canceled. Only admins can control backfills.
 	PauseJob(ctx context.Context, in *PauseJobRequest, opts ...grpc.CallOption) (*PauseJobResponse, error)
-	// Resumes a job where it was paused, or where it has failed. Here, as in PauseJob and CancelJob, a repeated request
-	// returns the job as it is now.
+	// Resumes a paused or failed job where it stopped. As with PauseJob and CancelJob, a retry returns the job's current
+	// state.
 	ResumeJob(ctx context.Context, in *ResumeJobRequest, opts ...grpc.CallOption) (*ResumeJobResponse, error)
-	// Ends a job for good, as PauseJob pauses it. What it has done stays done.
+	// Permanently stops a job after its current step. Completed work is not rolled back.
 	CancelJob(ctx context.Context, in *CancelJobRequest, opts ...grpc.CallOption) (*CancelJobResponse, error)
 }
 
@@ -124,24 +124,24 @@ func (c *jobServiceClient) CancelJob(ctx context.Context, in *CancelJobRequest, 
 // All implementations must embed UnimplementedJobServiceServer
 // for forward compatibility.
 //
-// Shows and controls long work. AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates start jobs. The cluster
-// runs them at a lower priority than requests, and goes on with them after the failure of a node or a move.
+// Monitors and controls background jobs, which AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates
+// start. Jobs run at a lower priority than requests, and continue after a failover or a resharding.
 //
-// The updates and deletions by filter of a collection run one at a time, in the order in which they were accepted.
+// A collection's updates and deletions by filter run one at a time, in the order in which they were accepted.
 type JobServiceServer interface {
-	// Lists the jobs that have not ended and the latest 100 that have, the newest first.
+	// Lists all unfinished jobs and the latest 100 finished ones, newest first.
 	ListJobs(context.Context, *ListJobsRequest) (*ListJobsResponse, error)
-	// Returns one job. JOB_NOT_FOUND if it does not exist, or ended long ago.
+	// Returns one job. Fails with JOB_NOT_FOUND if it does not exist, or is no longer retained.
 	GetJob(context.Context, *GetJobRequest) (*GetJobResponse, error)
-	// Lists the images that a job has skipped and that are still so, ordered by id. It needs the right to read them.
+	// Lists the images that a job skipped and that are still unprocessed, ordered by ID. Requires read permission.
 	ListSkippedImages(context.Context, *ListSkippedImagesRequest) (*ListSkippedImagesResponse, error)
-	// Pauses a job until ResumeJob. Each shard group finishes its step first, which takes about two seconds. JOB_ENDED if
-	// the job is done or cancelled. Only admins control backfills.
+	// Pauses a job until ResumeJob. Each shard group first finishes its current step, which takes about two seconds.
+	// Fails with JOB_ENDED if the job is done or canceled. Only admins can control backfills.
 	PauseJob(context.Context, *PauseJobRequest) (*PauseJobResponse, error)
-	// Resumes a job where it was paused, or where it has failed. Here, as in PauseJob and CancelJob, a repeated request
-	// returns the job as it is now.
+	// Resumes a paused or failed job where it stopped. As with PauseJob and CancelJob, a retry returns the job's current
+	// state.
 	ResumeJob(context.Context, *ResumeJobRequest) (*ResumeJobResponse, error)
-	// Ends a job for good, as PauseJob pauses it. What it has done stays done.
+	// Permanently stops a job after its current step. Completed work is not rolled back.
 	CancelJob(context.Context, *CancelJobRequest) (*CancelJobResponse, error)
 	mustEmbedUnimplementedJobServiceServer()
 }

@@ -21,12 +21,12 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// A model that turns pictures, and perhaps words, into embeddings; or one that reads the text in pictures.
+// An embedding model for images and optionally text, or an OCR model.
 type Model struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
+	// 1 to 64 characters from a-z, 0-9, '-' and '_', beginning with a letter or digit.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// For a model that reads text, only an id that begins with "omma-text-".
+	// For an OCR model, only the ID is set, and it begins with "omma-text-".
 	VectorSpace *VectorSpace `protobuf:"bytes,2,opt,name=vector_space,json=vectorSpace,proto3" json:"vector_space,omitempty"`
 	// Ordered by path. Empty for a built-in model, and for the one that the shard nodes were started with.
 	Files         []*ModelFile `protobuf:"bytes,3,rep,name=files,proto3" json:"files,omitempty"`
@@ -88,7 +88,7 @@ func (x *Model) GetFiles() []*ModelFile {
 // One file of a model's folder.
 type ModelFile struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Within the folder, with '/' between its parts: up to 256 bytes.
+	// The path relative to the model's folder, with '/' as the separator: up to 256 bytes.
 	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	// Up to 16 GiB.
 	SizeBytes uint64 `protobuf:"varint,2,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
@@ -189,7 +189,7 @@ type ListModelsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 32 at most.
 	Models []*Model `protobuf:"bytes,1,rep,name=models,proto3" json:"models,omitempty"`
-	// Name of the model that the shard nodes were started with. Collections get it unless they name another one.
+	// The model that the shard nodes were started with. New collections use it by default.
 	DefaultModel  string `protobuf:"bytes,2,opt,name=default_model,json=defaultModel,proto3" json:"default_model,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -243,9 +243,9 @@ type UploadModelFileRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// See ModelFile.digest.
 	Digest []byte `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
-	// Of the whole file.
+	// The size of the whole file.
 	SizeBytes uint64 `protobuf:"varint,2,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
-	// Position of the data in the file. They are ignored unless this is the latest received_bytes.
+	// The position of the chunk in the file. The chunk is ignored unless this equals the latest received_bytes.
 	Offset uint64 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
 	// Up to 4 MiB.
 	Data          []byte `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
@@ -313,7 +313,8 @@ func (x *UploadModelFileRequest) GetData() []byte {
 
 type UploadModelFileResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Where to go on. It is the file's size once the file is complete and has its digest. It may fall after a failure.
+	// The offset of the next chunk. It equals the file's size once the file is complete and its digest is verified. It
+	// may decrease after a failure.
 	ReceivedBytes uint64 `protobuf:"varint,1,opt,name=received_bytes,json=receivedBytes,proto3" json:"received_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -412,11 +413,11 @@ func (x *LoadModelRequest) GetFiles() []*ModelFile {
 
 type LoadModelResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Absent until all shard nodes that answer have loaded it, and these are a majority.
+	// Set once all reachable shard nodes have loaded the model, provided that they are a majority.
 	Model *Model `protobuf:"bytes,1,opt,name=model,proto3" json:"model,omitempty"`
-	// Shard nodes that have loaded it.
+	// The number of shard nodes that have loaded the model.
 	LoadedCount uint32 `protobuf:"varint,2,opt,name=loaded_count,json=loadedCount,proto3" json:"loaded_count,omitempty"`
-	// Shard nodes that answered.
+	// The number of reachable shard nodes.
 	NodeCount     uint32 `protobuf:"varint,3,opt,name=node_count,json=nodeCount,proto3" json:"node_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

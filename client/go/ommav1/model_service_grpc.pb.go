@@ -29,18 +29,19 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Hands models to the cluster, for the fields of its collections. Servers never fetch a model from elsewhere: a
-// client uploads its files once, and the shard nodes get them from one another by their digests.
+// Manages the cluster's models. Servers never download a model: a client uploads its files once, and the shard nodes
+// copy them from each other by digest.
 type ModelServiceClient interface {
 	// Lists the cluster's models, ordered by name.
 	ListModels(ctx context.Context, in *ListModelsRequest, opts ...grpc.CallOption) (*ListModelsResponse, error)
-	// Uploads a part of a model's file. A call without data only asks how much of the file the cluster has. Files that no
-	// model has are deleted after an hour.
+	// Uploads a chunk of a model file. A request without data returns how many bytes the cluster already has. Files that
+	// belong to no model are deleted after an hour.
 	UploadModelFile(ctx context.Context, in *UploadModelFileRequest, opts ...grpc.CallOption) (*UploadModelFileResponse, error)
-	// Lets the shard nodes get, check and load a model. Call it again until the answer has the model: it then belongs to the
-	// cluster. UNUSABLE_MODEL if a node cannot run it or has too little memory; MODEL_EXISTS if another one has its name.
+	// Makes the shard nodes fetch, verify and load a model. Poll until the response contains the model, which is then
+	// registered in the cluster. Fails with UNUSABLE_MODEL if a node cannot run it or has too little memory, and with
+	// MODEL_EXISTS if a different model has the same name.
 	LoadModel(ctx context.Context, in *LoadModelRequest, opts ...grpc.CallOption) (*LoadModelResponse, error)
-	// Deletes a model that no field uses. A model also goes when an admin of all collections drops its last field.
+	// Deletes a model that no field uses. A model is also deleted when an admin of all collections drops its last field.
 	DeleteModel(ctx context.Context, in *DeleteModelRequest, opts ...grpc.CallOption) (*DeleteModelResponse, error)
 }
 
@@ -96,18 +97,19 @@ func (c *modelServiceClient) DeleteModel(ctx context.Context, in *DeleteModelReq
 // All implementations must embed UnimplementedModelServiceServer
 // for forward compatibility.
 //
-// Hands models to the cluster, for the fields of its collections. Servers never fetch a model from elsewhere: a
-// client uploads its files once, and the shard nodes get them from one another by their digests.
+// Manages the cluster's models. Servers never download a model: a client uploads its files once, and the shard nodes
+// copy them from each other by digest.
 type ModelServiceServer interface {
 	// Lists the cluster's models, ordered by name.
 	ListModels(context.Context, *ListModelsRequest) (*ListModelsResponse, error)
-	// Uploads a part of a model's file. A call without data only asks how much of the file the cluster has. Files that no
-	// model has are deleted after an hour.
+	// Uploads a chunk of a model file. A request without data returns how many bytes the cluster already has. Files that
+	// belong to no model are deleted after an hour.
 	UploadModelFile(context.Context, *UploadModelFileRequest) (*UploadModelFileResponse, error)
-	// Lets the shard nodes get, check and load a model. Call it again until the answer has the model: it then belongs to the
-	// cluster. UNUSABLE_MODEL if a node cannot run it or has too little memory; MODEL_EXISTS if another one has its name.
+	// Makes the shard nodes fetch, verify and load a model. Poll until the response contains the model, which is then
+	// registered in the cluster. Fails with UNUSABLE_MODEL if a node cannot run it or has too little memory, and with
+	// MODEL_EXISTS if a different model has the same name.
 	LoadModel(context.Context, *LoadModelRequest) (*LoadModelResponse, error)
-	// Deletes a model that no field uses. A model also goes when an admin of all collections drops its last field.
+	// Deletes a model that no field uses. A model is also deleted when an admin of all collections drops its last field.
 	DeleteModel(context.Context, *DeleteModelRequest) (*DeleteModelResponse, error)
 	mustEmbedUnimplementedModelServiceServer()
 }

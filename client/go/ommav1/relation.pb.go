@@ -21,20 +21,20 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// What two pictures are to each other.
+// The relationship between two images.
 type DuplicateKind int32
 
 const (
 	DuplicateKind_DUPLICATE_KIND_UNSPECIFIED DuplicateKind = 0
-	// The same bytes; without pictures, the same embedding.
+	// The files are byte-identical. For images without files, the embeddings are identical.
 	DuplicateKind_DUPLICATE_KIND_IDENTICAL DuplicateKind = 1
-	// Recompressed, resized, turned, mirrored, grey, or with a caption.
-	DuplicateKind_DUPLICATE_KIND_SAME_PICTURE DuplicateKind = 2
+	// One is a recompressed, resized, rotated, mirrored, grayscale or captioned copy of the other.
+	DuplicateKind_DUPLICATE_KIND_SAME_IMAGE DuplicateKind = 2
 	// One is a crop of the other, or was pasted into it.
 	DuplicateKind_DUPLICATE_KIND_PART_OF DuplicateKind = 3
-	// No copy: the same scene a moment later or a step aside, or the same layout with other content.
-	DuplicateKind_DUPLICATE_KIND_ANOTHER_SHOT DuplicateKind = 4
-	// No copy: a camera's raw file, and a picture that was made of it. They are never in one group.
+	// Not a duplicate: the same scene at a slightly different time or angle, or the same layout with different content.
+	DuplicateKind_DUPLICATE_KIND_SIMILAR_SHOT DuplicateKind = 4
+	// Not a duplicate: a camera raw file and an image that was developed from it. They are never grouped together.
 	DuplicateKind_DUPLICATE_KIND_RAW_PAIR DuplicateKind = 5
 )
 
@@ -43,17 +43,17 @@ var (
 	DuplicateKind_name = map[int32]string{
 		0: "DUPLICATE_KIND_UNSPECIFIED",
 		1: "DUPLICATE_KIND_IDENTICAL",
-		2: "DUPLICATE_KIND_SAME_PICTURE",
+		2: "DUPLICATE_KIND_SAME_IMAGE",
 		3: "DUPLICATE_KIND_PART_OF",
-		4: "DUPLICATE_KIND_ANOTHER_SHOT",
+		4: "DUPLICATE_KIND_SIMILAR_SHOT",
 		5: "DUPLICATE_KIND_RAW_PAIR",
 	}
 	DuplicateKind_value = map[string]int32{
 		"DUPLICATE_KIND_UNSPECIFIED":  0,
 		"DUPLICATE_KIND_IDENTICAL":    1,
-		"DUPLICATE_KIND_SAME_PICTURE": 2,
+		"DUPLICATE_KIND_SAME_IMAGE":   2,
 		"DUPLICATE_KIND_PART_OF":      3,
-		"DUPLICATE_KIND_ANOTHER_SHOT": 4,
+		"DUPLICATE_KIND_SIMILAR_SHOT": 4,
 		"DUPLICATE_KIND_RAW_PAIR":     5,
 	}
 )
@@ -85,21 +85,21 @@ func (DuplicateKind) EnumDescriptor() ([]byte, []int) {
 	return file_omma_v1_relation_proto_rawDescGZIP(), []int{0}
 }
 
-// In what two pictures differ once they are aligned.
+// How two images differ after alignment.
 type Difference int32
 
 const (
 	Difference_DIFFERENCE_UNSPECIFIED Difference = 0
-	Difference_DIFFERENCE_TURNED      Difference = 1
+	Difference_DIFFERENCE_ROTATED     Difference = 1
 	Difference_DIFFERENCE_MIRRORED    Difference = 2
-	// One of them is grey.
-	Difference_DIFFERENCE_GREY       Difference = 3
+	// One of them is grayscale.
+	Difference_DIFFERENCE_GRAYSCALE  Difference = 3
 	Difference_DIFFERENCE_BRIGHTNESS Difference = 4
 	// One is blurred, or more compressed.
 	Difference_DIFFERENCE_SHARPNESS Difference = 5
 	// One has a caption or a watermark.
 	Difference_DIFFERENCE_OVERLAY Difference = 6
-	Difference_DIFFERENCE_COLOURS Difference = 7
+	Difference_DIFFERENCE_COLORS  Difference = 7
 	Difference_DIFFERENCE_CONTENT Difference = 8
 )
 
@@ -107,24 +107,24 @@ const (
 var (
 	Difference_name = map[int32]string{
 		0: "DIFFERENCE_UNSPECIFIED",
-		1: "DIFFERENCE_TURNED",
+		1: "DIFFERENCE_ROTATED",
 		2: "DIFFERENCE_MIRRORED",
-		3: "DIFFERENCE_GREY",
+		3: "DIFFERENCE_GRAYSCALE",
 		4: "DIFFERENCE_BRIGHTNESS",
 		5: "DIFFERENCE_SHARPNESS",
 		6: "DIFFERENCE_OVERLAY",
-		7: "DIFFERENCE_COLOURS",
+		7: "DIFFERENCE_COLORS",
 		8: "DIFFERENCE_CONTENT",
 	}
 	Difference_value = map[string]int32{
 		"DIFFERENCE_UNSPECIFIED": 0,
-		"DIFFERENCE_TURNED":      1,
+		"DIFFERENCE_ROTATED":     1,
 		"DIFFERENCE_MIRRORED":    2,
-		"DIFFERENCE_GREY":        3,
+		"DIFFERENCE_GRAYSCALE":   3,
 		"DIFFERENCE_BRIGHTNESS":  4,
 		"DIFFERENCE_SHARPNESS":   5,
 		"DIFFERENCE_OVERLAY":     6,
-		"DIFFERENCE_COLOURS":     7,
+		"DIFFERENCE_COLORS":      7,
 		"DIFFERENCE_CONTENT":     8,
 	}
 )
@@ -156,11 +156,11 @@ func (Difference) EnumDescriptor() ([]byte, []int) {
 	return file_omma_v1_relation_proto_rawDescGZIP(), []int{1}
 }
 
-// A stored image that shows what another picture shows.
+// A stored image that is a duplicate or a similar shot of a query image.
 type Duplicate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// How the stored image relates to that picture.
+	// How the stored image relates to the query image.
 	Relation *Relation `protobuf:"bytes,2,opt,name=relation,proto3" json:"relation,omitempty"`
 	// See Hit.score.
 	Score         float32 `protobuf:"fixed32,3,opt,name=score,proto3" json:"score,omitempty"`
@@ -219,21 +219,22 @@ func (x *Duplicate) GetScore() float32 {
 	return 0
 }
 
-// How an image relates to another picture. Places are fractions of a picture's width and height, from its top left corner.
+// How an image relates to another image. Coordinates are fractions of the width and height, from the top left corner.
 type Relation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  DuplicateKind          `protobuf:"varint,1,opt,name=kind,proto3,enum=omma.v1.DuplicateKind" json:"kind,omitempty"`
-	// With PART_OF: the image is the whole, and the other picture is the part.
+	// For PART_OF: this image contains the other one. Otherwise the other one contains this image.
 	IsWhole bool `protobuf:"varint,2,opt,name=is_whole,json=isWhole,proto3" json:"is_whole,omitempty"`
-	// With PART_OF: where the part lies in the whole.
+	// For PART_OF: the position of the smaller image within the larger one.
 	Box *BoundingBox `protobuf:"bytes,3,opt,name=box,proto3" json:"box,omitempty"`
-	// Six numbers a to f, as in matrix() of CSS: the place (x, y) of the image is (ax + cy + e, bx + dy + f) in the other.
+	// An affine transform [a, b, c, d, e, f], as in CSS's matrix(): the point (x, y) in this image corresponds to (ax +
+	// cy + e, bx + dy + f) in the other.
 	Transform   []float32    `protobuf:"fixed32,4,rep,packed,name=transform,proto3" json:"transform,omitempty"`
 	Differences []Difference `protobuf:"varint,5,rep,packed,name=differences,proto3,enum=omma.v1.Difference" json:"differences,omitempty"`
-	// The image shows that it was made of the other picture: it has a caption or a border, or has lost colours, highlights or
-	// sharpness.
+	// This image appears to be derived from the other one: it has a caption or a border, or has lost colors, highlights
+	// or sharpness.
 	IsEdited bool `protobuf:"varint,6,opt,name=is_edited,json=isEdited,proto3" json:"is_edited,omitempty"`
-	// The same the other way round.
+	// The other image appears to be derived from this one.
 	OtherIsEdited bool `protobuf:"varint,7,opt,name=other_is_edited,json=otherIsEdited,proto3" json:"other_is_edited,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -334,24 +335,24 @@ const file_omma_v1_relation_proto_rawDesc = "" +
 	"\ttransform\x18\x04 \x03(\x02R\ttransform\x125\n" +
 	"\vdifferences\x18\x05 \x03(\x0e2\x13.omma.v1.DifferenceR\vdifferences\x12\x1b\n" +
 	"\tis_edited\x18\x06 \x01(\bR\bisEdited\x12&\n" +
-	"\x0fother_is_edited\x18\a \x01(\bR\rotherIsEdited*\xc8\x01\n" +
+	"\x0fother_is_edited\x18\a \x01(\bR\rotherIsEdited*\xc6\x01\n" +
 	"\rDuplicateKind\x12\x1e\n" +
 	"\x1aDUPLICATE_KIND_UNSPECIFIED\x10\x00\x12\x1c\n" +
-	"\x18DUPLICATE_KIND_IDENTICAL\x10\x01\x12\x1f\n" +
-	"\x1bDUPLICATE_KIND_SAME_PICTURE\x10\x02\x12\x1a\n" +
+	"\x18DUPLICATE_KIND_IDENTICAL\x10\x01\x12\x1d\n" +
+	"\x19DUPLICATE_KIND_SAME_IMAGE\x10\x02\x12\x1a\n" +
 	"\x16DUPLICATE_KIND_PART_OF\x10\x03\x12\x1f\n" +
-	"\x1bDUPLICATE_KIND_ANOTHER_SHOT\x10\x04\x12\x1b\n" +
-	"\x17DUPLICATE_KIND_RAW_PAIR\x10\x05*\xea\x01\n" +
+	"\x1bDUPLICATE_KIND_SIMILAR_SHOT\x10\x04\x12\x1b\n" +
+	"\x17DUPLICATE_KIND_RAW_PAIR\x10\x05*\xef\x01\n" +
 	"\n" +
 	"Difference\x12\x1a\n" +
-	"\x16DIFFERENCE_UNSPECIFIED\x10\x00\x12\x15\n" +
-	"\x11DIFFERENCE_TURNED\x10\x01\x12\x17\n" +
-	"\x13DIFFERENCE_MIRRORED\x10\x02\x12\x13\n" +
-	"\x0fDIFFERENCE_GREY\x10\x03\x12\x19\n" +
+	"\x16DIFFERENCE_UNSPECIFIED\x10\x00\x12\x16\n" +
+	"\x12DIFFERENCE_ROTATED\x10\x01\x12\x17\n" +
+	"\x13DIFFERENCE_MIRRORED\x10\x02\x12\x18\n" +
+	"\x14DIFFERENCE_GRAYSCALE\x10\x03\x12\x19\n" +
 	"\x15DIFFERENCE_BRIGHTNESS\x10\x04\x12\x18\n" +
 	"\x14DIFFERENCE_SHARPNESS\x10\x05\x12\x16\n" +
-	"\x12DIFFERENCE_OVERLAY\x10\x06\x12\x16\n" +
-	"\x12DIFFERENCE_COLOURS\x10\a\x12\x16\n" +
+	"\x12DIFFERENCE_OVERLAY\x10\x06\x12\x15\n" +
+	"\x11DIFFERENCE_COLORS\x10\a\x12\x16\n" +
 	"\x12DIFFERENCE_CONTENT\x10\bB\x0fP\x01Z\vomma/ommav1b\x06proto3"
 
 var (

@@ -22,118 +22,118 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// How well a word fits that of a query; the best comes first.
-type TextFit int32
+// How a word matches a query word, from strongest to weakest.
+type TextMatchKind int32
 
 const (
-	TextFit_TEXT_FIT_UNSPECIFIED TextFit = 0
-	// They differ at most in case and accents. Words in quotation marks only match so.
-	TextFit_TEXT_FIT_EXACT TextFit = 1
-	// It begins with the query's word, or is its singular.
-	TextFit_TEXT_FIT_PREFIX TextFit = 2
+	TextMatchKind_TEXT_MATCH_KIND_UNSPECIFIED TextMatchKind = 0
+	// The words differ at most in case and accents. Quoted words must match exactly.
+	TextMatchKind_TEXT_MATCH_KIND_EXACT TextMatchKind = 1
+	// The word begins with the query word, or is its singular.
+	TextMatchKind_TEXT_MATCH_KIND_PREFIX TextMatchKind = 2
 	// One letter is missing, added or wrong, or two are swapped.
-	TextFit_TEXT_FIT_TYPO TextFit = 3
+	TextMatchKind_TEXT_MATCH_KIND_TYPO TextMatchKind = 3
 )
 
-// Enum value maps for TextFit.
+// Enum value maps for TextMatchKind.
 var (
-	TextFit_name = map[int32]string{
-		0: "TEXT_FIT_UNSPECIFIED",
-		1: "TEXT_FIT_EXACT",
-		2: "TEXT_FIT_PREFIX",
-		3: "TEXT_FIT_TYPO",
+	TextMatchKind_name = map[int32]string{
+		0: "TEXT_MATCH_KIND_UNSPECIFIED",
+		1: "TEXT_MATCH_KIND_EXACT",
+		2: "TEXT_MATCH_KIND_PREFIX",
+		3: "TEXT_MATCH_KIND_TYPO",
 	}
-	TextFit_value = map[string]int32{
-		"TEXT_FIT_UNSPECIFIED": 0,
-		"TEXT_FIT_EXACT":       1,
-		"TEXT_FIT_PREFIX":      2,
-		"TEXT_FIT_TYPO":        3,
+	TextMatchKind_value = map[string]int32{
+		"TEXT_MATCH_KIND_UNSPECIFIED": 0,
+		"TEXT_MATCH_KIND_EXACT":       1,
+		"TEXT_MATCH_KIND_PREFIX":      2,
+		"TEXT_MATCH_KIND_TYPO":        3,
 	}
 )
 
-func (x TextFit) Enum() *TextFit {
-	p := new(TextFit)
+func (x TextMatchKind) Enum() *TextMatchKind {
+	p := new(TextMatchKind)
 	*p = x
 	return p
 }
 
-func (x TextFit) String() string {
+func (x TextMatchKind) String() string {
 	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
 }
 
-func (TextFit) Descriptor() protoreflect.EnumDescriptor {
+func (TextMatchKind) Descriptor() protoreflect.EnumDescriptor {
 	return file_omma_v1_search_service_proto_enumTypes[0].Descriptor()
 }
 
-func (TextFit) Type() protoreflect.EnumType {
+func (TextMatchKind) Type() protoreflect.EnumType {
 	return &file_omma_v1_search_service_proto_enumTypes[0]
 }
 
-func (x TextFit) Number() protoreflect.EnumNumber {
+func (x TextMatchKind) Number() protoreflect.EnumNumber {
 	return protoreflect.EnumNumber(x)
 }
 
-// Deprecated: Use TextFit.Descriptor instead.
-func (TextFit) EnumDescriptor() ([]byte, []int) {
+// Deprecated: Use TextMatchKind.Descriptor instead.
+func (TextMatchKind) EnumDescriptor() ([]byte, []int) {
 	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{0}
 }
 
 // What to search for.
 type Query struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Absent if there are terms.
+	// Set either this or targets.
 	//
 	// Types that are valid to be assigned to Target:
 	//
-	//	*Query_Picture
+	//	*Query_Image
 	//	*Query_Embedding
 	//	*Query_ImageId
 	//	*Query_Text
 	Target isQuery_Target `protobuf_oneof:"target"`
-	// Combines up to 16 targets: finds the images nearest to the weighted sum of their embeddings. Stored images that are
-	// targets are not among the hits. If the model is calibrated, texts are scaled so that they count as much as pictures
-	// of the same weight. Use it for "more like these, less like those".
-	Terms []*Term `protobuf:"bytes,8,rep,name=terms,proto3" json:"terms,omitempty"`
-	// Number of hits of a page: 1 to 1000; 0 means 10.
+	// Searches for the weighted sum of the embeddings of up to 16 targets ("more like these, less like those"). Stored
+	// images among them are excluded from the hits. If the model is calibrated, text is scaled to have the same influence
+	// as an image of equal weight.
+	Targets []*WeightedTarget `protobuf:"bytes,8,rep,name=targets,proto3" json:"targets,omitempty"`
+	// The number of hits per page: 1 to 1000; 0 means 10.
 	K uint32 `protobuf:"varint,4,opt,name=k,proto3" json:"k,omitempty"`
-	// Leave out hits with a lower score: -1 to 1.
+	// Omits hits with a lower score: -1 to 1.
 	MinScore *float32 `protobuf:"fixed32,5,opt,name=min_score,json=minScore,proto3,oneof" json:"min_score,omitempty"`
-	// Only find images that satisfy this filter. Returns the k best of them, even if there are few. Absent: all images.
+	// Restricts the search to matching images. The search returns the best k of them, however selective the filter is.
 	Filter *Filter `protobuf:"bytes,6,opt,name=filter,proto3" json:"filter,omitempty"`
 	// Limits the hits for each value of an attribute, for example to one per product.
 	GroupBy *GroupBy `protobuf:"bytes,9,opt,name=group_by,json=groupBy,proto3" json:"group_by,omitempty"`
-	// How thoroughly to look, as a multiple of the effort that reaches Collection.target_recall: 0.1 to 100. With 2, more of the
-	// nearest images are found, in up to twice the time. 100 compares all images, and so is an exact search. Absent: 1.
+	// Multiplies the number of candidates (`ef`) that was calibrated for Collection.target_recall: 0.1 to 100. A value of
+	// 2 improves recall, at up to twice the latency. 100 is an exact search. Default: 1.
 	Accuracy *float32 `protobuf:"fixed32,10,opt,name=accuracy,proto3,oneof" json:"accuracy,omitempty"`
-	// Leave out hits with a lower relevance: 0 to 1. With 0.5, only images that really match remain, and perhaps none.
-	// FAILED_PRECONDITION if the hits would have no relevance.
+	// Omits hits with a lower relevance: 0 to 1. With 0.5, only good matches remain, so the result may be empty. Fails
+	// with FAILED_PRECONDITION if the model is not calibrated.
 	MinRelevance *float32 `protobuf:"fixed32,11,opt,name=min_relevance,json=minRelevance,proto3,oneof" json:"min_relevance,omitempty"`
-	// The fields to compare, and so the models to search with: up to 8.
-	// Several give one ranking, by the weighted mean of their scores. If their models
-	// are calibrated, the weights are scaled so that equal weights count equally. Empty: the collection's default field;
-	// for words that its model does not take, the newest ready field whose model does.
+	// Up to 8 vector fields to search. Hits are ranked by the weighted mean of their scores. If the models are
+	// calibrated, equal weights have equal influence. Default: the collection's default field. For a text query that its
+	// model does not support, the default is the newest ready field whose model does.
 	Fields []*WeightedField `protobuf:"bytes,12,rep,name=fields,proto3" json:"fields,omitempty"`
-	// Only the best hit of each group of duplicates: see FindDuplicates. Cannot be combined with group_by.
+	// Returns only the best hit of each duplicate group: see FindDuplicates. Cannot be combined with group_by.
 	CollapseDuplicates bool `protobuf:"varint,13,opt,name=collapse_duplicates,json=collapseDuplicates,proto3" json:"collapse_duplicates,omitempty"`
 	// Also returns hidden duplicates: see DecideDuplicatesRequest.hide. Otherwise a hidden image is left out if this query can find
 	// its kept copy: that copy satisfies the filter, and matches the same words of the query.
 	IncludeHidden bool `protobuf:"varint,14,opt,name=include_hidden,json=includeHidden,proto3" json:"include_hidden,omitempty"`
-	// Only this part of the picture or of the stored image is the query. A stored image needs its thumbnail for that. The best
-	// hits are reranked: see Hit.verified.
+	// Crops the query image to this box. A stored image must have a thumbnail. The best hits are reranked: see
+	// Hit.verified.
 	Box *BoundingBox `protobuf:"bytes,15,opt,name=box,proto3" json:"box,omitempty"`
-	// Do not compare the regions of the images: see Field.source. Words are never compared with them.
+	// Ignores the embeddings of regions: see Field.source. Text queries always ignore them.
 	WithoutRegions bool `protobuf:"varint,16,opt,name=without_regions,json=withoutRegions,proto3" json:"without_regions,omitempty"`
-	// How much hits should differ from each other: 0 to 1. With 0.5, that counts as much as their scores (maximal marginal
-	// relevance). They are chosen among four times as many, and are in the order of that choice. Absent: 0.
+	// The weight of diversity in maximal marginal relevance (MMR): 0 to 1. With 0.5, diversity and score are equally
+	// important. Hits are selected from 4 × k candidates, and are returned in the order of selection. Default: 0.
 	Diversity *float32 `protobuf:"fixed32,17,opt,name=diversity,proto3,oneof" json:"diversity,omitempty"`
-	// How much it counts that the texts of an image have the query's words: 0 to 100. See Hit.matches. With 0, only what the
-	// pictures show counts. Absent: 1.
+	// The weight of keyword matches in a hybrid search: 0 to 100. See Hit.matches. 0 gives a purely semantic search.
+	// Default: 1.
 	TextWeight *float32 `protobuf:"fixed32,18,opt,name=text_weight,json=textWeight,proto3,oneof" json:"text_weight,omitempty"`
-	// For measuring recall: the index searches as if it had never had the stored image that is the first target. Otherwise its own
-	// links lead to its neighbours, which makes it an easier query than a new picture.
-	LeaveOneOut bool `protobuf:"varint,19,opt,name=leave_one_out,json=leaveOneOut,proto3" json:"leave_one_out,omitempty"`
-	// Turns a date in the query text, such as "in March 2022" or "2019", into a filter on the attribute taken. The result depends only
-	// on the text. A date in quotation marks stays text. SearchResponse.reading reports what was parsed.
+	// For measuring recall: searches as if the stored image that is the first target were not indexed (leave-one-out).
+	// Otherwise its graph links lead directly to its neighbors, which overestimates the recall of new queries.
+	TreatAsUnseen bool `protobuf:"varint,19,opt,name=treat_as_unseen,json=treatAsUnseen,proto3" json:"treat_as_unseen,omitempty"`
+	// Turns a date in the query text, such as "in March 2022" or "2019", into a filter on the attribute taken. The result
+	// depends only on the text. A date in quotation marks stays text. SearchResponse.parsed_query reports what was
+	// parsed.
 	ParseDates    bool `protobuf:"varint,20,opt,name=parse_dates,json=parseDates,proto3" json:"parse_dates,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -176,10 +176,10 @@ func (x *Query) GetTarget() isQuery_Target {
 	return nil
 }
 
-func (x *Query) GetPicture() []byte {
+func (x *Query) GetImage() []byte {
 	if x != nil {
-		if x, ok := x.Target.(*Query_Picture); ok {
-			return x.Picture
+		if x, ok := x.Target.(*Query_Image); ok {
+			return x.Image
 		}
 	}
 	return nil
@@ -212,9 +212,9 @@ func (x *Query) GetText() string {
 	return ""
 }
 
-func (x *Query) GetTerms() []*Term {
+func (x *Query) GetTargets() []*WeightedTarget {
 	if x != nil {
-		return x.Terms
+		return x.Targets
 	}
 	return nil
 }
@@ -310,9 +310,9 @@ func (x *Query) GetTextWeight() float32 {
 	return 0
 }
 
-func (x *Query) GetLeaveOneOut() bool {
+func (x *Query) GetTreatAsUnseen() bool {
 	if x != nil {
-		return x.LeaveOneOut
+		return x.TreatAsUnseen
 	}
 	return false
 }
@@ -328,29 +328,29 @@ type isQuery_Target interface {
 	isQuery_Target()
 }
 
-type Query_Picture struct {
-	// An encoded picture. See NewImage.picture.
-	Picture []byte `protobuf:"bytes,1,opt,name=picture,proto3,oneof"`
+type Query_Image struct {
+	// An image file. See NewImage.content.
+	Image []byte `protobuf:"bytes,1,opt,name=image,proto3,oneof"`
 }
 
 type Query_Embedding struct {
-	// For the one field that the query names, or else for Collection.embedding_field.
+	// An embedding for the single field in fields, or for Collection.embedding_field if the query names none.
 	Embedding *Embedding `protobuf:"bytes,2,opt,name=embedding,proto3,oneof"`
 }
 
 type Query_ImageId struct {
-	// The images nearest to a stored image, without that image: "more like this".
+	// The ID of a stored image ("more like this"). That image is excluded from the hits.
 	ImageId string `protobuf:"bytes,3,opt,name=image_id,json=imageId,proto3,oneof"`
 }
 
 type Query_Text struct {
-	// What the images show, what is written in them or what they are called, such as "a red bicycle" or "IMG_0417": up to 1000
-	// bytes. Fields whose models take no words are left out; FAILED_PRECONDITION if none is left, and no text of an image matches.
-	// A date among the words is ordinary text, unless parse_dates is set.
+	// A hybrid (semantic and keyword) query of up to 1000 bytes, such as "a red bicycle" or "IMG_0417". Fields whose
+	// models have no text encoder are skipped. Fails with FAILED_PRECONDITION if no field remains and no keyword
+	// matches. Dates are ordinary text unless parse_dates is set.
 	Text string `protobuf:"bytes,7,opt,name=text,proto3,oneof"`
 }
 
-func (*Query_Picture) isQuery_Target() {}
+func (*Query_Image) isQuery_Target() {}
 
 func (*Query_Embedding) isQuery_Target() {}
 
@@ -363,7 +363,7 @@ type WeightedField struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// See Field.name.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// 0.001 to 100. Absent: 1.
+	// 0.001 to 100. Default: 1.
 	Weight        *float32 `protobuf:"fixed32,2,opt,name=weight,proto3,oneof" json:"weight,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -414,16 +414,16 @@ func (x *WeightedField) GetWeight() float32 {
 }
 
 // One of several targets of a query.
-type Term struct {
+type WeightedTarget struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Target:
 	//
-	//	*Term_Picture
-	//	*Term_Embedding
-	//	*Term_ImageId
-	//	*Term_Text
-	Target isTerm_Target `protobuf_oneof:"target"`
-	// -100 to 100, but not 0. A negative weight avoids similar images. Absent: 1.
+	//	*WeightedTarget_Image
+	//	*WeightedTarget_Embedding
+	//	*WeightedTarget_ImageId
+	//	*WeightedTarget_Text
+	Target isWeightedTarget_Target `protobuf_oneof:"target"`
+	// -100 to 100, but not 0. A negative weight penalizes similar images. Default: 1.
 	Weight *float32 `protobuf:"fixed32,5,opt,name=weight,proto3,oneof" json:"weight,omitempty"`
 	// See Query.box.
 	Box           *BoundingBox `protobuf:"bytes,6,opt,name=box,proto3" json:"box,omitempty"`
@@ -431,20 +431,20 @@ type Term struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Term) Reset() {
-	*x = Term{}
+func (x *WeightedTarget) Reset() {
+	*x = WeightedTarget{}
 	mi := &file_omma_v1_search_service_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Term) String() string {
+func (x *WeightedTarget) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Term) ProtoMessage() {}
+func (*WeightedTarget) ProtoMessage() {}
 
-func (x *Term) ProtoReflect() protoreflect.Message {
+func (x *WeightedTarget) ProtoReflect() protoreflect.Message {
 	mi := &file_omma_v1_search_service_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -456,102 +456,102 @@ func (x *Term) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Term.ProtoReflect.Descriptor instead.
-func (*Term) Descriptor() ([]byte, []int) {
+// Deprecated: Use WeightedTarget.ProtoReflect.Descriptor instead.
+func (*WeightedTarget) Descriptor() ([]byte, []int) {
 	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{2}
 }
 
-func (x *Term) GetTarget() isTerm_Target {
+func (x *WeightedTarget) GetTarget() isWeightedTarget_Target {
 	if x != nil {
 		return x.Target
 	}
 	return nil
 }
 
-func (x *Term) GetPicture() []byte {
+func (x *WeightedTarget) GetImage() []byte {
 	if x != nil {
-		if x, ok := x.Target.(*Term_Picture); ok {
-			return x.Picture
+		if x, ok := x.Target.(*WeightedTarget_Image); ok {
+			return x.Image
 		}
 	}
 	return nil
 }
 
-func (x *Term) GetEmbedding() *Embedding {
+func (x *WeightedTarget) GetEmbedding() *Embedding {
 	if x != nil {
-		if x, ok := x.Target.(*Term_Embedding); ok {
+		if x, ok := x.Target.(*WeightedTarget_Embedding); ok {
 			return x.Embedding
 		}
 	}
 	return nil
 }
 
-func (x *Term) GetImageId() string {
+func (x *WeightedTarget) GetImageId() string {
 	if x != nil {
-		if x, ok := x.Target.(*Term_ImageId); ok {
+		if x, ok := x.Target.(*WeightedTarget_ImageId); ok {
 			return x.ImageId
 		}
 	}
 	return ""
 }
 
-func (x *Term) GetText() string {
+func (x *WeightedTarget) GetText() string {
 	if x != nil {
-		if x, ok := x.Target.(*Term_Text); ok {
+		if x, ok := x.Target.(*WeightedTarget_Text); ok {
 			return x.Text
 		}
 	}
 	return ""
 }
 
-func (x *Term) GetWeight() float32 {
+func (x *WeightedTarget) GetWeight() float32 {
 	if x != nil && x.Weight != nil {
 		return *x.Weight
 	}
 	return 0
 }
 
-func (x *Term) GetBox() *BoundingBox {
+func (x *WeightedTarget) GetBox() *BoundingBox {
 	if x != nil {
 		return x.Box
 	}
 	return nil
 }
 
-type isTerm_Target interface {
-	isTerm_Target()
+type isWeightedTarget_Target interface {
+	isWeightedTarget_Target()
 }
 
-type Term_Picture struct {
-	Picture []byte `protobuf:"bytes,1,opt,name=picture,proto3,oneof"`
+type WeightedTarget_Image struct {
+	Image []byte `protobuf:"bytes,1,opt,name=image,proto3,oneof"`
 }
 
-type Term_Embedding struct {
+type WeightedTarget_Embedding struct {
 	Embedding *Embedding `protobuf:"bytes,2,opt,name=embedding,proto3,oneof"`
 }
 
-type Term_ImageId struct {
+type WeightedTarget_ImageId struct {
 	ImageId string `protobuf:"bytes,3,opt,name=image_id,json=imageId,proto3,oneof"`
 }
 
-type Term_Text struct {
+type WeightedTarget_Text struct {
 	Text string `protobuf:"bytes,4,opt,name=text,proto3,oneof"`
 }
 
-func (*Term_Picture) isTerm_Target() {}
+func (*WeightedTarget_Image) isWeightedTarget_Target() {}
 
-func (*Term_Embedding) isTerm_Target() {}
+func (*WeightedTarget_Embedding) isWeightedTarget_Target() {}
 
-func (*Term_ImageId) isTerm_Target() {}
+func (*WeightedTarget_ImageId) isWeightedTarget_Target() {}
 
-func (*Term_Text) isTerm_Target() {}
+func (*WeightedTarget_Text) isWeightedTarget_Target() {}
 
-// Limits the hits with the same value of an attribute. Images without the attribute are not limited. An image with a
-// list of strings counts for each of them, and is left out if better hits have filled one.
+// Limits the number of hits that share a value of an attribute. Images without the attribute are not limited. An image
+// with a list of strings counts toward each of them, and is omitted if any of them has reached the limit.
 type GroupBy struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Attribute string                 `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
-	// Most hits for each value: 1 to 1000; 0 means 1.
+	// The maximum number of hits for each value: 1 to 1000; 0 means 1.
 	MaxHits       uint32 `protobuf:"varint,2,opt,name=max_hits,json=maxHits,proto3" json:"max_hits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -607,17 +607,18 @@ type SearchRequest struct {
 	Query         *Query                 `protobuf:"bytes,2,opt,name=query,proto3" json:"query,omitempty"`
 	Consistency   Consistency            `protobuf:"varint,3,opt,name=consistency,proto3,enum=omma.v1.Consistency" json:"consistency,omitempty"`
 	SessionTokens []*SessionToken        `protobuf:"bytes,4,rep,name=session_tokens,json=sessionTokens,proto3" json:"session_tokens,omitempty"`
-	// Accept an answer that lacks some shard groups. Otherwise such an answer is an error: UNAVAILABLE.
+	// Accepts a result to which some shard groups did not contribute. By default, such a search fails with UNAVAILABLE.
 	AllowPartial bool `protobuf:"varint,5,opt,name=allow_partial,json=allowPartial,proto3" json:"allow_partial,omitempty"`
-	// The hits bring all their attributes, unless attribute_names chooses some.
+	// Returns the attributes of each hit.
 	IncludeAttributes bool `protobuf:"varint,6,opt,name=include_attributes,json=includeAttributes,proto3" json:"include_attributes,omitempty"`
-	// The hits bring only these of their attributes, file_attributes and fields: up to 64. It needs no include_attributes.
+	// Returns only these attributes, file attributes and fields: up to 64. Implies include_attributes.
 	AttributeNames   []string `protobuf:"bytes,7,rep,name=attribute_names,json=attributeNames,proto3" json:"attribute_names,omitempty"`
 	IncludeThumbnail bool     `protobuf:"varint,8,opt,name=include_thumbnail,json=includeThumbnail,proto3" json:"include_thumbnail,omitempty"`
-	// next_page_token of the previous page, which may be a result of BatchSearch. The collection and the query must be the same,
-	// except for k and accuracy. The page has the best images that no earlier page had, so none is repeated or passed over.
-	// group_by and collapse_duplicates hold across all pages; diversity and verification order each page. All pages are of the
-	// collection that had the alias for the first one. A page must begin within the first 10,000 hits: INVALID_ARGUMENT otherwise.
+	// The next_page_token of the previous page, which may come from BatchSearch. The collection and the query must be the
+	// same, except for k and accuracy. Each page has the best images that no earlier page returned, so none is repeated
+	// or skipped. group_by and collapse_duplicates apply across pages, while diversity and verification reorder each
+	// page. An alias is resolved once, for the first page. Fails with INVALID_ARGUMENT unless the page begins within the
+	// first 10,000 hits.
 	PageToken     string `protobuf:"bytes,9,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -718,30 +719,30 @@ func (x *SearchRequest) GetPageToken() string {
 
 type SearchResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Best first: the verified ones, then by score, then by id, unless the query has a diversity.
+	// Verified hits come first. The others are ordered by descending score and then by ID, unless Query.diversity is set.
 	Hits     []*Hit         `protobuf:"bytes,1,rep,name=hits,proto3" json:"hits,omitempty"`
 	Coverage *Coverage      `protobuf:"bytes,2,opt,name=coverage,proto3" json:"coverage,omitempty"`
 	Timings  *SearchTimings `protobuf:"bytes,3,opt,name=timings,proto3" json:"timings,omitempty"`
-	// Words of the query that the model does not know, and that the texts of no hit match.
+	// The query words that are outside the model's vocabulary, and that match no hit as keywords.
 	UnknownWords []string `protobuf:"bytes,4,rep,name=unknown_words,json=unknownWords,proto3" json:"unknown_words,omitempty"`
-	// Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it.
+	// Filter attributes that no image has, and that are probably misspelled. Only set if no image matches the filter.
 	UnknownAttributes []string `protobuf:"bytes,5,rep,name=unknown_attributes,json=unknownAttributes,proto3" json:"unknown_attributes,omitempty"`
-	// Names of the fields that were compared.
+	// The fields that were searched.
 	Fields []string `protobuf:"bytes,6,rep,name=fields,proto3" json:"fields,omitempty"`
 	// For each field that the search compares, filters by or groups by, the number of images in the collection that have no value
 	// for it, for example because a job has not computed it yet. Fields that all images have are omitted. The hits may be
 	// incomplete if this is not empty. The counts may be too high while slots move.
 	MissingCounts map[string]uint64 `protobuf:"bytes,7,rep,name=missing_counts,json=missingCounts,proto3" json:"missing_counts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// Empty if there are no more hits. A full page always has one, so the last page may be empty. It does not expire, any coordinator
-	// takes it, and it grows by 8 characters for each hit, and for each value by which hits are grouped.
+	// Empty if there are no more hits. A full page always has a token, so the last page may be empty. The token does not
+	// expire, and every coordinator accepts it. It grows by 8 characters for each hit, and for each group_by value.
 	NextPageToken string `protobuf:"bytes,8,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest.
 	Truncated bool `protobuf:"varint,9,opt,name=truncated,proto3" json:"truncated,omitempty"`
-	// Attributes that have a value of the filter, but as a number instead of a string or the other way round, as with "price = '8'".
-	// Only set if no image satisfies the filter.
+	// The attributes that the filter compares with a string although they hold that value as a number, or vice versa, as
+	// in "price = '8'". Only set if no image matches the filter.
 	MistypedAttributes []string `protobuf:"bytes,10,rep,name=mistyped_attributes,json=mistypedAttributes,proto3" json:"mistyped_attributes,omitempty"`
 	// Absent unless the query text has a negation, or a date that was parsed: see Query.parse_dates.
-	Reading       *Reading `protobuf:"bytes,11,opt,name=reading,proto3" json:"reading,omitempty"`
+	ParsedQuery   *ParsedQuery `protobuf:"bytes,11,opt,name=parsed_query,json=parsedQuery,proto3" json:"parsed_query,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -846,44 +847,43 @@ func (x *SearchResponse) GetMistypedAttributes() []string {
 	return nil
 }
 
-func (x *SearchResponse) GetReading() *Reading {
+func (x *SearchResponse) GetParsedQuery() *ParsedQuery {
 	if x != nil {
-		return x.Reading
+		return x.ParsedQuery
 	}
 	return nil
 }
 
-// The date and the negation that were found in the text of a query. Text in quotation marks is neither.
-type Reading struct {
+// The date and the negation that were detected in a text query. Text in quotation marks is not parsed.
+type ParsedQuery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01". Empty without Query.parse_dates.
 	Date string `protobuf:"bytes,1,opt,name=date,proto3" json:"date,omitempty"`
-	// The filter on the attribute taken that the date has become, in the filter language. Images that have the words of the date in
-	// one of their texts also pass.
+	// The resulting filter expression on the attribute taken. Images that match the date as keywords also pass.
 	Filter string `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
 	// The query text without the date. If the query has nothing else, all images of that period are hits, with the score 1.
 	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
-	// The words after "without", "no", "not" or "except". Models ignore negations, so pass these words as a term with a negative
-	// weight instead. Reporting them does not change the search.
+	// The words after "without", "no", "not" or "except". Models ignore negations, so pass these words as a target with a
+	// negative weight instead. Reporting them does not change the search.
 	Negated       string `protobuf:"bytes,4,opt,name=negated,proto3" json:"negated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Reading) Reset() {
-	*x = Reading{}
+func (x *ParsedQuery) Reset() {
+	*x = ParsedQuery{}
 	mi := &file_omma_v1_search_service_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Reading) String() string {
+func (x *ParsedQuery) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Reading) ProtoMessage() {}
+func (*ParsedQuery) ProtoMessage() {}
 
-func (x *Reading) ProtoReflect() protoreflect.Message {
+func (x *ParsedQuery) ProtoReflect() protoreflect.Message {
 	mi := &file_omma_v1_search_service_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -895,33 +895,33 @@ func (x *Reading) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Reading.ProtoReflect.Descriptor instead.
-func (*Reading) Descriptor() ([]byte, []int) {
+// Deprecated: Use ParsedQuery.ProtoReflect.Descriptor instead.
+func (*ParsedQuery) Descriptor() ([]byte, []int) {
 	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{6}
 }
 
-func (x *Reading) GetDate() string {
+func (x *ParsedQuery) GetDate() string {
 	if x != nil {
 		return x.Date
 	}
 	return ""
 }
 
-func (x *Reading) GetFilter() string {
+func (x *ParsedQuery) GetFilter() string {
 	if x != nil {
 		return x.Filter
 	}
 	return ""
 }
 
-func (x *Reading) GetText() string {
+func (x *ParsedQuery) GetText() string {
 	if x != nil {
 		return x.Text
 	}
 	return ""
 }
 
-func (x *Reading) GetNegated() string {
+func (x *ParsedQuery) GetNegated() string {
 	if x != nil {
 		return x.Negated
 	}
@@ -932,32 +932,32 @@ func (x *Reading) GetNegated() string {
 type Hit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Cosine similarity to the query: -1 to 1. What is a good score depends on the model and on the kind of query. Where several
-	// scores are fused, a region counts a little less than its cosine, and so does an image without the colours that the words
-	// name. If they name nothing but colours, it is 1. Matches raise it, also above 1.
+	// The cosine similarity to the query: -1 to 1. Its scale depends on the model and on the type of query. When scores
+	// are fused, regions are slightly discounted, and so are images that lack the colors which the query names. A query
+	// that names only colors scores 1. Keyword matches add a bonus, so the score can exceed 1.
 	Score      float32                    `protobuf:"fixed32,2,opt,name=score,proto3" json:"score,omitempty"`
 	Attributes map[string]*AttributeValue `protobuf:"bytes,3,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The score on a scale that is the same for all models and queries: 0 to 1. Images that match have 0.5 or more, unrelated
-	// ones about 0.05, and verified ones 1. An embedding as a target counts as a picture's. Absent if the model is not
-	// calibrated, or the collection has a vector space of its own.
+	// The score on a calibrated scale that is comparable across models and queries: 0 to 1. Matching images have at least
+	// 0.5, unrelated ones about 0.05, and verified ones 1. A query by embedding is calibrated like a query by image.
+	// Absent if the model is not calibrated, or if clients supply the embeddings.
 	Relevance *float32 `protobuf:"fixed32,4,opt,name=relevance,proto3,oneof" json:"relevance,omitempty"`
 	// See Image.file_attributes and Image.fields. Both are returned with attributes.
 	FileAttributes map[string]*AttributeValue `protobuf:"bytes,5,rep,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Fields         map[string]*AttributeValue `protobuf:"bytes,9,rep,name=fields,proto3" json:"fields,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The part of the image that has the score: a region, or a view of a long picture. Absent: the whole image.
+	// The region or crop that produced the score. Absent if it was the whole image.
 	Box *BoundingBox `protobuf:"bytes,6,opt,name=box,proto3" json:"box,omitempty"`
-	// Geometric verification has found the query's own picture in the thumbnail, and box is exactly where. Such hits come first,
-	// whatever their scores. If the query is one picture, up to 24 images are looked at: the best ones if it has a box, and
-	// else those whose regions rival the best hit.
+	// Geometric verification found the query image in this hit's thumbnail, at box. Verified hits come first, regardless
+	// of score. For a query with a single image, up to 24 candidates are checked: the best ones if the query has a box,
+	// and otherwise those with a region that scores almost as well as the best hit.
 	Verified bool `protobuf:"varint,7,opt,name=verified,proto3" json:"verified,omitempty"`
-	// For a recommendation: the id of the liked image that it is for.
+	// For a recommendation: the ID of the liked image that it is based on.
 	SeedId string `protobuf:"bytes,8,opt,name=seed_id,json=seedId,proto3" json:"seed_id,omitempty"`
-	// The plain cosine by each field that has scored the image, also by regions. Empty if the search has used only one field.
+	// The cosine similarity before fusion, by field name, including regions fields. Empty if only one field was searched.
 	Scores map[string]float32 `protobuf:"bytes,10,rep,name=scores,proto3" json:"scores,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed32,2,opt,name=value"`
 	// See Image.thumbnail. Only returned on request. Also empty if the image was deleted during the search.
 	Thumbnail []byte `protobuf:"bytes,11,opt,name=thumbnail,proto3" json:"thumbnail,omitempty"`
-	// Where its texts have words of the query, if that has raised its score. A search looks at the id, at the attributes folder,
-	// title, caption, keywords and page_text, at those of Collection.text_attributes, and at fields of the kind TEXT.
+	// The keyword matches that raised the score. Keyword search covers the ID, the attributes folder, title, caption,
+	// keywords and page_text, Collection.text_attributes, and TEXT fields.
 	Matches       []*TextMatch `protobuf:"bytes,12,rep,name=matches,proto3" json:"matches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1077,15 +1077,15 @@ func (x *Hit) GetMatches() []*TextMatch {
 	return nil
 }
 
-// The words of a query in one text of an image.
+// The keyword matches in one attribute or field.
 type TextMatch struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name of the attribute or field; "id" for the image's id.
+	// Name of the attribute or field; "id" for the image's ID.
 	Attribute string `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
-	// As they are written there, each up to the next space or slash: at most 8.
+	// Up to 8 matching words in their original spelling, each extended to the next space or slash.
 	Words []string `protobuf:"bytes,2,rep,name=words,proto3" json:"words,omitempty"`
-	// That of the word that fits least.
-	Fit           TextFit `protobuf:"varint,3,opt,name=fit,proto3,enum=omma.v1.TextFit" json:"fit,omitempty"`
+	// The weakest kind of match among the words.
+	Kind          TextMatchKind `protobuf:"varint,3,opt,name=kind,proto3,enum=omma.v1.TextMatchKind" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1134,27 +1134,29 @@ func (x *TextMatch) GetWords() []string {
 	return nil
 }
 
-func (x *TextMatch) GetFit() TextFit {
+func (x *TextMatch) GetKind() TextMatchKind {
 	if x != nil {
-		return x.Fit
+		return x.Kind
 	}
-	return TextFit_TEXT_FIT_UNSPECIFIED
+	return TextMatchKind_TEXT_MATCH_KIND_UNSPECIFIED
 }
 
 // Duration of each step, measured by the coordinator.
 type SearchTimings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Total *durationpb.Duration   `protobuf:"bytes,1,opt,name=total,proto3" json:"total,omitempty"`
-	// Encoding of a query's picture, including the network; zero for other queries.
+	// The time to embed the query image, including the network. Zero for other queries.
 	Encode *durationpb.Duration `protobuf:"bytes,2,opt,name=encode,proto3" json:"encode,omitempty"`
-	// Parts of encode: decoding and resizing, the wait for a batch, and the model.
-	Decode      *durationpb.Duration `protobuf:"bytes,3,opt,name=decode,proto3" json:"decode,omitempty"`
+	// The part of encode that was spent on decoding and resizing.
+	Decode *durationpb.Duration `protobuf:"bytes,3,opt,name=decode,proto3" json:"decode,omitempty"`
+	// The part of encode that was spent waiting for a batch.
 	EncodeQueue *durationpb.Duration `protobuf:"bytes,4,opt,name=encode_queue,json=encodeQueue,proto3" json:"encode_queue,omitempty"`
-	Inference   *durationpb.Duration `protobuf:"bytes,5,opt,name=inference,proto3" json:"inference,omitempty"`
+	// The part of encode that was spent in the model.
+	Inference *durationpb.Duration `protobuf:"bytes,5,opt,name=inference,proto3" json:"inference,omitempty"`
 	// Searches in all shard groups, which run in parallel.
 	FanOut *durationpb.Duration `protobuf:"bytes,6,opt,name=fan_out,json=fanOut,proto3" json:"fan_out,omitempty"`
 	Merge  *durationpb.Duration `protobuf:"bytes,7,opt,name=merge,proto3" json:"merge,omitempty"`
-	// Absent if no hit was looked at: see Hit.verified.
+	// The time for geometric verification, if it ran: see Hit.verified.
 	Rerank        *durationpb.Duration `protobuf:"bytes,8,opt,name=rerank,proto3" json:"rerank,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1449,9 +1451,10 @@ func (x *BatchSearchResult) GetError() *Status {
 type RecommendRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// Ids of images: at least one, and up to 1000 together with dislikes. None of them is a hit.
+	// The IDs of positive examples: at least one, and up to 1000 together with dislikes. Examples are excluded from the
+	// hits.
 	Likes []string `protobuf:"bytes,2,rep,name=likes,proto3" json:"likes,omitempty"`
-	// Each one steers the interest that it resembles away from it.
+	// The IDs of negative examples. Each is subtracted from the interest that is most similar to it.
 	Dislikes []string `protobuf:"bytes,3,rep,name=dislikes,proto3" json:"dislikes,omitempty"`
 	// See Query.k.
 	K      uint32  `protobuf:"varint,4,opt,name=k,proto3" json:"k,omitempty"`
@@ -1604,9 +1607,11 @@ func (x *RecommendRequest) GetPageToken() string {
 
 type RecommendResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The interests take turns, the larger ones more often. Scores are those for the hit's interest.
+	// The hits of all interests, interleaved in proportion to the interests' sizes. Each score is relative to the hit's
+	// interest.
 	Hits []*Hit `protobuf:"bytes,1,rep,name=hits,proto3" json:"hits,omitempty"`
-	// Likes and dislikes that were ignored: there is no such image, or it lacks the field. IMAGE_NOT_FOUND if no like is left.
+	// The examples that were ignored because they do not exist or lack the field. The request fails with IMAGE_NOT_FOUND
+	// if no like remains.
 	UnknownIds []string `protobuf:"bytes,2,rep,name=unknown_ids,json=unknownIds,proto3" json:"unknown_ids,omitempty"`
 	// Name of the field that was compared.
 	Field string `protobuf:"bytes,3,opt,name=field,proto3" json:"field,omitempty"`
@@ -1715,7 +1720,7 @@ type EmbedRequest struct {
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
 	// 1 to 64.
 	Inputs []*EmbedInput `protobuf:"bytes,2,rep,name=inputs,proto3" json:"inputs,omitempty"`
-	// The field whose embeddings these are to be compared with. Empty: that of the model which a search for all of the inputs would use.
+	// The field whose vector space to use. Default: the field that a search for all of the inputs would use.
 	Field         string `protobuf:"bytes,3,opt,name=field,proto3" json:"field,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1772,11 +1777,11 @@ func (x *EmbedRequest) GetField() string {
 	return ""
 }
 
-// Either a picture or a text.
+// Either an image file or a string.
 type EmbedInput struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// See NewImage.picture.
-	Picture []byte `protobuf:"bytes,1,opt,name=picture,proto3" json:"picture,omitempty"`
+	// See NewImage.content.
+	Image []byte `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
 	// See Query.text.
 	Text          string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1813,9 +1818,9 @@ func (*EmbedInput) Descriptor() ([]byte, []int) {
 	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{16}
 }
 
-func (x *EmbedInput) GetPicture() []byte {
+func (x *EmbedInput) GetImage() []byte {
 	if x != nil {
-		return x.Picture
+		return x.Image
 	}
 	return nil
 }
@@ -1883,7 +1888,8 @@ func (x *EmbedResponse) GetField() string {
 
 type EmbedResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of unit length. Absent if error is set, or if a text names nothing that the model knows. The built-in model leaves colours out.
+	// A unit-length embedding. Absent if error is set, or if the model knows no word of the text. The built-in model
+	// ignores color words.
 	Embedding *Embedding `protobuf:"bytes,1,opt,name=embedding,proto3" json:"embedding,omitempty"`
 	// See SearchResponse.unknown_words.
 	UnknownWords  []string `protobuf:"bytes,2,rep,name=unknown_words,json=unknownWords,proto3" json:"unknown_words,omitempty"`
@@ -1947,13 +1953,13 @@ var File_omma_v1_search_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\n" +
-	"\x1comma/v1/search_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x14omma/v1/filter.proto\x1a\x13omma/v1/types.proto\"\xbc\x06\n" +
-	"\x05Query\x12\x1a\n" +
-	"\apicture\x18\x01 \x01(\fH\x00R\apicture\x122\n" +
+	"\x1comma/v1/search_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x14omma/v1/filter.proto\x1a\x13omma/v1/types.proto\"\xca\x06\n" +
+	"\x05Query\x12\x16\n" +
+	"\x05image\x18\x01 \x01(\fH\x00R\x05image\x122\n" +
 	"\tembedding\x18\x02 \x01(\v2\x12.omma.v1.EmbeddingH\x00R\tembedding\x12\x1b\n" +
 	"\bimage_id\x18\x03 \x01(\tH\x00R\aimageId\x12\x14\n" +
-	"\x04text\x18\a \x01(\tH\x00R\x04text\x12#\n" +
-	"\x05terms\x18\b \x03(\v2\r.omma.v1.TermR\x05terms\x12\f\n" +
+	"\x04text\x18\a \x01(\tH\x00R\x04text\x121\n" +
+	"\atargets\x18\b \x03(\v2\x17.omma.v1.WeightedTargetR\atargets\x12\f\n" +
 	"\x01k\x18\x04 \x01(\rR\x01k\x12 \n" +
 	"\tmin_score\x18\x05 \x01(\x02H\x01R\bminScore\x88\x01\x01\x12'\n" +
 	"\x06filter\x18\x06 \x01(\v2\x0f.omma.v1.FilterR\x06filter\x12+\n" +
@@ -1968,8 +1974,8 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\x0fwithout_regions\x18\x10 \x01(\bR\x0ewithoutRegions\x12!\n" +
 	"\tdiversity\x18\x11 \x01(\x02H\x04R\tdiversity\x88\x01\x01\x12$\n" +
 	"\vtext_weight\x18\x12 \x01(\x02H\x05R\n" +
-	"textWeight\x88\x01\x01\x12\"\n" +
-	"\rleave_one_out\x18\x13 \x01(\bR\vleaveOneOut\x12\x1f\n" +
+	"textWeight\x88\x01\x01\x12&\n" +
+	"\x0ftreat_as_unseen\x18\x13 \x01(\bR\rtreatAsUnseen\x12\x1f\n" +
 	"\vparse_dates\x18\x14 \x01(\bR\n" +
 	"parseDatesB\b\n" +
 	"\x06targetB\f\n" +
@@ -1983,9 +1989,9 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\rWeightedField\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\x06weight\x18\x02 \x01(\x02H\x00R\x06weight\x88\x01\x01B\t\n" +
-	"\a_weight\"\xe3\x01\n" +
-	"\x04Term\x12\x1a\n" +
-	"\apicture\x18\x01 \x01(\fH\x00R\apicture\x122\n" +
+	"\a_weight\"\xe9\x01\n" +
+	"\x0eWeightedTarget\x12\x16\n" +
+	"\x05image\x18\x01 \x01(\fH\x00R\x05image\x122\n" +
 	"\tembedding\x18\x02 \x01(\v2\x12.omma.v1.EmbeddingH\x00R\tembedding\x12\x1b\n" +
 	"\bimage_id\x18\x03 \x01(\tH\x00R\aimageId\x12\x14\n" +
 	"\x04text\x18\x04 \x01(\tH\x00R\x04text\x12\x1b\n" +
@@ -2008,7 +2014,7 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\x0fattribute_names\x18\a \x03(\tR\x0eattributeNames\x12+\n" +
 	"\x11include_thumbnail\x18\b \x01(\bR\x10includeThumbnail\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\t \x01(\tR\tpageToken\"\xb7\x04\n" +
+	"page_token\x18\t \x01(\tR\tpageToken\"\xc4\x04\n" +
 	"\x0eSearchResponse\x12 \n" +
 	"\x04hits\x18\x01 \x03(\v2\f.omma.v1.HitR\x04hits\x12-\n" +
 	"\bcoverage\x18\x02 \x01(\v2\x11.omma.v1.CoverageR\bcoverage\x120\n" +
@@ -2020,12 +2026,12 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18\b \x01(\tR\rnextPageToken\x12\x1c\n" +
 	"\ttruncated\x18\t \x01(\bR\ttruncated\x12/\n" +
 	"\x13mistyped_attributes\x18\n" +
-	" \x03(\tR\x12mistypedAttributes\x12*\n" +
-	"\areading\x18\v \x01(\v2\x10.omma.v1.ReadingR\areading\x1a@\n" +
+	" \x03(\tR\x12mistypedAttributes\x127\n" +
+	"\fparsed_query\x18\v \x01(\v2\x14.omma.v1.ParsedQueryR\vparsedQuery\x1a@\n" +
 	"\x12MissingCountsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"c\n" +
-	"\aReading\x12\x12\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"g\n" +
+	"\vParsedQuery\x12\x12\n" +
 	"\x04date\x18\x01 \x01(\tR\x04date\x12\x16\n" +
 	"\x06filter\x18\x02 \x01(\tR\x06filter\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x18\n" +
@@ -2059,11 +2065,11 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x02R\x05value:\x028\x01B\f\n" +
 	"\n" +
-	"_relevance\"c\n" +
+	"_relevance\"k\n" +
 	"\tTextMatch\x12\x1c\n" +
 	"\tattribute\x18\x01 \x01(\tR\tattribute\x12\x14\n" +
-	"\x05words\x18\x02 \x03(\tR\x05words\x12\"\n" +
-	"\x03fit\x18\x03 \x01(\x0e2\x10.omma.v1.TextFitR\x03fit\"\xb5\x03\n" +
+	"\x05words\x18\x02 \x03(\tR\x05words\x12*\n" +
+	"\x04kind\x18\x03 \x01(\x0e2\x16.omma.v1.TextMatchKindR\x04kind\"\xb5\x03\n" +
 	"\rSearchTimings\x12/\n" +
 	"\x05total\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05total\x121\n" +
 	"\x06encode\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06encode\x121\n" +
@@ -2128,10 +2134,10 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"collection\x18\x01 \x01(\tR\n" +
 	"collection\x12+\n" +
 	"\x06inputs\x18\x02 \x03(\v2\x13.omma.v1.EmbedInputR\x06inputs\x12\x14\n" +
-	"\x05field\x18\x03 \x01(\tR\x05field\":\n" +
+	"\x05field\x18\x03 \x01(\tR\x05field\"6\n" +
 	"\n" +
-	"EmbedInput\x12\x18\n" +
-	"\apicture\x18\x01 \x01(\fR\apicture\x12\x12\n" +
+	"EmbedInput\x12\x14\n" +
+	"\x05image\x18\x01 \x01(\fR\x05image\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\"U\n" +
 	"\rEmbedResponse\x12.\n" +
 	"\aresults\x18\x01 \x03(\v2\x14.omma.v1.EmbedResultR\aresults\x12\x14\n" +
@@ -2139,12 +2145,12 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\vEmbedResult\x120\n" +
 	"\tembedding\x18\x01 \x01(\v2\x12.omma.v1.EmbeddingR\tembedding\x12#\n" +
 	"\runknown_words\x18\x02 \x03(\tR\funknownWords\x12%\n" +
-	"\x05error\x18\x03 \x01(\v2\x0f.omma.v1.StatusR\x05error*_\n" +
-	"\aTextFit\x12\x18\n" +
-	"\x14TEXT_FIT_UNSPECIFIED\x10\x00\x12\x12\n" +
-	"\x0eTEXT_FIT_EXACT\x10\x01\x12\x13\n" +
-	"\x0fTEXT_FIT_PREFIX\x10\x02\x12\x11\n" +
-	"\rTEXT_FIT_TYPO\x10\x032\x90\x02\n" +
+	"\x05error\x18\x03 \x01(\v2\x0f.omma.v1.StatusR\x05error*\x81\x01\n" +
+	"\rTextMatchKind\x12\x1f\n" +
+	"\x1bTEXT_MATCH_KIND_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15TEXT_MATCH_KIND_EXACT\x10\x01\x12\x1a\n" +
+	"\x16TEXT_MATCH_KIND_PREFIX\x10\x02\x12\x18\n" +
+	"\x14TEXT_MATCH_KIND_TYPO\x10\x032\x90\x02\n" +
 	"\rSearchService\x129\n" +
 	"\x06Search\x12\x16.omma.v1.SearchRequest\x1a\x17.omma.v1.SearchResponse\x12H\n" +
 	"\vBatchSearch\x12\x1b.omma.v1.BatchSearchRequest\x1a\x1c.omma.v1.BatchSearchResponse\x12B\n" +
@@ -2166,14 +2172,14 @@ func file_omma_v1_search_service_proto_rawDescGZIP() []byte {
 var file_omma_v1_search_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
 var file_omma_v1_search_service_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_omma_v1_search_service_proto_goTypes = []any{
-	(TextFit)(0),                // 0: omma.v1.TextFit
+	(TextMatchKind)(0),          // 0: omma.v1.TextMatchKind
 	(*Query)(nil),               // 1: omma.v1.Query
 	(*WeightedField)(nil),       // 2: omma.v1.WeightedField
-	(*Term)(nil),                // 3: omma.v1.Term
+	(*WeightedTarget)(nil),      // 3: omma.v1.WeightedTarget
 	(*GroupBy)(nil),             // 4: omma.v1.GroupBy
 	(*SearchRequest)(nil),       // 5: omma.v1.SearchRequest
 	(*SearchResponse)(nil),      // 6: omma.v1.SearchResponse
-	(*Reading)(nil),             // 7: omma.v1.Reading
+	(*ParsedQuery)(nil),         // 7: omma.v1.ParsedQuery
 	(*Hit)(nil),                 // 8: omma.v1.Hit
 	(*TextMatch)(nil),           // 9: omma.v1.TextMatch
 	(*SearchTimings)(nil),       // 10: omma.v1.SearchTimings
@@ -2204,13 +2210,13 @@ var file_omma_v1_search_service_proto_goTypes = []any{
 }
 var file_omma_v1_search_service_proto_depIdxs = []int32{
 	26, // 0: omma.v1.Query.embedding:type_name -> omma.v1.Embedding
-	3,  // 1: omma.v1.Query.terms:type_name -> omma.v1.Term
+	3,  // 1: omma.v1.Query.targets:type_name -> omma.v1.WeightedTarget
 	27, // 2: omma.v1.Query.filter:type_name -> omma.v1.Filter
 	4,  // 3: omma.v1.Query.group_by:type_name -> omma.v1.GroupBy
 	2,  // 4: omma.v1.Query.fields:type_name -> omma.v1.WeightedField
 	28, // 5: omma.v1.Query.box:type_name -> omma.v1.BoundingBox
-	26, // 6: omma.v1.Term.embedding:type_name -> omma.v1.Embedding
-	28, // 7: omma.v1.Term.box:type_name -> omma.v1.BoundingBox
+	26, // 6: omma.v1.WeightedTarget.embedding:type_name -> omma.v1.Embedding
+	28, // 7: omma.v1.WeightedTarget.box:type_name -> omma.v1.BoundingBox
 	1,  // 8: omma.v1.SearchRequest.query:type_name -> omma.v1.Query
 	29, // 9: omma.v1.SearchRequest.consistency:type_name -> omma.v1.Consistency
 	30, // 10: omma.v1.SearchRequest.session_tokens:type_name -> omma.v1.SessionToken
@@ -2218,14 +2224,14 @@ var file_omma_v1_search_service_proto_depIdxs = []int32{
 	31, // 12: omma.v1.SearchResponse.coverage:type_name -> omma.v1.Coverage
 	10, // 13: omma.v1.SearchResponse.timings:type_name -> omma.v1.SearchTimings
 	20, // 14: omma.v1.SearchResponse.missing_counts:type_name -> omma.v1.SearchResponse.MissingCountsEntry
-	7,  // 15: omma.v1.SearchResponse.reading:type_name -> omma.v1.Reading
+	7,  // 15: omma.v1.SearchResponse.parsed_query:type_name -> omma.v1.ParsedQuery
 	21, // 16: omma.v1.Hit.attributes:type_name -> omma.v1.Hit.AttributesEntry
 	22, // 17: omma.v1.Hit.file_attributes:type_name -> omma.v1.Hit.FileAttributesEntry
 	23, // 18: omma.v1.Hit.fields:type_name -> omma.v1.Hit.FieldsEntry
 	28, // 19: omma.v1.Hit.box:type_name -> omma.v1.BoundingBox
 	24, // 20: omma.v1.Hit.scores:type_name -> omma.v1.Hit.ScoresEntry
 	9,  // 21: omma.v1.Hit.matches:type_name -> omma.v1.TextMatch
-	0,  // 22: omma.v1.TextMatch.fit:type_name -> omma.v1.TextFit
+	0,  // 22: omma.v1.TextMatch.kind:type_name -> omma.v1.TextMatchKind
 	32, // 23: omma.v1.SearchTimings.total:type_name -> google.protobuf.Duration
 	32, // 24: omma.v1.SearchTimings.encode:type_name -> google.protobuf.Duration
 	32, // 25: omma.v1.SearchTimings.decode:type_name -> google.protobuf.Duration
@@ -2275,17 +2281,17 @@ func file_omma_v1_search_service_proto_init() {
 	file_omma_v1_filter_proto_init()
 	file_omma_v1_types_proto_init()
 	file_omma_v1_search_service_proto_msgTypes[0].OneofWrappers = []any{
-		(*Query_Picture)(nil),
+		(*Query_Image)(nil),
 		(*Query_Embedding)(nil),
 		(*Query_ImageId)(nil),
 		(*Query_Text)(nil),
 	}
 	file_omma_v1_search_service_proto_msgTypes[1].OneofWrappers = []any{}
 	file_omma_v1_search_service_proto_msgTypes[2].OneofWrappers = []any{
-		(*Term_Picture)(nil),
-		(*Term_Embedding)(nil),
-		(*Term_ImageId)(nil),
-		(*Term_Text)(nil),
+		(*WeightedTarget_Image)(nil),
+		(*WeightedTarget_Embedding)(nil),
+		(*WeightedTarget_ImageId)(nil),
+		(*WeightedTarget_Text)(nil),
 	}
 	file_omma_v1_search_service_proto_msgTypes[7].OneofWrappers = []any{}
 	file_omma_v1_search_service_proto_msgTypes[13].OneofWrappers = []any{}

@@ -29,17 +29,17 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Finds the images that look most like a picture, or match words.
+// Searches images by image, text or embedding.
 type SearchServiceClient interface {
-	// Answers one query with a page of hits.
+	// Runs one query, and returns a page of hits.
 	Search(ctx context.Context, in *SearchRequest, opts ...grpc.CallOption) (*SearchResponse, error)
-	// Answers up to 64 queries. Each has its own outcome. Those whose hits do not fit into the answer's 4 MiB get MESSAGE_TOO_LARGE:
-	// send each of them to Search.
+	// Runs up to 64 queries, with a separate result for each. A query whose hits do not fit into the 4 MiB response fails
+	// with MESSAGE_TOO_LARGE, and should be sent to Search instead.
 	BatchSearch(ctx context.Context, in *BatchSearchRequest, opts ...grpc.CallOption) (*BatchSearchResponse, error)
-	// Finds images for somebody who has liked these and disliked those. The likes are clustered into interests, and each
-	// interest gets its share of the hits.
+	// Recommends images based on liked and disliked examples. The likes are clustered into interests, and each interest
+	// contributes a proportional share of the hits.
 	Recommend(ctx context.Context, in *RecommendRequest, opts ...grpc.CallOption) (*RecommendResponse, error)
-	// Returns the embeddings of up to 64 pictures or texts, and stores nothing. Each has its own outcome.
+	// Returns the embeddings of up to 64 images or strings, with a separate result for each. It stores nothing.
 	Embed(ctx context.Context, in *EmbedRequest, opts ...grpc.CallOption) (*EmbedResponse, error)
 }
 
@@ -95,17 +95,17 @@ func (c *searchServiceClient) Embed(ctx context.Context, in *EmbedRequest, opts 
 // All implementations must embed UnimplementedSearchServiceServer
 // for forward compatibility.
 //
-// Finds the images that look most like a picture, or match words.
+// Searches images by image, text or embedding.
 type SearchServiceServer interface {
-	// Answers one query with a page of hits.
+	// Runs one query, and returns a page of hits.
 	Search(context.Context, *SearchRequest) (*SearchResponse, error)
-	// Answers up to 64 queries. Each has its own outcome. Those whose hits do not fit into the answer's 4 MiB get MESSAGE_TOO_LARGE:
-	// send each of them to Search.
+	// Runs up to 64 queries, with a separate result for each. A query whose hits do not fit into the 4 MiB response fails
+	// with MESSAGE_TOO_LARGE, and should be sent to Search instead.
 	BatchSearch(context.Context, *BatchSearchRequest) (*BatchSearchResponse, error)
-	// Finds images for somebody who has liked these and disliked those. The likes are clustered into interests, and each
-	// interest gets its share of the hits.
+	// Recommends images based on liked and disliked examples. The likes are clustered into interests, and each interest
+	// contributes a proportional share of the hits.
 	Recommend(context.Context, *RecommendRequest) (*RecommendResponse, error)
-	// Returns the embeddings of up to 64 pictures or texts, and stores nothing. Each has its own outcome.
+	// Returns the embeddings of up to 64 images or strings, with a separate result for each. It stores nothing.
 	Embed(context.Context, *EmbedRequest) (*EmbedResponse, error)
 	mustEmbedUnimplementedSearchServiceServer()
 }

@@ -26,16 +26,17 @@ const (
 // A stored query.
 type Subscription struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As the name of a collection. Unique within its collection.
+	// Follows the rules for collection names. Unique within its collection.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The words or the id that it looks for; both are empty for a picture, an embedding, or a filter alone.
-	Text    string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	// The query text, if the query is text.
+	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	// The ID of the query image, if the query is a stored image.
 	ImageId string `protobuf:"bytes,3,opt,name=image_id,json=imageId,proto3" json:"image_id,omitempty"`
-	// Name of the field that is compared; empty for a filter alone.
+	// The field that is searched. Empty if the subscription only has a filter.
 	Field string `protobuf:"bytes,4,opt,name=field,proto3" json:"field,omitempty"`
 	// Images with this score or a higher one match.
 	MinScore float32 `protobuf:"fixed32,5,opt,name=min_score,json=minScore,proto3" json:"min_score,omitempty"`
-	// As it was given. Absent: all images.
+	// The filter, as it was sent. Absent: all images.
 	Filter *Filter `protobuf:"bytes,6,opt,name=filter,proto3" json:"filter,omitempty"`
 	// Events are kept for this long, and deleted soon after.
 	Retention     *durationpb.Duration   `protobuf:"bytes,7,opt,name=retention,proto3" json:"retention,omitempty"`
@@ -134,18 +135,20 @@ func (x *Subscription) GetCreateTime() *timestamppb.Timestamp {
 type Event struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	ImageId string                 `protobuf:"bytes,1,opt,name=image_id,json=imageId,proto3" json:"image_id,omitempty"`
-	// See Hit.score and Hit.box. For a filter alone, the score is 1.
-	Score float32      `protobuf:"fixed32,2,opt,name=score,proto3" json:"score,omitempty"`
-	Box   *BoundingBox `protobuf:"bytes,3,opt,name=box,proto3" json:"box,omitempty"`
-	// When it was stored or updated, by the clock of a server.
+	// See Hit.score. It is 1 if the subscription only has a filter.
+	Score float32 `protobuf:"fixed32,2,opt,name=score,proto3" json:"score,omitempty"`
+	// See Hit.box.
+	Box *BoundingBox `protobuf:"bytes,3,opt,name=box,proto3" json:"box,omitempty"`
+	// When the image was written, according to the server's clock.
 	Time *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
-	// For reading on after this event.
+	// Resumes reading after this event.
 	Cursor string `protobuf:"bytes,5,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// See Hit.relevance. Absent for a filter alone.
+	// See Hit.relevance. Absent if the subscription only has a filter.
 	Relevance *float32 `protobuf:"fixed32,6,opt,name=relevance,proto3,oneof" json:"relevance,omitempty"`
-	// With include_attributes: those that the image has when the event is read, or that it is deleted or has expired by then.
-	Attributes    map[string]*AttributeValue `protobuf:"bytes,7,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	ImageDeleted  bool                       `protobuf:"varint,8,opt,name=image_deleted,json=imageDeleted,proto3" json:"image_deleted,omitempty"`
+	// With include_attributes: the image's current attributes.
+	Attributes map[string]*AttributeValue `protobuf:"bytes,7,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// With include_attributes: the image has since been deleted or has expired.
+	ImageDeleted  bool `protobuf:"varint,8,opt,name=image_deleted,json=imageDeleted,proto3" json:"image_deleted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -239,23 +242,25 @@ func (x *Event) GetImageDeleted() bool {
 type CreateSubscriptionRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// See Subscription.name. A collection has up to 1000, of 6 MiB with their embeddings; a cluster has up to 12 MiB.
+	// See Subscription.name. A collection can have up to 1000 subscriptions, which may take 6 MiB including their
+	// embeddings. The limit for the cluster is 12 MiB.
 	Subscription string `protobuf:"bytes,2,opt,name=subscription,proto3" json:"subscription,omitempty"`
-	// What to look for: one of these four, or none if the filter alone decides. See Query. Colours among the words are a condition.
-	Picture   []byte     `protobuf:"bytes,3,opt,name=picture,proto3" json:"picture,omitempty"`
+	// The query: set one of image, text, image_id and embedding, or none to match by filter only. See Query. Color words
+	// in the text become a filter.
+	Image     []byte     `protobuf:"bytes,3,opt,name=image,proto3" json:"image,omitempty"`
 	Text      string     `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
 	ImageId   string     `protobuf:"bytes,5,opt,name=image_id,json=imageId,proto3" json:"image_id,omitempty"`
 	Embedding *Embedding `protobuf:"bytes,6,opt,name=embedding,proto3" json:"embedding,omitempty"`
 	// See Query.box.
 	Box *BoundingBox `protobuf:"bytes,7,opt,name=box,proto3" json:"box,omitempty"`
-	// The field to compare; not one in the background. Empty: as for a search.
+	// The field to search, which must not be a background field. The default is the same as for a search.
 	Field string `protobuf:"bytes,8,opt,name=field,proto3" json:"field,omitempty"`
 	// Up to 4 KiB.
 	Filter *Filter `protobuf:"bytes,9,opt,name=filter,proto3" json:"filter,omitempty"`
-	// See Query.min_score and Query.min_relevance. Without both, the least relevance is 0.5: images that really match.
+	// See Query.min_score and Query.min_relevance. If neither is set, min_relevance is 0.5.
 	MinScore     *float32 `protobuf:"fixed32,10,opt,name=min_score,json=minScore,proto3,oneof" json:"min_score,omitempty"`
 	MinRelevance *float32 `protobuf:"fixed32,11,opt,name=min_relevance,json=minRelevance,proto3,oneof" json:"min_relevance,omitempty"`
-	// 1 second to 90 days. Absent: 7 days.
+	// 1 second to 90 days. Default: 7 days.
 	Retention *durationpb.Duration `protobuf:"bytes,12,opt,name=retention,proto3" json:"retention,omitempty"`
 	// See CreateCollectionRequest.request_id.
 	RequestId     string `protobuf:"bytes,13,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -307,9 +312,9 @@ func (x *CreateSubscriptionRequest) GetSubscription() string {
 	return ""
 }
 
-func (x *CreateSubscriptionRequest) GetPicture() []byte {
+func (x *CreateSubscriptionRequest) GetImage() []byte {
 	if x != nil {
-		return x.Picture
+		return x.Image
 	}
 	return nil
 }
@@ -431,7 +436,7 @@ func (x *CreateSubscriptionResponse) GetSubscription() *Subscription {
 type ListSubscriptionsRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// next_page_token of the previous page.
+	// The next_page_token of the previous page.
 	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -484,7 +489,7 @@ func (x *ListSubscriptionsRequest) GetPageToken() string {
 type ListSubscriptionsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Subscriptions []*Subscription        `protobuf:"bytes,1,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
-	// Empty after the last page. A page has as many as fit into 4 MiB, which mostly are all.
+	// Empty after the last page. A page holds up to 4 MiB, which is usually enough for all subscriptions.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -634,15 +639,15 @@ func (*DeleteSubscriptionResponse) Descriptor() ([]byte, []int) {
 type ListEventsRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// Its name.
+	// The subscription's name.
 	Subscription string `protobuf:"bytes,2,opt,name=subscription,proto3" json:"subscription,omitempty"`
-	// From an earlier answer or event of this subscription. Empty: from the oldest event that is kept.
+	// A cursor from an earlier response or event of this subscription. Default: the oldest retained event.
 	Cursor string `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// Without a cursor: leave out the events until now.
+	// If there is no cursor, skips all existing events.
 	OnlyNew bool `protobuf:"varint,4,opt,name=only_new,json=onlyNew,proto3" json:"only_new,omitempty"`
 	// 1 to 1000; 0 means 100.
 	PageSize int32 `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// If there is no event, wait so long for one: up to 20 seconds.
+	// Long polling: how long to wait if there is no event yet. At most 20 seconds.
 	Wait *durationpb.Duration `protobuf:"bytes,6,opt,name=wait,proto3" json:"wait,omitempty"`
 	// See Event.attributes.
 	IncludeAttributes bool `protobuf:"varint,7,opt,name=include_attributes,json=includeAttributes,proto3" json:"include_attributes,omitempty"`
@@ -731,11 +736,11 @@ func (x *ListEventsRequest) GetIncludeAttributes() bool {
 
 type ListEventsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Nearly in the order of their times. Empty if there are no more for now.
+	// In approximate chronological order. Empty if the reader has caught up.
 	Events []*Event `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
-	// For reading on after them.
+	// Resumes reading after these events.
 	Cursor string `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// Some events after the request's cursor are not kept any more.
+	// Some events after the request's cursor have already expired.
 	Missed        bool `protobuf:"varint,3,opt,name=missed,proto3" json:"missed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -960,13 +965,13 @@ const file_omma_v1_subscription_service_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01B\f\n" +
 	"\n" +
-	"_relevance\"\x85\x04\n" +
+	"_relevance\"\x81\x04\n" +
 	"\x19CreateSubscriptionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
 	"collection\x12\"\n" +
-	"\fsubscription\x18\x02 \x01(\tR\fsubscription\x12\x18\n" +
-	"\apicture\x18\x03 \x01(\fR\apicture\x12\x12\n" +
+	"\fsubscription\x18\x02 \x01(\tR\fsubscription\x12\x14\n" +
+	"\x05image\x18\x03 \x01(\fR\x05image\x12\x12\n" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x19\n" +
 	"\bimage_id\x18\x05 \x01(\tR\aimageId\x120\n" +
 	"\tembedding\x18\x06 \x01(\v2\x12.omma.v1.EmbeddingR\tembedding\x12&\n" +

@@ -30,19 +30,19 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Stored queries, and the images that have matched them when they were stored.
+// Manages stored queries that produce an event whenever a matching image is written, like Elasticsearch's percolator.
 type SubscriptionServiceClient interface {
-	// Creates a subscription. After it returns, each put or update that creates or changes a matching image makes exactly one
-	// event. Restores make none. SUBSCRIPTION_EXISTS if the name is taken.
+	// Creates a subscription. After it returns, each upsert or update that creates or changes a matching image produces
+	// exactly one event. Restores produce none. Fails with SUBSCRIPTION_EXISTS if the name is taken.
 	CreateSubscription(ctx context.Context, in *CreateSubscriptionRequest, opts ...grpc.CallOption) (*CreateSubscriptionResponse, error)
 	// Lists the subscriptions of a collection, the oldest first.
 	ListSubscriptions(ctx context.Context, in *ListSubscriptionsRequest, opts ...grpc.CallOption) (*ListSubscriptionsResponse, error)
 	// Deletes a subscription and its events.
 	DeleteSubscription(ctx context.Context, in *DeleteSubscriptionRequest, opts ...grpc.CallOption) (*DeleteSubscriptionResponse, error)
-	// Returns the next events after a cursor. Those of all acknowledged writes are there.
+	// Returns the events after a cursor. The events of all acknowledged writes are visible.
 	ListEvents(ctx context.Context, in *ListEventsRequest, opts ...grpc.CallOption) (*ListEventsResponse, error)
-	// Sends the events after a cursor, and then each new one. The first message comes at once, and one at least every 15
-	// seconds. If the stream ends, call again with the last cursor.
+	// Streams the events after a cursor, and then each new event. The first message is sent immediately, and another at
+	// least every 15 seconds. If the stream ends, reconnect with the last cursor.
 	FollowEvents(ctx context.Context, in *FollowEventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FollowEventsResponse], error)
 }
 
@@ -117,19 +117,19 @@ type SubscriptionService_FollowEventsClient = grpc.ServerStreamingClient[FollowE
 // All implementations must embed UnimplementedSubscriptionServiceServer
 // for forward compatibility.
 //
-// Stored queries, and the images that have matched them when they were stored.
+// Manages stored queries that produce an event whenever a matching image is written, like Elasticsearch's percolator.
 type SubscriptionServiceServer interface {
-	// Creates a subscription. After it returns, each put or update that creates or changes a matching image makes exactly one
-	// event. Restores make none. SUBSCRIPTION_EXISTS if the name is taken.
+	// Creates a subscription. After it returns, each upsert or update that creates or changes a matching image produces
+	// exactly one event. Restores produce none. Fails with SUBSCRIPTION_EXISTS if the name is taken.
 	CreateSubscription(context.Context, *CreateSubscriptionRequest) (*CreateSubscriptionResponse, error)
 	// Lists the subscriptions of a collection, the oldest first.
 	ListSubscriptions(context.Context, *ListSubscriptionsRequest) (*ListSubscriptionsResponse, error)
 	// Deletes a subscription and its events.
 	DeleteSubscription(context.Context, *DeleteSubscriptionRequest) (*DeleteSubscriptionResponse, error)
-	// Returns the next events after a cursor. Those of all acknowledged writes are there.
+	// Returns the events after a cursor. The events of all acknowledged writes are visible.
 	ListEvents(context.Context, *ListEventsRequest) (*ListEventsResponse, error)
-	// Sends the events after a cursor, and then each new one. The first message comes at once, and one at least every 15
-	// seconds. If the stream ends, call again with the last cursor.
+	// Streams the events after a cursor, and then each new event. The first message is sent immediately, and another at
+	// least every 15 seconds. If the stream ends, reconnect with the last cursor.
 	FollowEvents(*FollowEventsRequest, grpc.ServerStreamingServer[FollowEventsResponse]) error
 	mustEmbedUnimplementedSubscriptionServiceServer()
 }

@@ -83,8 +83,7 @@ func (Consistency) EnumDescriptor() ([]byte, []int) {
 // A unit-length vector in the vector space of a field.
 type Embedding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As many finite numbers as the vector space has dimensions. Omma scales them to unit length. A vector of length zero
-	// is refused.
+	// One finite value for each dimension of the vector space. Omma normalizes the vector, and rejects a zero vector.
 	Values        []float32 `protobuf:"fixed32,1,rep,packed,name=values,proto3" json:"values,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -127,7 +126,8 @@ func (x *Embedding) GetValues() []float32 {
 	return nil
 }
 
-// A rectangle in an upright picture, in fractions of its width and height: 0 to 1, from its top left corner.
+// A rectangle in an image, after its Exif orientation is applied. Coordinates are fractions of the width and height,
+// from 0 to 1, measured from the top left corner.
 type BoundingBox struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Left          float32                `protobuf:"fixed32,1,opt,name=left,proto3" json:"left,omitempty"`
@@ -389,38 +389,40 @@ func (x *StringList) GetValues() []string {
 	return nil
 }
 
-// A stored image. Omma does not keep the bytes of the picture.
+// A stored image. Omma does not keep the original file.
 type Image struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Chosen by the caller: 1 to 256 bytes of UTF-8 without control characters. Compared byte by byte.
 	Id         string                     `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Attributes map[string]*AttributeValue `protobuf:"bytes,2,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// BLAKE3-256 of the picture's bytes; empty if the image was stored as an embedding.
+	// The BLAKE3-256 digest of the image file. Empty if the image was stored as an embedding.
 	ContentDigest []byte `protobuf:"bytes,3,opt,name=content_digest,json=contentDigest,proto3" json:"content_digest,omitempty"`
-	// Those of its fields of the kind VECTOR, by their names. Only returned on request.
+	// The embeddings of the VECTOR fields, by field name. Only returned on request.
 	Embeddings map[string]*Embedding `protobuf:"bytes,4,rep,name=embeddings,proto3" json:"embeddings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// A small JPEG of the picture, with a shorter side of at most 512 pixels, mostly 256. Only returned on request. Empty
-	// if the image was stored as an embedding, or its collection keeps none.
+	// A JPEG whose shorter side is usually 256 pixels, and at most 512. Only returned on request. Empty if the image was
+	// stored as an embedding, or if the collection stores no thumbnails.
 	Thumbnail []byte `protobuf:"bytes,5,opt,name=thumbnail,proto3" json:"thumbnail,omitempty"`
-	// When an image with this id was first stored, by the clock of a server. Changes of the image do not change it.
+	// When this ID was first stored, according to the server's clock. Later writes do not change it.
 	CreateTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
-	// Changes with the attributes, and with the picture or embedding that was put. For NewImage.if_match.
+	// Changes whenever the attributes, the content or a supplied embedding change. See NewImage.if_match.
 	Etag string `protobuf:"bytes,7,opt,name=etag,proto3" json:"etag,omitempty"`
-	// The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names, and those of Field.attributes. Its colours are
-	// among them, as omma.colours.
+	// The values of the NUMBER, KEYWORDS and TEXT fields by field name, and of the attributes in Field.attributes. It
+	// includes the dominant colors, as omma.colors.
 	Fields map[string]*AttributeValue `protobuf:"bytes,8,rep,name=fields,proto3" json:"fields,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The image lacks a field that is computed from its picture, and that needs more than its thumbnail, if it has one: put its
-	// picture again.
-	NeedsPicture bool `protobuf:"varint,9,opt,name=needs_picture,json=needsPicture,proto3" json:"needs_picture,omitempty"`
-	// What its file knows, as far as it does: taken, taken_source, year, camera, exposure, software, width, height, format, bytes,
-	// quality, traits, title, caption, keywords, rating, has_place, page and pages; of PDF and SVG page_text; of DICOM modality, body_part
-	// and series; place.latitude and place.longitude with Collection.keep_gps; and folder, boxes, link, missing and file_digest, if
-	// the sender has named them. Filters, counts and orders use each one that attributes does not have.
+	// A field is missing that can only be computed from the original file. Upsert the file again.
+	NeedsContent bool `protobuf:"varint,9,opt,name=needs_content,json=needsContent,proto3" json:"needs_content,omitempty"`
+	// File metadata, where available. Filters, counts and sorting use these values unless attributes has the same name.
+	//   - All formats: taken, taken_source, year, camera, exposure, software, width, height, format, bytes, quality,
+	//     traits, title, caption, keywords, rating, has_place, page and pages.
+	//   - PDF and SVG: page_text.
+	//   - DICOM: modality, body_part and series.
+	//   - With Collection.keep_gps: place.latitude and place.longitude.
+	//   - If the client sent them: folder, boxes, link, missing and file_digest.
 	FileAttributes map[string]*AttributeValue `protobuf:"bytes,10,rep,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// What the image passes on if it is renamed, for NewImage.carry_over. Opaque. Only returned on request, and empty if there
-	// is nothing.
-	CarryOver []byte `protobuf:"bytes,11,opt,name=carry_over,json=carryOver,proto3" json:"carry_over,omitempty"`
-	// The lines of its fields of the kind TEXT, in the order of reading.
+	// An opaque value for NewImage.rename_token. Only returned on request, and empty if a renamed image would inherit
+	// nothing.
+	RenameToken []byte `protobuf:"bytes,11,opt,name=rename_token,json=renameToken,proto3" json:"rename_token,omitempty"`
+	// The lines of the TEXT fields, in reading order.
 	Lines         []*TextLine `protobuf:"bytes,12,rep,name=lines,proto3" json:"lines,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -512,9 +514,9 @@ func (x *Image) GetFields() map[string]*AttributeValue {
 	return nil
 }
 
-func (x *Image) GetNeedsPicture() bool {
+func (x *Image) GetNeedsContent() bool {
 	if x != nil {
-		return x.NeedsPicture
+		return x.NeedsContent
 	}
 	return false
 }
@@ -526,9 +528,9 @@ func (x *Image) GetFileAttributes() map[string]*AttributeValue {
 	return nil
 }
 
-func (x *Image) GetCarryOver() []byte {
+func (x *Image) GetRenameToken() []byte {
 	if x != nil {
-		return x.CarryOver
+		return x.RenameToken
 	}
 	return nil
 }
@@ -540,7 +542,7 @@ func (x *Image) GetLines() []*TextLine {
 	return nil
 }
 
-// A line of text in a picture.
+// A line of text in an image.
 type TextLine struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Text          string                 `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"`
@@ -704,14 +706,14 @@ func (x *Status) GetDetails() []*anypb.Any {
 	return nil
 }
 
-// Which shard groups answered a query.
+// Which shard groups contributed to a result.
 type Coverage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Number of shard groups asked.
-	GroupsAsked uint32 `protobuf:"varint,1,opt,name=groups_asked,json=groupsAsked,proto3" json:"groups_asked,omitempty"`
-	// Number of shard groups that answered.
-	GroupsAnswered uint32 `protobuf:"varint,2,opt,name=groups_answered,json=groupsAnswered,proto3" json:"groups_answered,omitempty"`
-	// One entry for each group that did not answer.
+	// The number of shard groups that were queried.
+	TotalGroups uint32 `protobuf:"varint,1,opt,name=total_groups,json=totalGroups,proto3" json:"total_groups,omitempty"`
+	// The number of shard groups that responded successfully.
+	SuccessfulGroups uint32 `protobuf:"varint,2,opt,name=successful_groups,json=successfulGroups,proto3" json:"successful_groups,omitempty"`
+	// One entry for each group that failed.
 	Failures      []*GroupFailure `protobuf:"bytes,3,rep,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -747,16 +749,16 @@ func (*Coverage) Descriptor() ([]byte, []int) {
 	return file_omma_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
-func (x *Coverage) GetGroupsAsked() uint32 {
+func (x *Coverage) GetTotalGroups() uint32 {
 	if x != nil {
-		return x.GroupsAsked
+		return x.TotalGroups
 	}
 	return 0
 }
 
-func (x *Coverage) GetGroupsAnswered() uint32 {
+func (x *Coverage) GetSuccessfulGroups() uint32 {
 	if x != nil {
-		return x.GroupsAnswered
+		return x.SuccessfulGroups
 	}
 	return 0
 }
@@ -768,7 +770,7 @@ func (x *Coverage) GetFailures() []*GroupFailure {
 	return nil
 }
 
-// Why a shard group is missing from an answer.
+// Why a shard group is missing from a result.
 type GroupFailure struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	GroupId uint32                 `protobuf:"varint,1,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
@@ -854,7 +856,7 @@ const file_omma_v1_types_proto_rawDesc = "" +
 	"\x04kind\"$\n" +
 	"\n" +
 	"StringList\x12\x16\n" +
-	"\x06values\x18\x01 \x03(\tR\x06values\"\xf6\x06\n" +
+	"\x06values\x18\x01 \x03(\tR\x06values\"\xfa\x06\n" +
 	"\x05Image\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12>\n" +
 	"\n" +
@@ -869,11 +871,10 @@ const file_omma_v1_types_proto_rawDesc = "" +
 	"createTime\x12\x12\n" +
 	"\x04etag\x18\a \x01(\tR\x04etag\x122\n" +
 	"\x06fields\x18\b \x03(\v2\x1a.omma.v1.Image.FieldsEntryR\x06fields\x12#\n" +
-	"\rneeds_picture\x18\t \x01(\bR\fneedsPicture\x12K\n" +
+	"\rneeds_content\x18\t \x01(\bR\fneedsContent\x12K\n" +
 	"\x0ffile_attributes\x18\n" +
-	" \x03(\v2\".omma.v1.Image.FileAttributesEntryR\x0efileAttributes\x12\x1d\n" +
-	"\n" +
-	"carry_over\x18\v \x01(\fR\tcarryOver\x12'\n" +
+	" \x03(\v2\".omma.v1.Image.FileAttributesEntryR\x0efileAttributes\x12!\n" +
+	"\frename_token\x18\v \x01(\fR\vrenameToken\x12'\n" +
 	"\x05lines\x18\f \x03(\v2\x11.omma.v1.TextLineR\x05lines\x1aV\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
@@ -895,10 +896,10 @@ const file_omma_v1_types_proto_rawDesc = "" +
 	"\x06Status\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12.\n" +
-	"\adetails\x18\x03 \x03(\v2\x14.google.protobuf.AnyR\adetails\"\x89\x01\n" +
+	"\adetails\x18\x03 \x03(\v2\x14.google.protobuf.AnyR\adetails\"\x8d\x01\n" +
 	"\bCoverage\x12!\n" +
-	"\fgroups_asked\x18\x01 \x01(\rR\vgroupsAsked\x12'\n" +
-	"\x0fgroups_answered\x18\x02 \x01(\rR\x0egroupsAnswered\x121\n" +
+	"\ftotal_groups\x18\x01 \x01(\rR\vtotalGroups\x12+\n" +
+	"\x11successful_groups\x18\x02 \x01(\rR\x10successfulGroups\x121\n" +
 	"\bfailures\x18\x03 \x03(\v2\x15.omma.v1.GroupFailureR\bfailures\"W\n" +
 	"\fGroupFailure\x12\x19\n" +
 	"\bgroup_id\x18\x01 \x01(\rR\agroupId\x12\x12\n" +

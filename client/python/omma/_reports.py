@@ -12,7 +12,7 @@ from omma._relations import Duplicate
 from omma.errors import OmmaError
 
 Effect: TypeAlias = Literal["created", "updated", "unchanged"]
-"""The effect of an upsert or an update. `unchanged` means that the same image and attributes were already stored."""
+"""The effect of an upsert or an update. `unchanged` means that the same content and attributes were already stored."""
 
 EFFECTS: Mapping[int, Effect] = {
     pb.WRITE_EFFECT_CREATED: "created",
@@ -64,13 +64,13 @@ class Report:
 
     created: int = 0
     updated: int = 0
-    """Images whose image or attributes changed."""
+    """Number of images whose file or attributes changed."""
     unchanged: int = 0
-    """Images that were already stored."""
+    """Number of images that were already stored."""
     failed: list[Failure] = field(default_factory=list)
     """Images that could not be stored."""
     skipped: int = 0
-    """Files of a folder that are hidden, or not images."""
+    """Number of files that were ignored because they are hidden or not images."""
     seconds: float = 0.0
     duplicates: dict[str, list[Duplicate]] = field(default_factory=dict)
     """With `find_duplicates=True`: the images that have copies or similar shots, by their IDs. See

@@ -30,7 +30,7 @@ _STOP_TIMEOUT = 30.0
 _LOCK_TIMEOUT = 5.0
 # Fragments of the server's log messages.
 _LOCKED_MESSAGE = "in use by another process"
-_WRONG_MODEL_MESSAGE = "does not become ready"
+_WRONG_MODEL_MESSAGE = "not become ready"
 _DISK_FULL_MESSAGE = "the node starts when there is room on the disk"
 _MAX_LOG_BYTES = 1 << 20
 # Give up after this many restarts within the period (in seconds), because a crash loop does not fix itself.
@@ -161,7 +161,7 @@ class Server:
 
         if _LOCKED_MESSAGE in log:
             address = self._address_file.read_text() if self._address_file.exists() else "ADDRESS"
-            advice = f"end the program or notebook that uses it, or connect to its server: omma.connect({address!r})"
+            advice = f"stop the program or notebook that uses it, or connect to its server: omma.connect({address!r})"
             raise start_error(f"the folder {self._folder} is in use by another program", advice)
 
         self._check_disk()

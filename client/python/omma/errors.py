@@ -204,7 +204,7 @@ class PreconditionError(OmmaError):
     - `NOT_CALIBRATED`: `min_relevance` requires a model with calibrated scores.
     - `IMAGE_CHANGED`: another client has written the image since it was read. See `CollectionWrites.upsert_if`.
     - `CONDITION_NOT_MET`: the image does not match the `condition` of an update.
-    - `IMAGE_HAS_CONTENT`: an embedding would replace an image, whose thumbnail would be lost.
+    - `IMAGE_HAS_CONTENT`: an embedding would overwrite an image that was stored from a file, and delete its thumbnail.
     - `COLLECTION_IN_USE`: the collection has an alias, and cannot be deleted.
     - `FIELD_IN_USE`: a projection or subscription depends on the field, or it is the default and no other field is
       ready.

@@ -53,7 +53,7 @@ def test_fiftyone_backend_with_stubs(db: omma.Client, monkeypatch: pytest.Monkey
 
     class Index:
         has_view = False
-        current_sample_ids = ["a"]
+        current_sample_ids = ("a",)
 
         def __init__(self, samples: Any, config: Any, brain_key: str, backend: Any = None) -> None:
             self.config = config

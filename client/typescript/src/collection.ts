@@ -2,7 +2,7 @@ import { clientError, unwrapSingle } from "./error.js";
 import { batches, upsertBatch } from "./ingest.js";
 import { toJson } from "./json.js";
 import { type Api, type CallOptions, data, pages, type ReadOptions, type Transport, type WriteOptions } from "./transport.js";
-import type { AttributeUpdate, Body, EventQuery, Hit, Image, Job, NewImage, WriteResult, Query, Schemas } from "./types.js";
+import type { AttributeUpdate, Body, EventQuery, Hit, Image, Job, NewImage, Query, Schemas, WriteResult } from "./types.js";
 
 const PATH = "/v1/collections/{collection}";
 const SUBSCRIPTION_PATH = `${PATH}/subscriptions/{subscription}` as const;
@@ -42,7 +42,8 @@ export class Collection {
 
   /** Upserts 1 to 256 images. Returns one result per image, in order, with either an `effect` or an `error`. */
   async upsertMany(images: readonly NewImage[], options?: WriteOptions): Promise<WriteResult[]> {
-    return (await data(this.#api.POST(`${PATH}/images`, { ...this.#requestInit(options), body: await toJson({ images }) }))).results;
+    return (await data(this.#api.POST(`${PATH}/images`, { ...this.#requestInit(options), body: await toJson({ images }) })))
+      .results;
   }
 
   /**
@@ -75,7 +76,8 @@ export class Collection {
 
   /** Applies 1 to 1000 updates. Returns one result per update, in order, with either an `effect` or an `error`. */
   async updateMany(updates: readonly AttributeUpdate[], options?: WriteOptions): Promise<WriteResult[]> {
-    return (await data(this.#api.POST(`${PATH}/update`, { ...this.#requestInit(options), body: await toJson({ updates }) }))).results;
+    return (await data(this.#api.POST(`${PATH}/update`, { ...this.#requestInit(options), body: await toJson({ updates }) })))
+      .results;
   }
 
   /** Starts a job that updates the images that match a filter: see `Omma.waitForJob`. */
@@ -86,7 +88,8 @@ export class Collection {
 
   /** Deletes 1 to 1000 images, and returns how many of them existed. */
   async delete(ids: readonly string[], options?: WriteOptions): Promise<number> {
-    return (await data(this.#api.POST(`${PATH}/delete`, { ...this.#requestInit(options), body: await toJson({ ids }) }))).deleted_count;
+    return (await data(this.#api.POST(`${PATH}/delete`, { ...this.#requestInit(options), body: await toJson({ ids }) })))
+      .deleted_count;
   }
 
   /** Starts a job that deletes the images that match a filter: see `Omma.waitForJob`. */
@@ -103,7 +106,9 @@ export class Collection {
   /** Returns up to 1000 images in the order of `ids`, omitting those that do not exist. */
   async getMany(ids: readonly string[], include?: IncludeOptions, options?: ReadOptions): Promise<Image[]> {
     if (ids.length === 0) return [];
-    const response = await data(this.#api.POST(`${PATH}/get`, { ...this.#readInit(options), body: await toJson({ ...include, ids }) }));
+    const response = await data(
+      this.#api.POST(`${PATH}/get`, { ...this.#readInit(options), body: await toJson({ ...include, ids }) }),
+    );
     return [...response.images, ...(await this.getMany(response.remaining_ids ?? [], include, options))];
   }
 
@@ -158,7 +163,10 @@ export class Collection {
 
   /** Deletes a subscription and its events. */
   async unsubscribe(subscription: string, options?: WriteOptions): Promise<void> {
-    await this.#api.DELETE(SUBSCRIPTION_PATH, { ...this.#requestInit(options), params: { path: { collection: this.name, subscription } } });
+    await this.#api.DELETE(SUBSCRIPTION_PATH, {
+      ...this.#requestInit(options),
+      params: { path: { collection: this.name, subscription } },
+    });
   }
 
   /**

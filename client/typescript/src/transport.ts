@@ -113,7 +113,8 @@ export class Transport {
         };
       }
 
-      const results: WriteResult[] = init.method === "POST" && BATCH_WRITE_PATH.test(url) ? JSON.parse(await body.text()).results : [];
+      const results: WriteResult[] =
+        init.method === "POST" && BATCH_WRITE_PATH.test(url) ? JSON.parse(await body.text()).results : [];
       const failure = results.find((result) => isTransient(result.error))?.error;
       const buffered = new Response(body, response);
       return failure ? { response: buffered, error: new OmmaError(failure) } : { response: buffered };

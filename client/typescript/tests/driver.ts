@@ -22,7 +22,9 @@ async function execute(line: string): Promise<object> {
       return images.upsert({ ...toNewImage(args.image), if_absent: args.if_absent });
     case "upload": {
       const effects: Record<string, unknown> = {};
-      const { stored } = await images.ingest(args.images.map(toNewImage), { onResult: ({ id, effect }) => (effects[id] = effect) });
+      const { stored } = await images.ingest(args.images.map(toNewImage), {
+        onResult: ({ id, effect }) => (effects[id] = effect),
+      });
       return { effects, count: stored };
     }
     case "get":

@@ -71,7 +71,7 @@ test("a repeated write emits one event, and a reader resumes at its cursor", asy
   const upsert = (id: string) => shop.upsert({ id, embedding, attributes: { price: 5 } }, { requestId: id });
   assert.deepEqual(await upsert("a"), await upsert("a"));
   const [first] = await take(shop.events("cheap"), 1);
-  const [[second]] = await Promise.records([
+  const [[second]] = await Promise.all([
     take(shop.events("cheap", { cursor: first?.cursor, include_attributes: true }), 1),
     upsert("b"),
   ]);

@@ -30,7 +30,13 @@ function mockCollection(...handlers: Handler[]) {
 
 test("a write keeps its request ID through each kind of retry, and the next write has another", async () => {
   const breakBody = () => new Response(new ReadableStream({ pull: (stream) => stream.error(new TypeError("terminated")) }));
-  const { shop, requestHeaders } = mockCollection(failToConnect, breakBody, () => new Response("Bad Gateway", { status: 502 }), acceptFirst(1), acceptFirst(3));
+  const { shop, requestHeaders } = mockCollection(
+    failToConnect,
+    breakBody,
+    () => new Response("Bad Gateway", { status: 502 }),
+    acceptFirst(1),
+    acceptFirst(3),
+  );
   assert.deepEqual(await shop.upsertMany(images), results(3));
   await shop.upsertMany(images);
   const ids = requestHeaders.map((headers) => headers.get("Idempotency-Key"));

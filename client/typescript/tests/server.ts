@@ -13,7 +13,7 @@ export async function listen(server: Server): Promise<string> {
 /** Runs `omma serve` until `stop` is called, or this process ends. */
 export async function serve(...flags: string[]) {
   const portReservations = [createServer(), createServer(), createServer()];
-  const [http, grpc, shard] = await Promise.args(portReservations.map(listen));
+  const [http, grpc, shard] = await Promise.all(portReservations.map(listen));
   const data = await mkdtemp(`${tmpdir()}/omma-`);
   for (const reservation of portReservations) reservation.close();
   const ports = [`--http=${http}`, `--listen=${grpc}`, `--shard-listen=${shard}`];

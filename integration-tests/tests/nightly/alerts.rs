@@ -23,11 +23,11 @@ use tokio::time::Instant;
 use tonic::Request;
 
 const DIMENSION: usize = 8;
-const PATIENCE: Duration = Duration::from_secs(120);
-/// Time in which each alert would fire if there were a cause.
-const QUIET: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(120);
+/// Long enough for any alert to fire if its condition holds.
+const ALERT_DELAY: Duration = Duration::from_secs(20);
 
-/// A Prometheus that watches a cluster. Killed when dropped.
+/// A Prometheus server that scrapes a cluster. Killed when dropped.
 struct Prometheus {
     child: Child,
     address: String,
@@ -40,15 +40,15 @@ impl Drop for Prometheus {
     }
 }
 
-/// The alert rules with a delay of one second each, and rates over one minute instead of five.
-fn with_short_times(rules: &str) -> String {
-    let line = |line: &str| match line.trim_start().strip_prefix("for: ") {
+/// Shortens each rule's `for` delay to one second, and its rate windows from five minutes to one.
+fn shorten_rule_delays(rules: &str) -> String {
+    let shorten = |line: &str| match line.trim_start().strip_prefix("for: ") {
         Some(_) => format!("{}for: 1s", &line[..line.len() - line.trim_start().len()]),
         None => line.to_owned(),
     };
     rules
         .lines()
-        .map(line)
+        .map(shorten)
         .collect::<Vec<_>>()
         .join("\n")
         .replace("[5m]", "[1m]")
@@ -57,10 +57,10 @@ fn with_short_times(rules: &str) -> String {
 impl Prometheus {
     fn start(targets: &[&str], folder: &Path) -> Result<Self> {
         let rules = std::fs::read_to_string(repository().join("deploy/prometheus/alerts.yaml"))?;
-        std::fs::write(folder.join("alerts.yaml"), with_short_times(&rules))?;
+        std::fs::write(folder.join("alerts.yaml"), shorten_rule_delays(&rules))?;
         let targets = targets
             .iter()
-            .map(|t| format!("\"{t}\""))
+            .map(|target| format!("\"{target}\""))
             .collect::<Vec<_>>()
             .join(", ");
         let configuration = format!(
@@ -68,6 +68,7 @@ impl Prometheus {
              scrape_configs: [{{job_name: omma, static_configs: [{{targets: [{targets}]}}]}}]\n"
         );
         let file = folder.join("prometheus.yml");
+
         std::fs::write(&file, configuration)?;
         let address = format!("127.0.0.1:{}", free_port()?);
         let log = std::fs::File::create(folder.join("prometheus.log"))?;
@@ -85,40 +86,42 @@ impl Prometheus {
 
     async fn api(&self, path: &str) -> Result<serde_json::Value> {
         let (status, body) = admin::get(&self.address, path).await?;
-        ensure!(status == 200, "{path} answered {status}: {body}");
+        ensure!(status == 200, "{path} returned {status}: {body}");
         Ok(serde_json::from_str(&body)?)
     }
 
-    /// Names of the firing alerts.
+    /// Returns the names of the firing alerts.
     async fn firing(&self) -> Result<BTreeSet<String>> {
-        let answer = self.api("/api/v1/alerts").await?;
-        let alerts = answer["data"]["alerts"].as_array().context("no alerts in the answer")?;
-        let firing = alerts.iter().filter(|a| a["state"] == "firing");
+        let response = self.api("/api/v1/alerts").await?;
+        let alerts = response["data"]["alerts"]
+            .as_array()
+            .context("no alerts in the response")?;
+        let firing = alerts.iter().filter(|alert| alert["state"] == "firing");
         Ok(firing
-            .filter_map(|a| a["labels"]["alertname"].as_str())
+            .filter_map(|alert| alert["labels"]["alertname"].as_str())
             .map(str::to_owned)
             .collect())
     }
 
-    /// Number of targets that answer.
-    async fn up(&self) -> Result<usize> {
-        let answer = self.api("/api/v1/targets").await?;
-        let targets = answer["data"]["activeTargets"]
+    /// Returns the number of targets that are up.
+    async fn count_healthy_targets(&self) -> Result<usize> {
+        let response = self.api("/api/v1/targets").await?;
+        let targets = response["data"]["activeTargets"]
             .as_array()
-            .context("no targets in the answer")?;
-        Ok(targets.iter().filter(|t| t["health"] == "up").count())
+            .context("no targets in the response")?;
+        Ok(targets.iter().filter(|target| target["health"] == "up").count())
     }
 
-    async fn wait_for(&self, what: &str, wanted: &[&str]) -> Result<()> {
-        let begin = Instant::now();
+    async fn wait_for(&self, scenario: &str, expected: &[&str]) -> Result<()> {
+        let start = Instant::now();
         loop {
             let firing = self.firing().await?;
-            if wanted.iter().all(|name| firing.contains(*name)) {
-                note!("{what}: {firing:?} after {:.1?}", begin.elapsed());
+            if expected.iter().all(|name| firing.contains(*name)) {
+                note!("{scenario}: {firing:?} after {:.1?}", start.elapsed());
                 return Ok(());
             }
-            if begin.elapsed() > PATIENCE {
-                bail!("{what}: only {firing:?} fire after {PATIENCE:?}, not all of {wanted:?}");
+            if start.elapsed() > TIMEOUT {
+                bail!("{scenario}: only {firing:?} are firing after {TIMEOUT:?}, expected {expected:?}");
             }
             tokio::time::sleep(Duration::from_millis(500)).await;
         }
@@ -126,7 +129,7 @@ impl Prometheus {
 }
 
 /// Sends linearizable searches with a deadline, one after the other, and ignores the results.
-fn searches(client: Client, stop: Arc<AtomicBool>) -> JoinHandle<()> {
+fn spawn_searches(client: Client, stop: Arc<AtomicBool>) -> JoinHandle<()> {
     tokio::spawn(async move {
         while !stop.load(Ordering::Relaxed) {
             let query = Query {
@@ -140,7 +143,7 @@ fn searches(client: Client, stop: Arc<AtomicBool>) -> JoinHandle<()> {
                 ..Default::default()
             };
             let mut request = Request::new(message);
-            // A call that the client cancels would not count as an error.
+            // Use a deadline, because a request that the client cancels does not count as an error.
             request.set_timeout(Duration::from_secs(1));
             let _ = client.searches().search(request).await;
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -150,16 +153,16 @@ fn searches(client: Client, stop: Arc<AtomicBool>) -> JoinHandle<()> {
 
 /// Whether Prometheus is installed. Skips the test if not.
 fn is_installed() -> bool {
-    let found = ["prometheus", "promtool"]
+    let is_available = ["prometheus", "promtool"]
         .iter()
         .all(|tool| Command::new(tool).arg("--version").output().is_ok());
-    if !found {
+    if !is_available {
         omma_test_support::skip("prometheus");
     }
-    found
+    is_available
 }
 
-fn checked_by_promtool() -> Result<()> {
+fn check_rules_with_promtool() -> Result<()> {
     let folder = repository().join("deploy/prometheus");
     for arguments in [["check", "rules", "alerts.yaml"], ["test", "rules", "alerts.test.yaml"]] {
         let tool = Command::new("promtool").args(arguments).current_dir(&folder).output();
@@ -175,7 +178,8 @@ async fn alerts_fire_when_a_cluster_breaks() -> Result<()> {
     if !is_installed() {
         return Ok(());
     }
-    checked_by_promtool()?;
+    check_rules_with_promtool()?;
+
     let cluster = Cluster::start(ClusterOptions::named("alerts")).await?;
     let client = cluster.client()?;
     client.create("alerts", Some(DIMENSION as u32)).await?;
@@ -186,26 +190,32 @@ async fn alerts_fire_when_a_cluster_breaks() -> Result<()> {
     let ports = cluster.admin_ports();
     let prometheus = Prometheus::start(&ports, &folder)?;
     let stop = Arc::new(AtomicBool::new(false));
-    let load = searches(client, stop.clone());
+    let load = spawn_searches(client, stop.clone());
 
-    let begin = Instant::now();
-    while prometheus.up().await.unwrap_or(0) < ports.len() {
-        ensure!(begin.elapsed() < PATIENCE, "prometheus does not reach all admin ports");
+    let start = Instant::now();
+    while prometheus.count_healthy_targets().await.unwrap_or(0) < ports.len() {
+        ensure!(start.elapsed() < TIMEOUT, "prometheus does not reach all admin ports");
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
-    tokio::time::sleep(QUIET).await;
+    tokio::time::sleep(ALERT_DELAY).await;
     let firing = prometheus.firing().await?;
-    ensure!(firing.is_empty(), "nothing is broken, and yet {firing:?}");
+    ensure!(firing.is_empty(), "alerts are firing on a healthy cluster: {firing:?}");
 
     cluster.kill(1)?;
-    let away = ["OmmaGroupOneFailureFromStop", "OmmaReplicaMissing", "OmmaProcessDown"];
-    prometheus.wait_for("one of three nodes killed", &away).await?;
-    // The groups that it led have no leader for a moment. The real rule waits longer than that.
-    let begin = Instant::now();
+    let node_down_alerts = ["OmmaGroupOneFailureFromStop", "OmmaReplicaMissing", "OmmaProcessDown"];
+    prometheus
+        .wait_for("one of three nodes killed", &node_down_alerts)
+        .await?;
+    // The killed node's groups are briefly leaderless. The production rule's delay is longer than that.
+    let start = Instant::now();
     while prometheus.firing().await?.contains("OmmaGroupWithoutLeader") {
-        ensure!(begin.elapsed() < QUIET, "two of three can elect a leader");
+        ensure!(
+            start.elapsed() < ALERT_DELAY,
+            "the two remaining nodes did not elect a leader"
+        );
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
+
     cluster.kill(2)?;
     prometheus
         .wait_for("two of three killed", &["OmmaGroupWithoutLeader", "OmmaErrors"])
@@ -224,18 +234,18 @@ async fn alerts_fire_when_a_cluster_breaks() -> Result<()> {
     for node in 0..cluster.nodes() {
         cluster.restart(node)?;
     }
-    cluster.wait_converged(PATIENCE).await?;
-    let begin = Instant::now();
+    cluster.wait_converged(TIMEOUT).await?;
+    let start = Instant::now();
     // Some rules use rates, here over a minute.
     while !prometheus.firing().await?.is_empty() {
         ensure!(
-            begin.elapsed() < PATIENCE,
+            start.elapsed() < TIMEOUT,
             "still firing: {:?}",
             prometheus.firing().await?
         );
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
-    note!("all back: silence after {:.1?}", begin.elapsed());
+    note!("all nodes restarted: alerts cleared after {:.1?}", start.elapsed());
     stop.store(true, Ordering::Relaxed);
     load.await?;
     drop(prometheus);

@@ -1,6 +1,6 @@
-//! Tests the checks themselves: they must notice nodes with deliberate bugs.
+//! Verifies that the fault tests detect nodes with deliberate bugs.
 //!
-//! Slow: builds a second `omma-shard` with the feature `broken`, and runs storms until a check fails.
+//! Slow: builds a second `omma-shard` with the feature `broken`, and runs chaos tests until a check fails.
 //!
 //! ```text
 //! cargo build --workspace --bins
@@ -18,10 +18,11 @@ use omma_integration_tests::note;
 use omma_integration_tests::power::lost_in_power_failures;
 use omma_integration_tests::storm::{StormOptions, cluster_options, filling, run};
 
-/// Seeds of the storms. One of them must reveal the bug.
+/// The seeds of the chaos tests. At least one must reveal the bug.
 const SEEDS: std::ops::Range<u64> = 1..9;
 
-fn broken(what: &str, options: ClusterOptions) -> Result<ClusterOptions> {
+/// Builds the node with deliberate bugs, and returns cluster options that enable `bug`.
+fn build_broken_node(bug: &str, options: ClusterOptions) -> Result<ClusterOptions> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     // `--workspace` reuses the dependencies that are built already. `--bin` leaves the other binaries unchanged.
     let build = [
@@ -34,88 +35,95 @@ fn broken(what: &str, options: ClusterOptions) -> Result<ClusterOptions> {
     ];
     let mut command = Command::new(cargo);
     command.args(build).args(build_flags()?).current_dir(repository());
-    // Cargo has set these for this test. ring's build script watches them, and would have half of the crates compiled again.
+    // Cargo sets these variables for the test. ring's build script tracks them, so they would trigger a large rebuild.
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("CARGO_PKG_") || name == "CARGO_MANIFEST_DIR")
     {
         command.env_remove(name);
     }
     let status = command.status().context("cannot run cargo")?;
     ensure!(status.success(), "the broken node does not build");
+
     Ok(ClusterOptions {
-        name: format!("broken_{what}"),
+        name: format!("broken_{bug}"),
         shard_binary: "omma-shard-broken".to_owned(),
-        environment: vec![("OMMA_BROKEN".to_owned(), what.to_owned())],
+        environment: vec![("OMMA_BROKEN".to_owned(), bug.to_owned())],
         ..options
     })
 }
 
-/// Runs storms until a check fails. Its error must contain one of `words`.
-async fn caught(what: &str, words: &[&str]) -> Result<()> {
-    let options = broken(what, cluster_options("broken"))?;
+/// Runs chaos tests until a check fails. Its error must contain one of `fragments`.
+async fn expect_detection(bug: &str, fragments: &[&str]) -> Result<()> {
+    let options = build_broken_node(bug, cluster_options("broken"))?;
     for seed in SEEDS {
-        let storm = StormOptions {
+        let chaos_options = StormOptions {
             seed,
             lasts: Duration::from_secs(25),
             clients: 6,
             only_kills: false,
         };
-        let outcome = match what {
-            "stale-vectors" => filling::run(options.clone(), &storm).await.map(drop),
-            _ => run(options.clone(), &storm).await.map(drop),
+        let outcome = match bug {
+            "stale-vectors" => filling::run(options.clone(), &chaos_options).await.map(drop),
+            _ => run(options.clone(), &chaos_options).await.map(drop),
         };
         match outcome {
-            Ok(()) => note!("{what}: not noticed with seed {seed}"),
+            Ok(()) => note!("{bug}: not noticed with seed {seed}"),
             Err(error) => {
-                let told = format!("{error:#}");
+                let message = format!("{error:#}");
                 ensure!(
-                    words.iter().any(|word| told.contains(word)),
-                    "another complaint: {told}"
+                    fragments.iter().any(|fragment| message.contains(fragment)),
+                    "unexpected failure: {message}"
                 );
-                let told: Vec<_> = told
+                let matching_lines: Vec<_> = message
                     .lines()
-                    .filter(|line| words.iter().any(|word| line.contains(word)))
+                    .filter(|line| fragments.iter().any(|fragment| line.contains(fragment)))
                     .collect();
-                note!("{what}: caught with seed {seed}: {}", told.first().unwrap_or(&""));
+                note!(
+                    "{bug}: caught with seed {seed}: {}",
+                    matching_lines.first().unwrap_or(&"")
+                );
                 return Ok(());
             }
         }
     }
-    bail!("{what} was not noticed by any of the seeds {SEEDS:?}")
+    bail!("{bug} was not noticed by any of the seeds {SEEDS:?}")
 }
 
-const NO_ORDER: &str = "no order explains";
+const NOT_LINEARIZABLE: &str = "no order explains";
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: repeats fault tests with a second build that has deliberate bugs"]
 async fn stale_reads_are_caught() -> Result<()> {
-    caught("stale-reads", &[NO_ORDER]).await
+    expect_detection("stale-reads", &[NOT_LINEARIZABLE]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: repeats fault tests with a second build that has deliberate bugs"]
-async fn forgotten_answers_are_caught() -> Result<()> {
-    caught("forgotten-answers", &["when sent again", NO_ORDER]).await
+async fn lost_retry_responses_are_caught() -> Result<()> {
+    expect_detection("forgotten-answers", &["when sent again", NOT_LINEARIZABLE]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: repeats fault tests with a second build that has deliberate bugs"]
 async fn stale_vectors_are_caught() -> Result<()> {
-    caught("stale-vectors", &["has a stale vector"]).await
+    expect_detection("stale-vectors", &["has a stale vector"]).await
 }
 
-/// Storms cannot catch this fault: the kernel keeps what a killed process has written, with or without fsync.
+/// Chaos tests cannot catch this fault: the kernel keeps what a killed process has written, with or without fsync.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: repeats fault tests with a second build that has deliberate bugs"]
 async fn a_log_without_fsync_is_caught_by_power_failures() -> Result<()> {
     if !can_mount() {
         return Ok(());
     }
-    let options = broken("no-fsync", ClusterOptions::single("broken_power"))?;
+    let options = build_broken_node("no-fsync", ClusterOptions::single("broken_power"))?;
     let (acknowledged, lost) = lost_in_power_failures(options, 1, 2).await?;
     note!(
         "no-fsync: {} of {acknowledged} acknowledged images lost in 2 power failures",
         lost.len()
     );
-    ensure!(!lost.is_empty(), "nothing was lost: the power failures are none");
+    ensure!(
+        !lost.is_empty(),
+        "no write was lost, so the simulated power failures have no effect"
+    );
     Ok(())
 }

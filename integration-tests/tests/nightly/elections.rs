@@ -14,14 +14,14 @@ use omma_proto::v1::GetClusterStatusResponse;
 
 const COLLECTION: &str = "elections";
 
-fn terms(status: &GetClusterStatusResponse) -> u64 {
-    status.groups.iter().map(|g| g.term).sum()
+fn sum_of_terms(status: &GetClusterStatusResponse) -> u64 {
+    status.groups.iter().map(|group| group.term).sum()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: benchmark of leader stability under load"]
-async fn leaders_stay_while_nobody_dies() -> Result<()> {
-    let watch = Duration::from_mins(std::env::var("OMMA_MINUTES").map_or(Ok(1), |minutes| minutes.parse())?);
+async fn count_elections_without_faults() -> Result<()> {
+    let duration = Duration::from_mins(std::env::var("OMMA_MINUTES").map_or(Ok(1), |minutes| minutes.parse())?);
     let cluster = Cluster::start(ClusterOptions::named("elections")).await?;
     let client = cluster.client()?;
     client.create(COLLECTION, Some(8)).await?;
@@ -32,13 +32,14 @@ async fn leaders_stay_while_nobody_dies() -> Result<()> {
         seed: seed("elections"),
     };
     let ingest = Ingest::begin(&client, &writers);
-    let before = terms(&cluster.status().await?);
+
+    let before = sum_of_terms(&cluster.status().await?);
     let count = ingest.count();
-    tokio::time::sleep(watch).await;
-    let after = terms(&cluster.status().await?);
-    let done = ingest.count() - count;
+    tokio::time::sleep(duration).await;
+    let after = sum_of_terms(&cluster.status().await?);
+    let writes = ingest.count() - count;
     note!(
-        "{} elections of 4 groups in {watch:.0?} of load ({done} writes), with nobody harmed",
+        "{} elections of 4 groups in {duration:.0?} of load ({writes} writes), without faults",
         after - before
     );
     ingest.finish().await.map(drop)

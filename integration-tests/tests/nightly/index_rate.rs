@@ -1,4 +1,4 @@
-//! Compares the speed of `omma index` with that of the encoder alone, on the shared photos. Slow; run with:
+//! Compares the throughput of `omma index` with that of the encoder alone, on the shared photos. Slow; run with:
 //!
 //! ```text
 //! cargo build --release --workspace --bins --examples
@@ -13,12 +13,12 @@ use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::folders::{binary, profile_folder, shared_data};
 use omma_integration_tests::note;
 
-/// Number of rounds. Both are measured in each, because the machine's speed varies.
+/// Each round measures both programs, because the machine's speed varies over time.
 const ROUNDS: usize = 5;
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: benchmark of indexing throughput with 3,000 photos"]
-async fn omma_index_beside_the_bare_encoder() -> Result<()> {
+async fn compare_index_throughput_with_encoder() -> Result<()> {
     let Some(photos) = shared_data("photos") else {
         return Ok(());
     };
@@ -37,23 +37,24 @@ fn measure(photos: &Path, address: &str) -> Result<Vec<f64>> {
     let folder = std::env::temp_dir().join(format!("omma-index-rate-{}", std::process::id()));
     std::fs::create_dir_all(&folder)?;
     let list = folder.join("list");
-    std::fs::write(&list, files(photos)?.join("\n"))?;
+    std::fs::write(&list, list_files(photos)?.join("\n"))?;
+
     let mut ratios = Vec::new();
     for round in 0..ROUNDS {
-        let bare = bare_encoder(&list, &folder.join("out.npy"))?;
-        let indexed = omma_index(photos, address, &format!("round-{round}"))?;
+        let encoder_rate = measure_encoder(&list, &folder.join("out.npy"))?;
+        let index_rate = measure_index(photos, address, &format!("round-{round}"))?;
         note!(
-            "round {round}: bare encoder {bare:.1} images/s, omma index {indexed:.1} images/s: {:.2}",
-            indexed / bare
+            "round {round}: bare encoder {encoder_rate:.1} images/s, omma index {index_rate:.1} images/s: {:.2}",
+            index_rate / encoder_rate
         );
-        ratios.push(indexed / bare);
+        ratios.push(index_rate / encoder_rate);
     }
     std::fs::remove_dir_all(&folder)?;
     ratios.sort_by(f64::total_cmp);
     Ok(ratios)
 }
 
-fn files(folder: &Path) -> Result<Vec<String>> {
+fn list_files(folder: &Path) -> Result<Vec<String>> {
     let mut files = Vec::new();
     let mut folders = vec![folder.to_owned()];
     while let Some(folder) = folders.pop() {
@@ -70,32 +71,32 @@ fn files(folder: &Path) -> Result<Vec<String>> {
     Ok(files)
 }
 
-/// Pictures per second of the example `embed`.
-fn bare_encoder(list: &Path, out: &Path) -> Result<f64> {
+/// Returns the throughput of the `embed` example, in images per second.
+fn measure_encoder(list: &Path, out: &Path) -> Result<f64> {
     let example = profile_folder()?.join("examples/embed");
     ensure!(
         example.is_file(),
-        "{} is missing: see the head of this file",
+        "{} is missing: build it with `cargo build --examples`",
         example.display()
     );
-    let run = Command::new(example).arg(out).arg("--list").arg(list).output()?;
-    let said = String::from_utf8_lossy(&run.stderr).into_owned();
-    ensure!(run.status.success(), "{said}");
-    let rate = said
+    let output = Command::new(example).arg(out).arg("--list").arg(list).output()?;
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    ensure!(output.status.success(), "{stderr}");
+    let rate = stderr
         .lines()
         .find_map(|line| line.strip_suffix(" a second")?.rsplit(' ').next()?.parse().ok());
-    rate.with_context(|| format!("no rate in {said}"))
+    rate.with_context(|| format!("no rate in {stderr}"))
 }
 
-/// Images per second, from the report of `omma index`.
-fn omma_index(photos: &Path, address: &str, collection: &str) -> Result<f64> {
+/// Returns the throughput of `omma index`, in images per second.
+fn measure_index(photos: &Path, address: &str, collection: &str) -> Result<f64> {
     let mut command = Command::new(binary("omma")?);
     command
         .arg("index")
         .arg(photos)
         .args(["--collection", collection, "--json", "--endpoint"]);
-    let run = command.arg(format!("http://{address}")).output()?;
-    ensure!(run.status.success(), "{}", String::from_utf8_lossy(&run.stderr));
-    let report: serde_json::Value = serde_json::from_slice(&run.stdout)?;
+    let output = command.arg(format!("http://{address}")).output()?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let report: serde_json::Value = serde_json::from_slice(&output.stdout)?;
     report["images_per_second"].as_f64().context("no rate in the report")
 }

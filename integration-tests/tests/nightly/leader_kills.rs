@@ -1,4 +1,4 @@
-//! Measures how long writes stop when a group's leader is killed, and checks that no search fails. Adds its numbers to
+//! Measures how long writes stop when a group's leader is killed, and checks that no search fails. Appends its results to
 //! `target/leader-kills.jsonl`. Slow; run with:
 //!
 //! ```text
@@ -31,20 +31,20 @@ use tonic::Request;
 const COLLECTION: &str = "kills";
 const DIMENSION: usize = 32;
 const GROUPS: u32 = 3;
-const PATIENCE: Duration = Duration::from_secs(30);
-/// Writes pause for less than this after nine of ten kills.
-const PROMISED_PAUSE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// The maximum write outage in 90% of failovers.
+const MAX_WRITE_OUTAGE: Duration = Duration::from_secs(1);
 
-/// Counts of the searches at level ANY.
+/// Statistics of the background searches, which use the consistency level ANY.
 #[derive(Debug, Default)]
-struct Searches {
+struct SearchStats {
     stop: AtomicBool,
-    answered: AtomicU64,
+    succeeded: AtomicU64,
     failed: AtomicU64,
     longest_micros: AtomicU64,
 }
 
-async fn search(client: Client, seed: u64, counts: Arc<Searches>) {
+async fn search(client: Client, seed: u64, counts: Arc<SearchStats>) {
     let mut rng = generator(seed, 77);
     while !counts.stop.load(Ordering::Relaxed) {
         let query = Query {
@@ -58,9 +58,9 @@ async fn search(client: Client, seed: u64, counts: Arc<Searches>) {
             consistency: Consistency::Any.into(),
             ..Default::default()
         };
-        let begin = Instant::now();
+        let start = Instant::now();
         match client.searches().search(request).await {
-            Ok(_) => counts.answered.fetch_add(1, Ordering::Relaxed),
+            Ok(_) => counts.succeeded.fetch_add(1, Ordering::Relaxed),
             Err(status) => {
                 note!("a search at level ANY failed: {status:?}");
                 counts.failed.fetch_add(1, Ordering::Relaxed)
@@ -68,23 +68,28 @@ async fn search(client: Client, seed: u64, counts: Arc<Searches>) {
         };
         counts
             .longest_micros
-            .fetch_max(begin.elapsed().as_micros() as u64, Ordering::Relaxed);
+            .fetch_max(start.elapsed().as_micros() as u64, Ordering::Relaxed);
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
 
-/// Starts a write to the group every 20 ms until one is acknowledged. Returns the time since `begin`.
-async fn first_write(client: &Client, metadata: &Metadata, group: u32, kill: u64, begin: Instant) -> Result<Duration> {
-    let mut ids = (0..).map(|i| format!("probe-{kill}-{i}")).filter(|id| {
-        let of = group_of(metadata, id).map(|g| g.group_id);
-        of.is_ok_and(|of| of == group)
-    });
+/// Starts a write to the group every 20 ms until one is acknowledged. Returns the time since `killed_at`.
+async fn wait_for_first_write(
+    client: &Client,
+    metadata: &Metadata,
+    group: u32,
+    kill: u64,
+    killed_at: Instant,
+) -> Result<Duration> {
+    let mut ids = (0..)
+        .map(|i| format!("probe-{kill}-{i}"))
+        .filter(|id| group_of(metadata, id).is_ok_and(|owner| owner.group_id == group));
     let mut writes = JoinSet::new();
-    while begin.elapsed() < PATIENCE {
+    while killed_at.elapsed() < TIMEOUT {
         let message = UpsertImagesRequest {
             collection: COLLECTION.to_owned(),
             images: vec![vector_image(
-                &ids.next().context("ids never end")?,
+                &ids.next().context("ran out of IDs")?,
                 vec![1.0; DIMENSION],
             )],
             request_id: request_id(),
@@ -92,27 +97,28 @@ async fn first_write(client: &Client, metadata: &Metadata, group: u32, kill: u64
         let client = client.clone();
         writes.spawn(async move {
             let mut request = Request::new(message);
-            request.set_timeout(PATIENCE);
-            let answer = client.images().upsert_images(request).await?.into_inner();
+            request.set_timeout(TIMEOUT);
+            let response = client.images().upsert_images(request).await?.into_inner();
             anyhow::Ok(
-                answer
+                response
                     .results
                     .iter()
-                    .all(|r| r.error.as_ref().is_none_or(|e| e.code == 0)),
+                    .all(|result| result.error.as_ref().is_none_or(|error| error.code == 0)),
             )
         });
+
         let next = tokio::time::sleep(Duration::from_millis(20));
         tokio::pin!(next);
         loop {
             tokio::select! {
                 Some(write) = writes.join_next() => if matches!(write, Ok(Ok(true))) {
-                    return Ok(begin.elapsed());
+                    return Ok(killed_at.elapsed());
                 },
                 () = &mut next => break,
             }
         }
     }
-    anyhow::bail!("no write to group {group} within {PATIENCE:?}")
+    anyhow::bail!("no write to group {group} within {TIMEOUT:?}")
 }
 
 fn percentile(sorted: &[Duration], percent: usize) -> Duration {
@@ -124,7 +130,7 @@ fn percentile(sorted: &[Duration], percent: usize) -> Duration {
 async fn writes_resume_after_the_leader_is_killed() -> Result<()> {
     let kills: u64 = std::env::var("OMMA_KILLS")
         .ok()
-        .and_then(|v| v.parse().ok())
+        .and_then(|value| value.parse().ok())
         .unwrap_or(50);
     let seed = seed("leader_kills");
     let cluster = Cluster::start(ClusterOptions::named("leader_kills")).await?;
@@ -138,47 +144,50 @@ async fn writes_resume_after_the_leader_is_killed() -> Result<()> {
         seed,
     };
     let ingest = Ingest::begin(&client, &options);
-    let counts = Arc::new(Searches::default());
-    let searching = tokio::spawn(search(cluster.client()?, seed, counts.clone()));
+    let counts = Arc::new(SearchStats::default());
+    let search_task = tokio::spawn(search(cluster.client()?, seed, counts.clone()));
+
     let mut rng = generator(seed, 1);
-    let mut gaps = Vec::new();
+    let mut outages = Vec::new();
     for kill in 0..kills {
-        ingest.wait_for(50, PATIENCE).await?;
+        ingest.wait_for(50, TIMEOUT).await?;
         let group = rng.random_range(1..=GROUPS);
-        let status = cluster.wait_caught_up(PATIENCE * 2).await?;
+        let status = cluster.wait_caught_up(TIMEOUT * 2).await?;
         let leader = status
             .groups
             .iter()
-            .find(|g| g.group_id == group)
+            .find(|status| status.group_id == group)
             .context("no such group")?
             .leader_node_id;
         let node = cluster.node_by_id(&status, leader)?;
-        let begin = Instant::now();
+        let killed_at = Instant::now();
         cluster.kill(node)?;
-        gaps.push(first_write(&client, &metadata, group, kill, begin).await?);
+        outages.push(wait_for_first_write(&client, &metadata, group, kill, killed_at).await?);
         cluster.restart(node)?;
     }
-    counts.stop.store(true, Ordering::Relaxed);
-    searching.await?;
-    ingest.finish().await?;
-    cluster.wait_converged(PATIENCE * 2).await?;
 
-    gaps.sort();
-    let median = percentile(&gaps, 50);
-    let worst = percentile(&gaps, 100);
-    let answered = counts.answered.load(Ordering::Relaxed);
+    counts.stop.store(true, Ordering::Relaxed);
+    search_task.await?;
+    ingest.finish().await?;
+    cluster.wait_converged(TIMEOUT * 2).await?;
+
+    outages.sort();
+    let median = percentile(&outages, 50);
+    let worst = percentile(&outages, 100);
+    let succeeded = counts.succeeded.load(Ordering::Relaxed);
     let failed = counts.failed.load(Ordering::Relaxed);
     note!(
         "{kills} kills of a leader: writes resumed after {median:.2?} (median), {:.2?} (90 %), \
          {worst:.2?} (longest)",
-        percentile(&gaps, 90),
+        percentile(&outages, 90),
     );
     let longest = Duration::from_micros(counts.longest_micros.load(Ordering::Relaxed));
-    note!("searches at level ANY meanwhile: {answered} answered, {failed} failed, the longest took {longest:.2?}");
+    note!("searches at level ANY meanwhile: {succeeded} succeeded, {failed} failed, the longest took {longest:.2?}");
+
     let line = json!({
         "seed": seed,
-        "gaps_ms": gaps.iter().map(|g| g.as_millis() as u64).collect::<Vec<_>>(),
-        "any_answered": answered,
+        "gaps_ms": outages.iter().map(|outage| outage.as_millis() as u64).collect::<Vec<_>>(),
+        "any_answered": succeeded,
         "any_failed": failed,
         "any_longest_ms": longest.as_millis() as u64,
     });
@@ -187,11 +196,15 @@ async fn writes_resume_after_the_leader_is_killed() -> Result<()> {
         std::fs::OpenOptions::new().create(true).append(true).open(path)?,
         "{line}"
     )?;
+
     ensure!(
         failed == 0,
         "{failed} of {} searches at level ANY failed",
-        answered + failed
+        succeeded + failed
     );
-    ensure!(percentile(&gaps, 89) < PROMISED_PAUSE, "writes paused for {gaps:.2?}");
+    ensure!(
+        percentile(&outages, 89) < MAX_WRITE_OUTAGE,
+        "writes paused for {outages:.2?}"
+    );
     Ok(())
 }

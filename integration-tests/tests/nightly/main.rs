@@ -1,5 +1,5 @@
-//! Benchmarks and repetitions that `.ci/nightly` runs. Neither `cargo test --workspace` nor `.ci/run` builds them, so no guarantee
-//! may be tested only here.
+//! Benchmarks and long-running tests for `.ci/nightly`. Neither `cargo test --workspace` nor `.ci/run` builds them, so
+//! every guarantee also needs a test elsewhere.
 
 mod alerts;
 mod broken;
@@ -8,10 +8,10 @@ mod elections;
 mod gpu_feed;
 mod index_rate;
 mod job_share;
+mod keyword_cost;
 mod leader_kills;
 mod overload;
 mod probes;
 mod quality;
 mod restart_100k;
 mod update_cost;
-mod words_cost;

@@ -19,7 +19,7 @@ PYTHONPATH=client/python "$bin/python" integration-tests/python/quality.py "$@""
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: benchmark of retrieval quality with 2,100 photos"]
-async fn as_good_as_brute_force() -> Result<()> {
+async fn retrieval_quality_matches_brute_force() -> Result<()> {
     let Some(labels) = shared_data("labels.csv") else {
         return Ok(());
     };
@@ -29,12 +29,12 @@ async fn as_good_as_brute_force() -> Result<()> {
         .args(["-ec", SCRIPT, "quality", cluster.address()?])
         .arg(labels.with_file_name(""));
     let output = tokio::task::spawn_blocking(move || command.current_dir(repository()).output()).await??;
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    let report = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     ensure!(
-        output.status.success() && said.contains("all checks passed"),
-        "{}: {said}",
+        output.status.success() && report.contains("all checks passed"),
+        "{}: {report}",
         output.status
     );
-    note!("{said}");
+    note!("{report}");
     Ok(())
 }

@@ -12,11 +12,11 @@ use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_integration_tests::{admin, note};
 use omma_proto::v1::{NewImage, UpdateMatchingImagesRequest, WriteEffect};
 
-const IMAGES: usize = 100_000;
-/// That of CLIP. The built-in model has 1,280, which cost more to store.
+const IMAGE_COUNT: usize = 100_000;
+/// The dimension of CLIP embeddings. The built-in model's 1,280 dimensions would make storing more expensive.
 const DIMENSION: usize = 512;
-const AT_ONCE: usize = 4;
-const PATIENCE: Duration = Duration::from_secs(900);
+const CONCURRENCY: usize = 4;
+const TIMEOUT: Duration = Duration::from_secs(900);
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: benchmark of the CPU time of updates"]
@@ -34,26 +34,29 @@ async fn an_update_costs_at_most_a_fifth_of_storing_an_embedding() -> Result<()>
         .into(),
         ..vector_image(&i.to_string(), unit_vector(&mut generator(seed, i as u64), DIMENSION))
     };
-    let images = Vec::from_iter((0..IMAGES).map(image));
-    note!("| {IMAGES} images | seconds until acknowledged | the servers' CPU seconds until then | and until indexed |");
-    let puts = stream::iter(images.chunks(250)).map(|some| client.store("c", some.to_vec(), PATIENCE));
-    let stored = cost(
+    let images: Vec<_> = (0..IMAGE_COUNT).map(image).collect();
+
+    note!(
+        "| {IMAGE_COUNT} images | seconds until acknowledged | the servers' CPU seconds until then | and until indexed |"
+    );
+    let upserts = stream::iter(images.chunks(250)).map(|batch| client.store("c", batch.to_vec(), TIMEOUT));
+    let upsert_cost = measure_cpu(
         cluster,
         "storing embeddings",
-        puts.buffer_unordered(AT_ONCE).try_for_each(async |_| Ok(())),
+        upserts.buffer_unordered(CONCURRENCY).try_for_each(async |_| Ok(())),
     )
     .await?;
     let graphs = graph_metrics(cluster).await?;
 
-    // Not in the order in which they were stored.
+    // Update the images in a different order than they were stored.
     let update = |i: usize| {
         attribute_update(
-            (i * 7919 % IMAGES).to_string(),
+            (i * 7919 % IMAGE_COUNT).to_string(),
             [("price", integer(1000 + i as i64 % 997))],
         )
     };
     let batches =
-        stream::iter((0..IMAGES).step_by(1000).map(Ok)).try_for_each_concurrent(AT_ONCE, |first| async move {
+        stream::iter((0..IMAGE_COUNT).step_by(1000).map(Ok)).try_for_each_concurrent(CONCURRENCY, |first| async move {
             for outcome in omma
                 .update_attributes("c", (first..first + 1000).map(update).collect())
                 .await?
@@ -62,7 +65,8 @@ async fn an_update_costs_at_most_a_fifth_of_storing_an_embedding() -> Result<()>
             }
             Ok(())
         });
-    let by_ids = cost(cluster, "a new price, by ids", batches).await?;
+    let by_ids = measure_cpu(cluster, "a new price, by ids", batches).await?;
+
     let job = async {
         let filter = Some(filter::parse("price >= 1000")?);
         let set = [("price".into(), integer(5))].into();
@@ -73,36 +77,37 @@ async fn an_update_costs_at_most_a_fifth_of_storing_an_embedding() -> Result<()>
             ..Default::default()
         };
         let job = client
-            .wait_for_job(omma.start_update(request).await?.job_id, PATIENCE)
+            .wait_for_job(omma.start_update(request).await?.job_id, TIMEOUT)
             .await?;
-        ensure!(job.done_count == IMAGES as u64, "{job:?}");
+        ensure!(job.done_count == IMAGE_COUNT as u64, "{job:?}");
         Ok(())
     };
-    let by_filter = cost(cluster, "a new price, by a filter", job).await?;
+    let by_filter = measure_cpu(cluster, "a new price, by a filter", job).await?;
+
     ensure!(graph_metrics(cluster).await? == graphs, "a vector index has changed");
     ensure!(
-        5.0 * by_ids.max(by_filter) <= stored,
-        "{by_ids:.1} and {by_filter:.1} against {stored:.1} CPU seconds"
+        5.0 * by_ids.max(by_filter) <= upsert_cost,
+        "{by_ids:.1} and {by_filter:.1} against {upsert_cost:.1} CPU seconds"
     );
     Ok(())
 }
 
-/// The servers' CPU seconds for `work`, including what it leaves to the indexes. Prints a row of the table.
-async fn cost(cluster: &Cluster, name: &str, work: impl Future<Output = Result<()>>) -> Result<f64> {
+/// Returns the servers' CPU seconds for `work`, including background indexing. Prints a table row.
+async fn measure_cpu(cluster: &Cluster, name: &str, work: impl Future<Output = Result<()>>) -> Result<f64> {
     let cpu = || metric(cluster, "omma_process_cpu_seconds_total");
     let before = cpu().await?;
-    let begun = Instant::now();
+    let start = Instant::now();
     work.await?;
-    let seconds = begun.elapsed().as_secs_f64();
-    let acknowledged = cpu().await? - before;
+    let seconds = start.elapsed().as_secs_f64();
+    let cpu_until_acknowledged = cpu().await? - before;
     while metric(cluster, "omma_index_unindexed_images").await? > 0.0 {
-        ensure!(begun.elapsed() < PATIENCE, "the images are not indexed");
-        // Asking more often would add to the cost.
+        ensure!(start.elapsed() < TIMEOUT, "the images are not indexed");
+        // Polling more often would add to the cost.
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
-    let indexed = cpu().await? - before;
-    note!("| {name} | {seconds:.1} | {acknowledged:.1} | {indexed:.1} |");
-    Ok(indexed)
+    let cpu_until_indexed = cpu().await? - before;
+    note!("| {name} | {seconds:.1} | {cpu_until_acknowledged:.1} | {cpu_until_indexed:.1} |");
+    Ok(cpu_until_indexed)
 }
 
 async fn graph_metrics(cluster: &Cluster) -> Result<Vec<f64>> {
@@ -114,7 +119,7 @@ async fn graph_metrics(cluster: &Cluster) -> Result<Vec<f64>> {
     futures::future::try_join_all(names.map(|name| metric(cluster, name))).await
 }
 
-/// The sum over all processes.
+/// Returns the sum of a metric over all processes.
 pub(crate) async fn metric(cluster: &Cluster, name: &str) -> Result<f64> {
     let mut samples = Vec::new();
     for port in cluster.admin_ports() {

@@ -22,7 +22,7 @@ type image struct {
 	ID         string
 	Attributes omma.Attributes
 	Embedding  []float32
-	Path string `json:"picture"`
+	Path       string `json:"picture"`
 }
 
 type command struct {
@@ -47,8 +47,8 @@ func main() {
 		omma.WithAPIKey(os.Getenv("OMMA_API_KEY")), omma.WithTimeout(2*time.Minute))
 	check(err)
 	defer client.Close()
-in := json.NewDecoder(os.Stdin)
-out := json.NewEncoder(os.Stdout)
+	in := json.NewDecoder(os.Stdin)
+	out := json.NewEncoder(os.Stdout)
 	in.UseNumber()
 	for in.More() {
 		var c command
@@ -120,8 +120,8 @@ func collectIDs[T any](items func(func(T, error) bool), count int, id func(T) st
 		if err != nil {
 			return nil, err
 		}
-ids = append(ids, id(item))
-if len(ids) == count {
+		ids = append(ids, id(item))
+		if len(ids) == count {
 			break
 		}
 	}

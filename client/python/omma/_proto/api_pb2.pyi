@@ -37,21 +37,21 @@ class DuplicateKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     DUPLICATE_KIND_UNSPECIFIED: _ClassVar[DuplicateKind]
     DUPLICATE_KIND_IDENTICAL: _ClassVar[DuplicateKind]
-    DUPLICATE_KIND_SAME_PICTURE: _ClassVar[DuplicateKind]
+    DUPLICATE_KIND_SAME_IMAGE: _ClassVar[DuplicateKind]
     DUPLICATE_KIND_PART_OF: _ClassVar[DuplicateKind]
-    DUPLICATE_KIND_ANOTHER_SHOT: _ClassVar[DuplicateKind]
+    DUPLICATE_KIND_SIMILAR_SHOT: _ClassVar[DuplicateKind]
     DUPLICATE_KIND_RAW_PAIR: _ClassVar[DuplicateKind]
 
 class Difference(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     DIFFERENCE_UNSPECIFIED: _ClassVar[Difference]
-    DIFFERENCE_TURNED: _ClassVar[Difference]
+    DIFFERENCE_ROTATED: _ClassVar[Difference]
     DIFFERENCE_MIRRORED: _ClassVar[Difference]
-    DIFFERENCE_GREY: _ClassVar[Difference]
+    DIFFERENCE_GRAYSCALE: _ClassVar[Difference]
     DIFFERENCE_BRIGHTNESS: _ClassVar[Difference]
     DIFFERENCE_SHARPNESS: _ClassVar[Difference]
     DIFFERENCE_OVERLAY: _ClassVar[Difference]
-    DIFFERENCE_COLOURS: _ClassVar[Difference]
+    DIFFERENCE_COLORS: _ClassVar[Difference]
     DIFFERENCE_CONTENT: _ClassVar[Difference]
 
 class Quantization(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
@@ -67,12 +67,12 @@ class LearningMethod(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     LEARNING_METHOD_WHITENING: _ClassVar[LearningMethod]
     LEARNING_METHOD_LDA: _ClassVar[LearningMethod]
 
-class PutEffect(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+class WriteEffect(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
-    PUT_EFFECT_UNSPECIFIED: _ClassVar[PutEffect]
-    PUT_EFFECT_CREATED: _ClassVar[PutEffect]
-    PUT_EFFECT_REPLACED: _ClassVar[PutEffect]
-    PUT_EFFECT_UNCHANGED: _ClassVar[PutEffect]
+    WRITE_EFFECT_UNSPECIFIED: _ClassVar[WriteEffect]
+    WRITE_EFFECT_CREATED: _ClassVar[WriteEffect]
+    WRITE_EFFECT_UPDATED: _ClassVar[WriteEffect]
+    WRITE_EFFECT_UNCHANGED: _ClassVar[WriteEffect]
 
 class Period(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -81,12 +81,12 @@ class Period(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     PERIOD_MONTH: _ClassVar[Period]
     PERIOD_YEAR: _ClassVar[Period]
 
-class TextFit(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+class TextMatchKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
-    TEXT_FIT_UNSPECIFIED: _ClassVar[TextFit]
-    TEXT_FIT_EXACT: _ClassVar[TextFit]
-    TEXT_FIT_PREFIX: _ClassVar[TextFit]
-    TEXT_FIT_TYPO: _ClassVar[TextFit]
+    TEXT_MATCH_KIND_UNSPECIFIED: _ClassVar[TextMatchKind]
+    TEXT_MATCH_KIND_EXACT: _ClassVar[TextMatchKind]
+    TEXT_MATCH_KIND_PREFIX: _ClassVar[TextMatchKind]
+    TEXT_MATCH_KIND_TYPO: _ClassVar[TextMatchKind]
 
 class SlotMovePhase(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -100,9 +100,9 @@ class MoveReason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     MOVE_REASON_UNSPECIFIED: _ClassVar[MoveReason]
     MOVE_REASON_DRAIN: _ClassVar[MoveReason]
-    MOVE_REASON_AWAY: _ClassVar[MoveReason]
+    MOVE_REASON_OFFLINE: _ClassVar[MoveReason]
     MOVE_REASON_REPLACED: _ClassVar[MoveReason]
-    MOVE_REASON_SPREAD: _ClassVar[MoveReason]
+    MOVE_REASON_REBALANCE: _ClassVar[MoveReason]
 
 class MovePhase(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -127,12 +127,12 @@ class ReplicaRole(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     REPLICA_ROLE_CANDIDATE: _ClassVar[ReplicaRole]
     REPLICA_ROLE_LEARNER: _ClassVar[ReplicaRole]
 
-class Agreement(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+class SyncState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
-    AGREEMENT_UNSPECIFIED: _ClassVar[Agreement]
-    AGREEMENT_EQUAL: _ClassVar[Agreement]
-    AGREEMENT_CATCHING_UP: _ClassVar[Agreement]
-    AGREEMENT_DIFFERENT: _ClassVar[Agreement]
+    SYNC_STATE_UNSPECIFIED: _ClassVar[SyncState]
+    SYNC_STATE_IN_SYNC: _ClassVar[SyncState]
+    SYNC_STATE_CATCHING_UP: _ClassVar[SyncState]
+    SYNC_STATE_DIVERGED: _ClassVar[SyncState]
 
 class JobKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -159,24 +159,24 @@ class SkipReason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     SKIP_REASON_NO_THUMBNAIL: _ClassVar[SkipReason]
     SKIP_REASON_NO_EMBEDDING: _ClassVar[SkipReason]
     SKIP_REASON_UNUSABLE: _ClassVar[SkipReason]
-    SKIP_REASON_NEEDS_PICTURE: _ClassVar[SkipReason]
+    SKIP_REASON_NEEDS_CONTENT: _ClassVar[SkipReason]
 
 class Verdict(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     VERDICT_UNSPECIFIED: _ClassVar[Verdict]
     VERDICT_KEEP: _ClassVar[Verdict]
-    VERDICT_SPARE: _ClassVar[Verdict]
-    VERDICT_LOOK: _ClassVar[Verdict]
+    VERDICT_REDUNDANT: _ClassVar[Verdict]
+    VERDICT_REVIEW: _ClassVar[Verdict]
 
-class Doubt(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+class ReviewReason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
-    DOUBT_UNSPECIFIED: _ClassVar[Doubt]
-    DOUBT_EDITED: _ClassVar[Doubt]
-    DOUBT_HAS_MORE: _ClassVar[Doubt]
-    DOUBT_EVEN: _ClassVar[Doubt]
-    DOUBT_FINE_DETAIL: _ClassVar[Doubt]
-    DOUBT_SAME_FILE: _ClassVar[Doubt]
-    DOUBT_ONLY_ONE_LEFT: _ClassVar[Doubt]
+    REVIEW_REASON_UNSPECIFIED: _ClassVar[ReviewReason]
+    REVIEW_REASON_EDITED: _ClassVar[ReviewReason]
+    REVIEW_REASON_EXTRA_DATA: _ClassVar[ReviewReason]
+    REVIEW_REASON_AMBIGUOUS: _ClassVar[ReviewReason]
+    REVIEW_REASON_FINE_DETAIL: _ClassVar[ReviewReason]
+    REVIEW_REASON_SAME_FILE: _ClassVar[ReviewReason]
+    REVIEW_REASON_LAST_COPY: _ClassVar[ReviewReason]
 
 class KeepReason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -186,10 +186,10 @@ class KeepReason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     KEEP_REASON_NOT_EDITED: _ClassVar[KeepReason]
     KEEP_REASON_MORE_PIXELS: _ClassVar[KeepReason]
     KEEP_REASON_FIRST_ID: _ClassVar[KeepReason]
-    KEEP_REASON_NOT_ENLARGED: _ClassVar[KeepReason]
+    KEEP_REASON_NOT_UPSCALED: _ClassVar[KeepReason]
     KEEP_REASON_NOT_DAMAGED: _ClassVar[KeepReason]
     KEEP_REASON_NOT_MISSING: _ClassVar[KeepReason]
-    KEEP_REASON_MORE_DESCRIBED: _ClassVar[KeepReason]
+    KEEP_REASON_MORE_METADATA: _ClassVar[KeepReason]
 
 class Decision(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -213,18 +213,18 @@ FIELD_STATE_BACKFILLING: FieldState
 FIELD_STATE_READY: FieldState
 DUPLICATE_KIND_UNSPECIFIED: DuplicateKind
 DUPLICATE_KIND_IDENTICAL: DuplicateKind
-DUPLICATE_KIND_SAME_PICTURE: DuplicateKind
+DUPLICATE_KIND_SAME_IMAGE: DuplicateKind
 DUPLICATE_KIND_PART_OF: DuplicateKind
-DUPLICATE_KIND_ANOTHER_SHOT: DuplicateKind
+DUPLICATE_KIND_SIMILAR_SHOT: DuplicateKind
 DUPLICATE_KIND_RAW_PAIR: DuplicateKind
 DIFFERENCE_UNSPECIFIED: Difference
-DIFFERENCE_TURNED: Difference
+DIFFERENCE_ROTATED: Difference
 DIFFERENCE_MIRRORED: Difference
-DIFFERENCE_GREY: Difference
+DIFFERENCE_GRAYSCALE: Difference
 DIFFERENCE_BRIGHTNESS: Difference
 DIFFERENCE_SHARPNESS: Difference
 DIFFERENCE_OVERLAY: Difference
-DIFFERENCE_COLOURS: Difference
+DIFFERENCE_COLORS: Difference
 DIFFERENCE_CONTENT: Difference
 QUANTIZATION_UNSPECIFIED: Quantization
 QUANTIZATION_I16: Quantization
@@ -233,18 +233,18 @@ LEARNING_METHOD_UNSPECIFIED: LearningMethod
 LEARNING_METHOD_NONE: LearningMethod
 LEARNING_METHOD_WHITENING: LearningMethod
 LEARNING_METHOD_LDA: LearningMethod
-PUT_EFFECT_UNSPECIFIED: PutEffect
-PUT_EFFECT_CREATED: PutEffect
-PUT_EFFECT_REPLACED: PutEffect
-PUT_EFFECT_UNCHANGED: PutEffect
+WRITE_EFFECT_UNSPECIFIED: WriteEffect
+WRITE_EFFECT_CREATED: WriteEffect
+WRITE_EFFECT_UPDATED: WriteEffect
+WRITE_EFFECT_UNCHANGED: WriteEffect
 PERIOD_UNSPECIFIED: Period
 PERIOD_DAY: Period
 PERIOD_MONTH: Period
 PERIOD_YEAR: Period
-TEXT_FIT_UNSPECIFIED: TextFit
-TEXT_FIT_EXACT: TextFit
-TEXT_FIT_PREFIX: TextFit
-TEXT_FIT_TYPO: TextFit
+TEXT_MATCH_KIND_UNSPECIFIED: TextMatchKind
+TEXT_MATCH_KIND_EXACT: TextMatchKind
+TEXT_MATCH_KIND_PREFIX: TextMatchKind
+TEXT_MATCH_KIND_TYPO: TextMatchKind
 SLOT_MOVE_PHASE_UNSPECIFIED: SlotMovePhase
 SLOT_MOVE_PHASE_WAITING: SlotMovePhase
 SLOT_MOVE_PHASE_COPYING: SlotMovePhase
@@ -252,9 +252,9 @@ SLOT_MOVE_PHASE_SWITCHING: SlotMovePhase
 SLOT_MOVE_PHASE_CLEARING: SlotMovePhase
 MOVE_REASON_UNSPECIFIED: MoveReason
 MOVE_REASON_DRAIN: MoveReason
-MOVE_REASON_AWAY: MoveReason
+MOVE_REASON_OFFLINE: MoveReason
 MOVE_REASON_REPLACED: MoveReason
-MOVE_REASON_SPREAD: MoveReason
+MOVE_REASON_REBALANCE: MoveReason
 MOVE_PHASE_UNSPECIFIED: MovePhase
 MOVE_PHASE_WAITING: MovePhase
 MOVE_PHASE_COPYING: MovePhase
@@ -269,10 +269,10 @@ REPLICA_ROLE_LEADER: ReplicaRole
 REPLICA_ROLE_FOLLOWER: ReplicaRole
 REPLICA_ROLE_CANDIDATE: ReplicaRole
 REPLICA_ROLE_LEARNER: ReplicaRole
-AGREEMENT_UNSPECIFIED: Agreement
-AGREEMENT_EQUAL: Agreement
-AGREEMENT_CATCHING_UP: Agreement
-AGREEMENT_DIFFERENT: Agreement
+SYNC_STATE_UNSPECIFIED: SyncState
+SYNC_STATE_IN_SYNC: SyncState
+SYNC_STATE_CATCHING_UP: SyncState
+SYNC_STATE_DIVERGED: SyncState
 JOB_KIND_UNSPECIFIED: JobKind
 JOB_KIND_DELETE_MATCHING: JobKind
 JOB_KIND_BACKFILL: JobKind
@@ -290,28 +290,28 @@ SKIP_REASON_UNSPECIFIED: SkipReason
 SKIP_REASON_NO_THUMBNAIL: SkipReason
 SKIP_REASON_NO_EMBEDDING: SkipReason
 SKIP_REASON_UNUSABLE: SkipReason
-SKIP_REASON_NEEDS_PICTURE: SkipReason
+SKIP_REASON_NEEDS_CONTENT: SkipReason
 VERDICT_UNSPECIFIED: Verdict
 VERDICT_KEEP: Verdict
-VERDICT_SPARE: Verdict
-VERDICT_LOOK: Verdict
-DOUBT_UNSPECIFIED: Doubt
-DOUBT_EDITED: Doubt
-DOUBT_HAS_MORE: Doubt
-DOUBT_EVEN: Doubt
-DOUBT_FINE_DETAIL: Doubt
-DOUBT_SAME_FILE: Doubt
-DOUBT_ONLY_ONE_LEFT: Doubt
+VERDICT_REDUNDANT: Verdict
+VERDICT_REVIEW: Verdict
+REVIEW_REASON_UNSPECIFIED: ReviewReason
+REVIEW_REASON_EDITED: ReviewReason
+REVIEW_REASON_EXTRA_DATA: ReviewReason
+REVIEW_REASON_AMBIGUOUS: ReviewReason
+REVIEW_REASON_FINE_DETAIL: ReviewReason
+REVIEW_REASON_SAME_FILE: ReviewReason
+REVIEW_REASON_LAST_COPY: ReviewReason
 KEEP_REASON_UNSPECIFIED: KeepReason
 KEEP_REASON_DECIDED: KeepReason
 KEEP_REASON_NOT_CROPPED: KeepReason
 KEEP_REASON_NOT_EDITED: KeepReason
 KEEP_REASON_MORE_PIXELS: KeepReason
 KEEP_REASON_FIRST_ID: KeepReason
-KEEP_REASON_NOT_ENLARGED: KeepReason
+KEEP_REASON_NOT_UPSCALED: KeepReason
 KEEP_REASON_NOT_DAMAGED: KeepReason
 KEEP_REASON_NOT_MISSING: KeepReason
-KEEP_REASON_MORE_DESCRIBED: KeepReason
+KEEP_REASON_MORE_METADATA: KeepReason
 DECISION_UNSPECIFIED: Decision
 DECISION_KEPT: Decision
 DECISION_HIDDEN: Decision
@@ -357,7 +357,7 @@ class StringList(_message.Message):
     def __init__(self, values: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Image(_message.Message):
-    __slots__ = ("id", "attributes", "content_digest", "embeddings", "thumbnail", "create_time", "etag", "fields", "needs_picture", "file_attributes", "carry_over", "lines")
+    __slots__ = ("id", "attributes", "content_digest", "embeddings", "thumbnail", "create_time", "etag", "fields", "needs_content", "file_attributes", "rename_token", "lines")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -394,9 +394,9 @@ class Image(_message.Message):
     CREATE_TIME_FIELD_NUMBER: _ClassVar[int]
     ETAG_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
-    NEEDS_PICTURE_FIELD_NUMBER: _ClassVar[int]
+    NEEDS_CONTENT_FIELD_NUMBER: _ClassVar[int]
     FILE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
-    CARRY_OVER_FIELD_NUMBER: _ClassVar[int]
+    RENAME_TOKEN_FIELD_NUMBER: _ClassVar[int]
     LINES_FIELD_NUMBER: _ClassVar[int]
     id: str
     attributes: _containers.MessageMap[str, AttributeValue]
@@ -406,11 +406,11 @@ class Image(_message.Message):
     create_time: _timestamp_pb2.Timestamp
     etag: str
     fields: _containers.MessageMap[str, AttributeValue]
-    needs_picture: bool
+    needs_content: bool
     file_attributes: _containers.MessageMap[str, AttributeValue]
-    carry_over: bytes
+    rename_token: bytes
     lines: _containers.RepeatedCompositeFieldContainer[TextLine]
-    def __init__(self, id: _Optional[str] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., content_digest: _Optional[bytes] = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., thumbnail: _Optional[bytes] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., etag: _Optional[str] = ..., fields: _Optional[_Mapping[str, AttributeValue]] = ..., needs_picture: bool = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., carry_over: _Optional[bytes] = ..., lines: _Optional[_Iterable[_Union[TextLine, _Mapping]]] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., content_digest: _Optional[bytes] = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., thumbnail: _Optional[bytes] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., etag: _Optional[str] = ..., fields: _Optional[_Mapping[str, AttributeValue]] = ..., needs_content: bool = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., rename_token: _Optional[bytes] = ..., lines: _Optional[_Iterable[_Union[TextLine, _Mapping]]] = ...) -> None: ...
 
 class TextLine(_message.Message):
     __slots__ = ("text", "box")
@@ -437,14 +437,14 @@ class Status(_message.Message):
     def __init__(self, code: _Optional[int] = ..., message: _Optional[str] = ..., details: _Optional[_Iterable[_Union[_any_pb2.Any, _Mapping]]] = ...) -> None: ...
 
 class Coverage(_message.Message):
-    __slots__ = ("groups_asked", "groups_answered", "failures")
-    GROUPS_ASKED_FIELD_NUMBER: _ClassVar[int]
-    GROUPS_ANSWERED_FIELD_NUMBER: _ClassVar[int]
+    __slots__ = ("total_groups", "successful_groups", "failures")
+    TOTAL_GROUPS_FIELD_NUMBER: _ClassVar[int]
+    SUCCESSFUL_GROUPS_FIELD_NUMBER: _ClassVar[int]
     FAILURES_FIELD_NUMBER: _ClassVar[int]
-    groups_asked: int
-    groups_answered: int
+    total_groups: int
+    successful_groups: int
     failures: _containers.RepeatedCompositeFieldContainer[GroupFailure]
-    def __init__(self, groups_asked: _Optional[int] = ..., groups_answered: _Optional[int] = ..., failures: _Optional[_Iterable[_Union[GroupFailure, _Mapping]]] = ...) -> None: ...
+    def __init__(self, total_groups: _Optional[int] = ..., successful_groups: _Optional[int] = ..., failures: _Optional[_Iterable[_Union[GroupFailure, _Mapping]]] = ...) -> None: ...
 
 class GroupFailure(_message.Message):
     __slots__ = ("group_id", "code", "message")
@@ -575,7 +575,7 @@ class WithinCondition(_message.Message):
     def __init__(self, attribute: _Optional[str] = ..., latitude: _Optional[float] = ..., longitude: _Optional[float] = ..., meters: _Optional[float] = ...) -> None: ...
 
 class Field(_message.Message):
-    __slots__ = ("name", "id", "kind", "source", "input", "model", "vector_space", "projection", "background", "state", "image_count", "gated", "words", "label_attribute", "attributes")
+    __slots__ = ("name", "id", "kind", "source", "input", "model", "vector_space", "background", "state", "image_count", "attributes", "projection", "ocr", "tags", "map", "mislabeled")
     NAME_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
@@ -583,14 +583,15 @@ class Field(_message.Message):
     INPUT_FIELD_NUMBER: _ClassVar[int]
     MODEL_FIELD_NUMBER: _ClassVar[int]
     VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
-    PROJECTION_FIELD_NUMBER: _ClassVar[int]
     BACKGROUND_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     IMAGE_COUNT_FIELD_NUMBER: _ClassVar[int]
-    GATED_FIELD_NUMBER: _ClassVar[int]
-    WORDS_FIELD_NUMBER: _ClassVar[int]
-    LABEL_ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
     ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    PROJECTION_FIELD_NUMBER: _ClassVar[int]
+    OCR_FIELD_NUMBER: _ClassVar[int]
+    TAGS_FIELD_NUMBER: _ClassVar[int]
+    MAP_FIELD_NUMBER: _ClassVar[int]
+    MISLABELED_FIELD_NUMBER: _ClassVar[int]
     name: str
     id: int
     kind: FieldKind
@@ -598,15 +599,16 @@ class Field(_message.Message):
     input: str
     model: str
     vector_space: VectorSpace
-    projection: Projection
     background: bool
     state: FieldState
     image_count: int
-    gated: bool
-    words: _containers.RepeatedScalarFieldContainer[str]
-    label_attribute: str
     attributes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., kind: _Optional[_Union[FieldKind, str]] = ..., source: _Optional[str] = ..., input: _Optional[str] = ..., model: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., projection: _Optional[_Union[Projection, _Mapping]] = ..., background: bool = ..., state: _Optional[_Union[FieldState, str]] = ..., image_count: _Optional[int] = ..., gated: bool = ..., words: _Optional[_Iterable[str]] = ..., label_attribute: _Optional[str] = ..., attributes: _Optional[_Iterable[str]] = ...) -> None: ...
+    projection: ProjectionSettings
+    ocr: OcrSettings
+    tags: TagSettings
+    map: MapSettings
+    mislabeled: MislabeledSettings
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., kind: _Optional[_Union[FieldKind, str]] = ..., source: _Optional[str] = ..., input: _Optional[str] = ..., model: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., background: bool = ..., state: _Optional[_Union[FieldState, str]] = ..., image_count: _Optional[int] = ..., attributes: _Optional[_Iterable[str]] = ..., projection: _Optional[_Union[ProjectionSettings, _Mapping]] = ..., ocr: _Optional[_Union[OcrSettings, _Mapping]] = ..., tags: _Optional[_Union[TagSettings, _Mapping]] = ..., map: _Optional[_Union[MapSettings, _Mapping]] = ..., mislabeled: _Optional[_Union[MislabeledSettings, _Mapping]] = ...) -> None: ...
 
 class VectorSpace(_message.Message):
     __slots__ = ("id", "dimension")
@@ -616,37 +618,73 @@ class VectorSpace(_message.Message):
     dimension: int
     def __init__(self, id: _Optional[str] = ..., dimension: _Optional[int] = ...) -> None: ...
 
-class Projection(_message.Message):
-    __slots__ = ("weights", "unrelated_score", "match_threshold", "digest", "size_bytes")
+class ProjectionSettings(_message.Message):
+    __slots__ = ("weights", "unrelated_score", "match_threshold")
     WEIGHTS_FIELD_NUMBER: _ClassVar[int]
     UNRELATED_SCORE_FIELD_NUMBER: _ClassVar[int]
     MATCH_THRESHOLD_FIELD_NUMBER: _ClassVar[int]
-    DIGEST_FIELD_NUMBER: _ClassVar[int]
-    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
-    weights: bytes
+    weights: Weights
     unrelated_score: float
     match_threshold: float
+    def __init__(self, weights: _Optional[_Union[Weights, _Mapping]] = ..., unrelated_score: _Optional[float] = ..., match_threshold: _Optional[float] = ...) -> None: ...
+
+class OcrSettings(_message.Message):
+    __slots__ = ("prefilter",)
+    PREFILTER_FIELD_NUMBER: _ClassVar[int]
+    prefilter: bool
+    def __init__(self, prefilter: bool = ...) -> None: ...
+
+class TagSettings(_message.Message):
+    __slots__ = ("names", "embeddings", "min_score")
+    NAMES_FIELD_NUMBER: _ClassVar[int]
+    EMBEDDINGS_FIELD_NUMBER: _ClassVar[int]
+    MIN_SCORE_FIELD_NUMBER: _ClassVar[int]
+    names: _containers.RepeatedScalarFieldContainer[str]
+    embeddings: Weights
+    min_score: float
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., embeddings: _Optional[_Union[Weights, _Mapping]] = ..., min_score: _Optional[float] = ...) -> None: ...
+
+class MapSettings(_message.Message):
+    __slots__ = ("cluster_names", "layout")
+    CLUSTER_NAMES_FIELD_NUMBER: _ClassVar[int]
+    LAYOUT_FIELD_NUMBER: _ClassVar[int]
+    cluster_names: _containers.RepeatedScalarFieldContainer[str]
+    layout: Weights
+    def __init__(self, cluster_names: _Optional[_Iterable[str]] = ..., layout: _Optional[_Union[Weights, _Mapping]] = ...) -> None: ...
+
+class MislabeledSettings(_message.Message):
+    __slots__ = ("label_attribute",)
+    LABEL_ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
+    label_attribute: str
+    def __init__(self, label_attribute: _Optional[str] = ...) -> None: ...
+
+class Weights(_message.Message):
+    __slots__ = ("data", "digest", "size_bytes")
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
+    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    data: bytes
     digest: bytes
     size_bytes: int
-    def __init__(self, weights: _Optional[bytes] = ..., unrelated_score: _Optional[float] = ..., match_threshold: _Optional[float] = ..., digest: _Optional[bytes] = ..., size_bytes: _Optional[int] = ...) -> None: ...
+    def __init__(self, data: _Optional[bytes] = ..., digest: _Optional[bytes] = ..., size_bytes: _Optional[int] = ...) -> None: ...
 
 class EmbeddingsValue(_message.Message):
-    __slots__ = ("whole", "parts", "is_rounded")
+    __slots__ = ("whole", "parts", "is_quantized")
     WHOLE_FIELD_NUMBER: _ClassVar[int]
     PARTS_FIELD_NUMBER: _ClassVar[int]
-    IS_ROUNDED_FIELD_NUMBER: _ClassVar[int]
+    IS_QUANTIZED_FIELD_NUMBER: _ClassVar[int]
     whole: bytes
     parts: _containers.RepeatedCompositeFieldContainer[PartEmbedding]
-    is_rounded: bool
-    def __init__(self, whole: _Optional[bytes] = ..., parts: _Optional[_Iterable[_Union[PartEmbedding, _Mapping]]] = ..., is_rounded: bool = ...) -> None: ...
+    is_quantized: bool
+    def __init__(self, whole: _Optional[bytes] = ..., parts: _Optional[_Iterable[_Union[PartEmbedding, _Mapping]]] = ..., is_quantized: bool = ...) -> None: ...
 
 class PartEmbedding(_message.Message):
-    __slots__ = ("box", "numbers")
+    __slots__ = ("box", "values")
     BOX_FIELD_NUMBER: _ClassVar[int]
-    NUMBERS_FIELD_NUMBER: _ClassVar[int]
+    VALUES_FIELD_NUMBER: _ClassVar[int]
     box: BoundingBox
-    numbers: bytes
-    def __init__(self, box: _Optional[_Union[BoundingBox, _Mapping]] = ..., numbers: _Optional[bytes] = ...) -> None: ...
+    values: bytes
+    def __init__(self, box: _Optional[_Union[BoundingBox, _Mapping]] = ..., values: _Optional[bytes] = ...) -> None: ...
 
 class AttributesValue(_message.Message):
     __slots__ = ("attributes", "payload")
@@ -700,7 +738,7 @@ class Relation(_message.Message):
     def __init__(self, kind: _Optional[_Union[DuplicateKind, str]] = ..., is_whole: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., transform: _Optional[_Iterable[float]] = ..., differences: _Optional[_Iterable[_Union[Difference, str]]] = ..., is_edited: bool = ..., other_is_edited: bool = ...) -> None: ...
 
 class Collection(_message.Message):
-    __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "digest", "thumbnail_bytes", "fields", "default_field", "keep_gps", "memory_bytes", "embedding_field", "tenant", "text_attributes", "target_recall", "recalls")
+    __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "image_url", "expiry_attribute", "digest", "thumbnail_bytes", "fields", "default_field", "keep_gps", "memory_bytes", "embedding_field", "tenant", "text_attributes", "target_recall", "recalls")
     class RecallsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -715,7 +753,7 @@ class Collection(_message.Message):
     IMAGE_COUNT_FIELD_NUMBER: _ClassVar[int]
     QUANTIZATION_FIELD_NUMBER: _ClassVar[int]
     WITHOUT_THUMBNAILS_FIELD_NUMBER: _ClassVar[int]
-    PICTURE_URL_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_URL_FIELD_NUMBER: _ClassVar[int]
     EXPIRY_ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
     DIGEST_FIELD_NUMBER: _ClassVar[int]
     THUMBNAIL_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -735,7 +773,7 @@ class Collection(_message.Message):
     image_count: int
     quantization: Quantization
     without_thumbnails: bool
-    picture_url: str
+    image_url: str
     expiry_attribute: str
     digest: bytes
     thumbnail_bytes: int
@@ -748,16 +786,16 @@ class Collection(_message.Message):
     text_attributes: _containers.RepeatedScalarFieldContainer[str]
     target_recall: float
     recalls: _containers.ScalarMap[str, float]
-    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., memory_bytes: _Optional[int] = ..., embedding_field: _Optional[str] = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., target_recall: _Optional[float] = ..., recalls: _Optional[_Mapping[str, float]] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., image_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., memory_bytes: _Optional[int] = ..., embedding_field: _Optional[str] = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., target_recall: _Optional[float] = ..., recalls: _Optional[_Mapping[str, float]] = ...) -> None: ...
 
 class CreateCollectionRequest(_message.Message):
-    __slots__ = ("collection", "vector_space", "request_id", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "fields", "keep_gps", "tenant", "text_attributes", "target_recall")
+    __slots__ = ("collection", "vector_space", "request_id", "quantization", "without_thumbnails", "image_url", "expiry_attribute", "fields", "keep_gps", "tenant", "text_attributes", "target_recall")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     QUANTIZATION_FIELD_NUMBER: _ClassVar[int]
     WITHOUT_THUMBNAILS_FIELD_NUMBER: _ClassVar[int]
-    PICTURE_URL_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_URL_FIELD_NUMBER: _ClassVar[int]
     EXPIRY_ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
     KEEP_GPS_FIELD_NUMBER: _ClassVar[int]
@@ -769,14 +807,14 @@ class CreateCollectionRequest(_message.Message):
     request_id: str
     quantization: Quantization
     without_thumbnails: bool
-    picture_url: str
+    image_url: str
     expiry_attribute: str
     fields: _containers.RepeatedCompositeFieldContainer[Field]
     keep_gps: bool
     tenant: str
     text_attributes: _containers.RepeatedScalarFieldContainer[str]
     target_recall: float
-    def __init__(self, collection: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., request_id: _Optional[str] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., target_recall: _Optional[float] = ...) -> None: ...
+    def __init__(self, collection: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., request_id: _Optional[str] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., image_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., target_recall: _Optional[float] = ...) -> None: ...
 
 class CreateCollectionResponse(_message.Message):
     __slots__ = ("collection",)
@@ -825,10 +863,10 @@ class DeleteCollectionResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class UpdateCollectionRequest(_message.Message):
-    __slots__ = ("collection", "expiry_attribute", "picture_url", "request_id", "default_field", "keep_gps", "tenant", "text_attributes", "clear_text_attributes", "target_recall")
+    __slots__ = ("collection", "expiry_attribute", "image_url", "request_id", "default_field", "keep_gps", "tenant", "text_attributes", "clear_text_attributes", "target_recall")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     EXPIRY_ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
-    PICTURE_URL_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_URL_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     DEFAULT_FIELD_FIELD_NUMBER: _ClassVar[int]
     KEEP_GPS_FIELD_NUMBER: _ClassVar[int]
@@ -838,7 +876,7 @@ class UpdateCollectionRequest(_message.Message):
     TARGET_RECALL_FIELD_NUMBER: _ClassVar[int]
     collection: str
     expiry_attribute: str
-    picture_url: str
+    image_url: str
     request_id: str
     default_field: str
     keep_gps: bool
@@ -846,7 +884,7 @@ class UpdateCollectionRequest(_message.Message):
     text_attributes: _containers.RepeatedScalarFieldContainer[str]
     clear_text_attributes: bool
     target_recall: float
-    def __init__(self, collection: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., picture_url: _Optional[str] = ..., request_id: _Optional[str] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., clear_text_attributes: bool = ..., target_recall: _Optional[float] = ...) -> None: ...
+    def __init__(self, collection: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., image_url: _Optional[str] = ..., request_id: _Optional[str] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., clear_text_attributes: bool = ..., target_recall: _Optional[float] = ...) -> None: ...
 
 class UpdateCollectionResponse(_message.Message):
     __slots__ = ("collection",)
@@ -957,7 +995,7 @@ class Quality(_message.Message):
     mean_average_precision: float
     def __init__(self, precision_at_1: _Optional[float] = ..., mean_average_precision: _Optional[float] = ...) -> None: ...
 
-class GetProjectionRequest(_message.Message):
+class GetFieldWeightsRequest(_message.Message):
     __slots__ = ("collection", "field")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     FIELD_FIELD_NUMBER: _ClassVar[int]
@@ -965,11 +1003,11 @@ class GetProjectionRequest(_message.Message):
     field: str
     def __init__(self, collection: _Optional[str] = ..., field: _Optional[str] = ...) -> None: ...
 
-class GetProjectionResponse(_message.Message):
-    __slots__ = ("projection",)
-    PROJECTION_FIELD_NUMBER: _ClassVar[int]
-    projection: Projection
-    def __init__(self, projection: _Optional[_Union[Projection, _Mapping]] = ...) -> None: ...
+class GetFieldWeightsResponse(_message.Message):
+    __slots__ = ("weights",)
+    WEIGHTS_FIELD_NUMBER: _ClassVar[int]
+    weights: Weights
+    def __init__(self, weights: _Optional[_Union[Weights, _Mapping]] = ...) -> None: ...
 
 class Alias(_message.Message):
     __slots__ = ("name", "collection")
@@ -1032,7 +1070,7 @@ class DeleteAliasResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class NewImage(_message.Message):
-    __slots__ = ("id", "picture", "embedding", "attributes", "reencode", "if_match", "if_absent", "embeddings", "update_mask", "file_attributes", "find_duplicates", "boxes", "carry_over", "drop_picture")
+    __slots__ = ("id", "content", "embedding", "attributes", "reencode", "if_match", "if_absent", "embeddings", "update_mask", "file_attributes", "find_duplicates", "boxes", "rename_token", "drop_content")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1055,7 +1093,7 @@ class NewImage(_message.Message):
         value: AttributeValue
         def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[AttributeValue, _Mapping]] = ...) -> None: ...
     ID_FIELD_NUMBER: _ClassVar[int]
-    PICTURE_FIELD_NUMBER: _ClassVar[int]
+    CONTENT_FIELD_NUMBER: _ClassVar[int]
     EMBEDDING_FIELD_NUMBER: _ClassVar[int]
     ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     REENCODE_FIELD_NUMBER: _ClassVar[int]
@@ -1066,10 +1104,10 @@ class NewImage(_message.Message):
     FILE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     FIND_DUPLICATES_FIELD_NUMBER: _ClassVar[int]
     BOXES_FIELD_NUMBER: _ClassVar[int]
-    CARRY_OVER_FIELD_NUMBER: _ClassVar[int]
-    DROP_PICTURE_FIELD_NUMBER: _ClassVar[int]
+    RENAME_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    DROP_CONTENT_FIELD_NUMBER: _ClassVar[int]
     id: str
-    picture: bytes
+    content: bytes
     embedding: Embedding
     attributes: _containers.MessageMap[str, AttributeValue]
     reencode: bool
@@ -1080,11 +1118,11 @@ class NewImage(_message.Message):
     file_attributes: _containers.MessageMap[str, AttributeValue]
     find_duplicates: bool
     boxes: _containers.RepeatedCompositeFieldContainer[BoundingBox]
-    carry_over: bytes
-    drop_picture: bool
-    def __init__(self, id: _Optional[str] = ..., picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., reencode: bool = ..., if_match: _Optional[str] = ..., if_absent: bool = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., update_mask: _Optional[_Iterable[str]] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., find_duplicates: bool = ..., boxes: _Optional[_Iterable[_Union[BoundingBox, _Mapping]]] = ..., carry_over: _Optional[bytes] = ..., drop_picture: bool = ...) -> None: ...
+    rename_token: bytes
+    drop_content: bool
+    def __init__(self, id: _Optional[str] = ..., content: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., reencode: bool = ..., if_match: _Optional[str] = ..., if_absent: bool = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., update_mask: _Optional[_Iterable[str]] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., find_duplicates: bool = ..., boxes: _Optional[_Iterable[_Union[BoundingBox, _Mapping]]] = ..., rename_token: _Optional[bytes] = ..., drop_content: bool = ...) -> None: ...
 
-class PutResult(_message.Message):
+class WriteResult(_message.Message):
     __slots__ = ("id", "effect", "error", "duplicates", "dropped_fields", "duplicates_incomplete")
     ID_FIELD_NUMBER: _ClassVar[int]
     EFFECT_FIELD_NUMBER: _ClassVar[int]
@@ -1093,14 +1131,14 @@ class PutResult(_message.Message):
     DROPPED_FIELDS_FIELD_NUMBER: _ClassVar[int]
     DUPLICATES_INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
     id: str
-    effect: PutEffect
+    effect: WriteEffect
     error: Status
     duplicates: _containers.RepeatedCompositeFieldContainer[Duplicate]
     dropped_fields: _containers.RepeatedScalarFieldContainer[str]
     duplicates_incomplete: bool
-    def __init__(self, id: _Optional[str] = ..., effect: _Optional[_Union[PutEffect, str]] = ..., error: _Optional[_Union[Status, _Mapping]] = ..., duplicates: _Optional[_Iterable[_Union[Duplicate, _Mapping]]] = ..., dropped_fields: _Optional[_Iterable[str]] = ..., duplicates_incomplete: bool = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., effect: _Optional[_Union[WriteEffect, str]] = ..., error: _Optional[_Union[Status, _Mapping]] = ..., duplicates: _Optional[_Iterable[_Union[Duplicate, _Mapping]]] = ..., dropped_fields: _Optional[_Iterable[str]] = ..., duplicates_incomplete: bool = ...) -> None: ...
 
-class PutImagesRequest(_message.Message):
+class UpsertImagesRequest(_message.Message):
     __slots__ = ("collection", "images", "request_id")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     IMAGES_FIELD_NUMBER: _ClassVar[int]
@@ -1110,13 +1148,13 @@ class PutImagesRequest(_message.Message):
     request_id: str
     def __init__(self, collection: _Optional[str] = ..., images: _Optional[_Iterable[_Union[NewImage, _Mapping]]] = ..., request_id: _Optional[str] = ...) -> None: ...
 
-class PutImagesResponse(_message.Message):
+class UpsertImagesResponse(_message.Message):
     __slots__ = ("results", "session_token")
     RESULTS_FIELD_NUMBER: _ClassVar[int]
     SESSION_TOKEN_FIELD_NUMBER: _ClassVar[int]
-    results: _containers.RepeatedCompositeFieldContainer[PutResult]
+    results: _containers.RepeatedCompositeFieldContainer[WriteResult]
     session_token: SessionToken
-    def __init__(self, results: _Optional[_Iterable[_Union[PutResult, _Mapping]]] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ...) -> None: ...
+    def __init__(self, results: _Optional[_Iterable[_Union[WriteResult, _Mapping]]] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ...) -> None: ...
 
 class IngestImagesRequest(_message.Message):
     __slots__ = ("collection", "sequence", "image", "request_id", "collection_uid")
@@ -1139,10 +1177,10 @@ class IngestImagesResponse(_message.Message):
     SESSION_TOKEN_FIELD_NUMBER: _ClassVar[int]
     COLLECTION_UID_FIELD_NUMBER: _ClassVar[int]
     sequence: int
-    result: PutResult
+    result: WriteResult
     session_token: SessionToken
     collection_uid: int
-    def __init__(self, sequence: _Optional[int] = ..., result: _Optional[_Union[PutResult, _Mapping]] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ..., collection_uid: _Optional[int] = ...) -> None: ...
+    def __init__(self, sequence: _Optional[int] = ..., result: _Optional[_Union[WriteResult, _Mapping]] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ..., collection_uid: _Optional[int] = ...) -> None: ...
 
 class AttributeUpdate(_message.Message):
     __slots__ = ("id", "set", "remove", "remove_others", "if_match", "condition", "file_attributes")
@@ -1192,9 +1230,9 @@ class UpdateAttributesResponse(_message.Message):
     __slots__ = ("results", "session_token")
     RESULTS_FIELD_NUMBER: _ClassVar[int]
     SESSION_TOKEN_FIELD_NUMBER: _ClassVar[int]
-    results: _containers.RepeatedCompositeFieldContainer[PutResult]
+    results: _containers.RepeatedCompositeFieldContainer[WriteResult]
     session_token: SessionToken
-    def __init__(self, results: _Optional[_Iterable[_Union[PutResult, _Mapping]]] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ...) -> None: ...
+    def __init__(self, results: _Optional[_Iterable[_Union[WriteResult, _Mapping]]] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ...) -> None: ...
 
 class UpdateMatchingImagesRequest(_message.Message):
     __slots__ = ("collection", "filter", "set", "remove", "all_images", "allow_unknown_attributes", "collection_uid", "request_id")
@@ -1265,22 +1303,22 @@ class GetImageResponse(_message.Message):
     def __init__(self, image: _Optional[_Union[Image, _Mapping]] = ...) -> None: ...
 
 class BatchGetImagesRequest(_message.Message):
-    __slots__ = ("collection", "ids", "include_embeddings", "consistency", "session_tokens", "include_thumbnail", "include_carry_over")
+    __slots__ = ("collection", "ids", "include_embeddings", "consistency", "session_tokens", "include_thumbnail", "include_rename_token")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     IDS_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_EMBEDDINGS_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     SESSION_TOKENS_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_THUMBNAIL_FIELD_NUMBER: _ClassVar[int]
-    INCLUDE_CARRY_OVER_FIELD_NUMBER: _ClassVar[int]
+    INCLUDE_RENAME_TOKEN_FIELD_NUMBER: _ClassVar[int]
     collection: str
     ids: _containers.RepeatedScalarFieldContainer[str]
     include_embeddings: bool
     consistency: Consistency
     session_tokens: _containers.RepeatedCompositeFieldContainer[SessionToken]
     include_thumbnail: bool
-    include_carry_over: bool
-    def __init__(self, collection: _Optional[str] = ..., ids: _Optional[_Iterable[str]] = ..., include_embeddings: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., include_thumbnail: bool = ..., include_carry_over: bool = ...) -> None: ...
+    include_rename_token: bool
+    def __init__(self, collection: _Optional[str] = ..., ids: _Optional[_Iterable[str]] = ..., include_embeddings: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., include_thumbnail: bool = ..., include_rename_token: bool = ...) -> None: ...
 
 class BatchGetImagesResponse(_message.Message):
     __slots__ = ("images", "remaining_ids")
@@ -1469,12 +1507,12 @@ class DeleteMatchingImagesResponse(_message.Message):
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ..., collection_uid: _Optional[int] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class Query(_message.Message):
-    __slots__ = ("picture", "embedding", "image_id", "text", "terms", "k", "min_score", "filter", "group_by", "accuracy", "min_relevance", "fields", "collapse_duplicates", "include_hidden", "box", "without_regions", "diversity", "text_weight", "leave_one_out", "parse_dates")
-    PICTURE_FIELD_NUMBER: _ClassVar[int]
+    __slots__ = ("image", "embedding", "image_id", "text", "targets", "k", "min_score", "filter", "group_by", "accuracy", "min_relevance", "fields", "collapse_duplicates", "include_hidden", "box", "without_regions", "diversity", "text_weight", "treat_as_unseen", "parse_dates")
+    IMAGE_FIELD_NUMBER: _ClassVar[int]
     EMBEDDING_FIELD_NUMBER: _ClassVar[int]
     IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
-    TERMS_FIELD_NUMBER: _ClassVar[int]
+    TARGETS_FIELD_NUMBER: _ClassVar[int]
     K_FIELD_NUMBER: _ClassVar[int]
     MIN_SCORE_FIELD_NUMBER: _ClassVar[int]
     FILTER_FIELD_NUMBER: _ClassVar[int]
@@ -1488,13 +1526,13 @@ class Query(_message.Message):
     WITHOUT_REGIONS_FIELD_NUMBER: _ClassVar[int]
     DIVERSITY_FIELD_NUMBER: _ClassVar[int]
     TEXT_WEIGHT_FIELD_NUMBER: _ClassVar[int]
-    LEAVE_ONE_OUT_FIELD_NUMBER: _ClassVar[int]
+    TREAT_AS_UNSEEN_FIELD_NUMBER: _ClassVar[int]
     PARSE_DATES_FIELD_NUMBER: _ClassVar[int]
-    picture: bytes
+    image: bytes
     embedding: Embedding
     image_id: str
     text: str
-    terms: _containers.RepeatedCompositeFieldContainer[Term]
+    targets: _containers.RepeatedCompositeFieldContainer[WeightedTarget]
     k: int
     min_score: float
     filter: Filter
@@ -1508,9 +1546,9 @@ class Query(_message.Message):
     without_regions: bool
     diversity: float
     text_weight: float
-    leave_one_out: bool
+    treat_as_unseen: bool
     parse_dates: bool
-    def __init__(self, picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., terms: _Optional[_Iterable[_Union[Term, _Mapping]]] = ..., k: _Optional[int] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., group_by: _Optional[_Union[GroupBy, _Mapping]] = ..., accuracy: _Optional[float] = ..., min_relevance: _Optional[float] = ..., fields: _Optional[_Iterable[_Union[WeightedField, _Mapping]]] = ..., collapse_duplicates: bool = ..., include_hidden: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., without_regions: bool = ..., diversity: _Optional[float] = ..., text_weight: _Optional[float] = ..., leave_one_out: bool = ..., parse_dates: bool = ...) -> None: ...
+    def __init__(self, image: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., targets: _Optional[_Iterable[_Union[WeightedTarget, _Mapping]]] = ..., k: _Optional[int] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., group_by: _Optional[_Union[GroupBy, _Mapping]] = ..., accuracy: _Optional[float] = ..., min_relevance: _Optional[float] = ..., fields: _Optional[_Iterable[_Union[WeightedField, _Mapping]]] = ..., collapse_duplicates: bool = ..., include_hidden: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., without_regions: bool = ..., diversity: _Optional[float] = ..., text_weight: _Optional[float] = ..., treat_as_unseen: bool = ..., parse_dates: bool = ...) -> None: ...
 
 class WeightedField(_message.Message):
     __slots__ = ("name", "weight")
@@ -1520,21 +1558,21 @@ class WeightedField(_message.Message):
     weight: float
     def __init__(self, name: _Optional[str] = ..., weight: _Optional[float] = ...) -> None: ...
 
-class Term(_message.Message):
-    __slots__ = ("picture", "embedding", "image_id", "text", "weight", "box")
-    PICTURE_FIELD_NUMBER: _ClassVar[int]
+class WeightedTarget(_message.Message):
+    __slots__ = ("image", "embedding", "image_id", "text", "weight", "box")
+    IMAGE_FIELD_NUMBER: _ClassVar[int]
     EMBEDDING_FIELD_NUMBER: _ClassVar[int]
     IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
     WEIGHT_FIELD_NUMBER: _ClassVar[int]
     BOX_FIELD_NUMBER: _ClassVar[int]
-    picture: bytes
+    image: bytes
     embedding: Embedding
     image_id: str
     text: str
     weight: float
     box: BoundingBox
-    def __init__(self, picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., weight: _Optional[float] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ...) -> None: ...
+    def __init__(self, image: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., weight: _Optional[float] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ...) -> None: ...
 
 class GroupBy(_message.Message):
     __slots__ = ("attribute", "max_hits")
@@ -1567,7 +1605,7 @@ class SearchRequest(_message.Message):
     def __init__(self, collection: _Optional[str] = ..., query: _Optional[_Union[Query, _Mapping]] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., allow_partial: bool = ..., include_attributes: bool = ..., attribute_names: _Optional[_Iterable[str]] = ..., include_thumbnail: bool = ..., page_token: _Optional[str] = ...) -> None: ...
 
 class SearchResponse(_message.Message):
-    __slots__ = ("hits", "coverage", "timings", "unknown_words", "unknown_attributes", "fields", "missing_counts", "next_page_token", "truncated", "mistyped_attributes", "reading")
+    __slots__ = ("hits", "coverage", "timings", "unknown_words", "unknown_attributes", "fields", "missing_counts", "next_page_token", "truncated", "mistyped_attributes", "parsed_query")
     class MissingCountsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1585,7 +1623,7 @@ class SearchResponse(_message.Message):
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     TRUNCATED_FIELD_NUMBER: _ClassVar[int]
     MISTYPED_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
-    READING_FIELD_NUMBER: _ClassVar[int]
+    PARSED_QUERY_FIELD_NUMBER: _ClassVar[int]
     hits: _containers.RepeatedCompositeFieldContainer[Hit]
     coverage: Coverage
     timings: SearchTimings
@@ -1596,10 +1634,10 @@ class SearchResponse(_message.Message):
     next_page_token: str
     truncated: bool
     mistyped_attributes: _containers.RepeatedScalarFieldContainer[str]
-    reading: Reading
-    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., coverage: _Optional[_Union[Coverage, _Mapping]] = ..., timings: _Optional[_Union[SearchTimings, _Mapping]] = ..., unknown_words: _Optional[_Iterable[str]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., fields: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ..., next_page_token: _Optional[str] = ..., truncated: bool = ..., mistyped_attributes: _Optional[_Iterable[str]] = ..., reading: _Optional[_Union[Reading, _Mapping]] = ...) -> None: ...
+    parsed_query: ParsedQuery
+    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., coverage: _Optional[_Union[Coverage, _Mapping]] = ..., timings: _Optional[_Union[SearchTimings, _Mapping]] = ..., unknown_words: _Optional[_Iterable[str]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., fields: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ..., next_page_token: _Optional[str] = ..., truncated: bool = ..., mistyped_attributes: _Optional[_Iterable[str]] = ..., parsed_query: _Optional[_Union[ParsedQuery, _Mapping]] = ...) -> None: ...
 
-class Reading(_message.Message):
+class ParsedQuery(_message.Message):
     __slots__ = ("date", "filter", "text", "negated")
     DATE_FIELD_NUMBER: _ClassVar[int]
     FILTER_FIELD_NUMBER: _ClassVar[int]
@@ -1668,14 +1706,14 @@ class Hit(_message.Message):
     def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., relevance: _Optional[float] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., fields: _Optional[_Mapping[str, AttributeValue]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., verified: bool = ..., seed_id: _Optional[str] = ..., scores: _Optional[_Mapping[str, float]] = ..., thumbnail: _Optional[bytes] = ..., matches: _Optional[_Iterable[_Union[TextMatch, _Mapping]]] = ...) -> None: ...
 
 class TextMatch(_message.Message):
-    __slots__ = ("attribute", "words", "fit")
+    __slots__ = ("attribute", "words", "kind")
     ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
     WORDS_FIELD_NUMBER: _ClassVar[int]
-    FIT_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
     attribute: str
     words: _containers.RepeatedScalarFieldContainer[str]
-    fit: TextFit
-    def __init__(self, attribute: _Optional[str] = ..., words: _Optional[_Iterable[str]] = ..., fit: _Optional[_Union[TextFit, str]] = ...) -> None: ...
+    kind: TextMatchKind
+    def __init__(self, attribute: _Optional[str] = ..., words: _Optional[_Iterable[str]] = ..., kind: _Optional[_Union[TextMatchKind, str]] = ...) -> None: ...
 
 class SearchTimings(_message.Message):
     __slots__ = ("total", "encode", "decode", "encode_queue", "inference", "fan_out", "merge", "rerank")
@@ -1801,12 +1839,12 @@ class EmbedRequest(_message.Message):
     def __init__(self, collection: _Optional[str] = ..., inputs: _Optional[_Iterable[_Union[EmbedInput, _Mapping]]] = ..., field: _Optional[str] = ...) -> None: ...
 
 class EmbedInput(_message.Message):
-    __slots__ = ("picture", "text")
-    PICTURE_FIELD_NUMBER: _ClassVar[int]
+    __slots__ = ("image", "text")
+    IMAGE_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
-    picture: bytes
+    image: bytes
     text: str
-    def __init__(self, picture: _Optional[bytes] = ..., text: _Optional[str] = ...) -> None: ...
+    def __init__(self, image: _Optional[bytes] = ..., text: _Optional[str] = ...) -> None: ...
 
 class EmbedResponse(_message.Message):
     __slots__ = ("results", "field")
@@ -1969,7 +2007,7 @@ class GetClusterStatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class GetClusterStatusResponse(_message.Message):
-    __slots__ = ("cluster_id", "epoch", "nodes", "groups", "vector_space", "version", "moves_paused", "wanted_group_count", "encoder_nodes")
+    __slots__ = ("cluster_id", "epoch", "nodes", "groups", "vector_space", "version", "moves_paused", "target_group_count", "encoder_nodes")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     NODES_FIELD_NUMBER: _ClassVar[int]
@@ -1977,7 +2015,7 @@ class GetClusterStatusResponse(_message.Message):
     VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     MOVES_PAUSED_FIELD_NUMBER: _ClassVar[int]
-    WANTED_GROUP_COUNT_FIELD_NUMBER: _ClassVar[int]
+    TARGET_GROUP_COUNT_FIELD_NUMBER: _ClassVar[int]
     ENCODER_NODES_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     epoch: int
@@ -1986,9 +2024,9 @@ class GetClusterStatusResponse(_message.Message):
     vector_space: VectorSpace
     version: str
     moves_paused: bool
-    wanted_group_count: int
+    target_group_count: int
     encoder_nodes: _containers.RepeatedCompositeFieldContainer[EncoderNodeStatus]
-    def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[NodeStatus, _Mapping]]] = ..., groups: _Optional[_Iterable[_Union[GroupStatus, _Mapping]]] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., version: _Optional[str] = ..., moves_paused: bool = ..., wanted_group_count: _Optional[int] = ..., encoder_nodes: _Optional[_Iterable[_Union[EncoderNodeStatus, _Mapping]]] = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[NodeStatus, _Mapping]]] = ..., groups: _Optional[_Iterable[_Union[GroupStatus, _Mapping]]] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., version: _Optional[str] = ..., moves_paused: bool = ..., target_group_count: _Optional[int] = ..., encoder_nodes: _Optional[_Iterable[_Union[EncoderNodeStatus, _Mapping]]] = ...) -> None: ...
 
 class EncoderNodeStatus(_message.Message):
     __slots__ = ("node_id", "name", "version", "models")
@@ -2027,54 +2065,54 @@ class NodeStatus(_message.Message):
     def __init__(self, node_id: _Optional[int] = ..., address: _Optional[str] = ..., reachable: bool = ..., version: _Optional[str] = ..., uptime: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., encoder: _Optional[_Union[EncoderStatus, _Mapping]] = ..., zone: _Optional[str] = ..., state: _Optional[_Union[NodeState, str]] = ..., replica_count: _Optional[int] = ..., models: _Optional[_Iterable[_Union[ModelStatus, _Mapping]]] = ...) -> None: ...
 
 class ModelStatus(_message.Message):
-    __slots__ = ("name", "loaded", "problem", "images_encoded", "device", "pictures_per_second")
+    __slots__ = ("name", "loaded", "error", "images_encoded", "device", "images_per_second")
     NAME_FIELD_NUMBER: _ClassVar[int]
     LOADED_FIELD_NUMBER: _ClassVar[int]
-    PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
     IMAGES_ENCODED_FIELD_NUMBER: _ClassVar[int]
     DEVICE_FIELD_NUMBER: _ClassVar[int]
-    PICTURES_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
+    IMAGES_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
     name: str
     loaded: bool
-    problem: str
+    error: str
     images_encoded: int
     device: str
-    pictures_per_second: float
-    def __init__(self, name: _Optional[str] = ..., loaded: bool = ..., problem: _Optional[str] = ..., images_encoded: _Optional[int] = ..., device: _Optional[str] = ..., pictures_per_second: _Optional[float] = ...) -> None: ...
+    images_per_second: float
+    def __init__(self, name: _Optional[str] = ..., loaded: bool = ..., error: _Optional[str] = ..., images_encoded: _Optional[int] = ..., device: _Optional[str] = ..., images_per_second: _Optional[float] = ...) -> None: ...
 
 class EncoderStatus(_message.Message):
-    __slots__ = ("model", "vector_space", "device", "runtime", "images_encoded", "batches", "text_tower")
+    __slots__ = ("model", "vector_space", "device", "runtime", "images_encoded", "batches", "text_encoder")
     MODEL_FIELD_NUMBER: _ClassVar[int]
     VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
     DEVICE_FIELD_NUMBER: _ClassVar[int]
     RUNTIME_FIELD_NUMBER: _ClassVar[int]
     IMAGES_ENCODED_FIELD_NUMBER: _ClassVar[int]
     BATCHES_FIELD_NUMBER: _ClassVar[int]
-    TEXT_TOWER_FIELD_NUMBER: _ClassVar[int]
+    TEXT_ENCODER_FIELD_NUMBER: _ClassVar[int]
     model: str
     vector_space: VectorSpace
     device: str
     runtime: str
     images_encoded: int
     batches: int
-    text_tower: str
-    def __init__(self, model: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., device: _Optional[str] = ..., runtime: _Optional[str] = ..., images_encoded: _Optional[int] = ..., batches: _Optional[int] = ..., text_tower: _Optional[str] = ...) -> None: ...
+    text_encoder: str
+    def __init__(self, model: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., device: _Optional[str] = ..., runtime: _Optional[str] = ..., images_encoded: _Optional[int] = ..., batches: _Optional[int] = ..., text_encoder: _Optional[str] = ...) -> None: ...
 
 class GroupStatus(_message.Message):
-    __slots__ = ("group_id", "leader_node_id", "term", "slot_count", "replicas", "agreement")
+    __slots__ = ("group_id", "leader_node_id", "term", "slot_count", "replicas", "sync_state")
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
     LEADER_NODE_ID_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
     SLOT_COUNT_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
-    AGREEMENT_FIELD_NUMBER: _ClassVar[int]
+    SYNC_STATE_FIELD_NUMBER: _ClassVar[int]
     group_id: int
     leader_node_id: int
     term: int
     slot_count: int
     replicas: _containers.RepeatedCompositeFieldContainer[ReplicaStatus]
-    agreement: Agreement
-    def __init__(self, group_id: _Optional[int] = ..., leader_node_id: _Optional[int] = ..., term: _Optional[int] = ..., slot_count: _Optional[int] = ..., replicas: _Optional[_Iterable[_Union[ReplicaStatus, _Mapping]]] = ..., agreement: _Optional[_Union[Agreement, str]] = ...) -> None: ...
+    sync_state: SyncState
+    def __init__(self, group_id: _Optional[int] = ..., leader_node_id: _Optional[int] = ..., term: _Optional[int] = ..., slot_count: _Optional[int] = ..., replicas: _Optional[_Iterable[_Union[ReplicaStatus, _Mapping]]] = ..., sync_state: _Optional[_Union[SyncState, str]] = ...) -> None: ...
 
 class ReplicaStatus(_message.Message):
     __slots__ = ("node_id", "reachable", "role", "last_log_index", "committed_index", "applied_index", "image_count", "digest", "graph_count", "unindexed_count", "tombstone_count", "checkpoint_index", "received_count", "thumbnail_bytes")
@@ -2323,7 +2361,7 @@ class DuplicateGroup(_message.Message):
     def __init__(self, group_id: _Optional[str] = ..., images: _Optional[_Iterable[_Union[DuplicateImage, _Mapping]]] = ...) -> None: ...
 
 class DuplicateImage(_message.Message):
-    __slots__ = ("id", "relation", "keep", "reason", "decision", "file_attributes", "identical_to", "verdict", "kept_id", "doubt", "extras", "stand_in_id")
+    __slots__ = ("id", "relation", "keep", "reason", "decision", "file_attributes", "identical_to", "verdict", "preferred_id", "review_reason", "extras", "kept_copy_id")
     class FileAttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -2339,10 +2377,10 @@ class DuplicateImage(_message.Message):
     FILE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     IDENTICAL_TO_FIELD_NUMBER: _ClassVar[int]
     VERDICT_FIELD_NUMBER: _ClassVar[int]
-    KEPT_ID_FIELD_NUMBER: _ClassVar[int]
-    DOUBT_FIELD_NUMBER: _ClassVar[int]
+    PREFERRED_ID_FIELD_NUMBER: _ClassVar[int]
+    REVIEW_REASON_FIELD_NUMBER: _ClassVar[int]
     EXTRAS_FIELD_NUMBER: _ClassVar[int]
-    STAND_IN_ID_FIELD_NUMBER: _ClassVar[int]
+    KEPT_COPY_ID_FIELD_NUMBER: _ClassVar[int]
     id: str
     relation: Relation
     keep: bool
@@ -2351,11 +2389,11 @@ class DuplicateImage(_message.Message):
     file_attributes: _containers.MessageMap[str, AttributeValue]
     identical_to: str
     verdict: Verdict
-    kept_id: str
-    doubt: Doubt
+    preferred_id: str
+    review_reason: ReviewReason
     extras: _containers.RepeatedScalarFieldContainer[str]
-    stand_in_id: str
-    def __init__(self, id: _Optional[str] = ..., relation: _Optional[_Union[Relation, _Mapping]] = ..., keep: bool = ..., reason: _Optional[_Union[KeepReason, str]] = ..., decision: _Optional[_Union[Decision, str]] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., identical_to: _Optional[str] = ..., verdict: _Optional[_Union[Verdict, str]] = ..., kept_id: _Optional[str] = ..., doubt: _Optional[_Union[Doubt, str]] = ..., extras: _Optional[_Iterable[str]] = ..., stand_in_id: _Optional[str] = ...) -> None: ...
+    kept_copy_id: str
+    def __init__(self, id: _Optional[str] = ..., relation: _Optional[_Union[Relation, _Mapping]] = ..., keep: bool = ..., reason: _Optional[_Union[KeepReason, str]] = ..., decision: _Optional[_Union[Decision, str]] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., identical_to: _Optional[str] = ..., verdict: _Optional[_Union[Verdict, str]] = ..., preferred_id: _Optional[str] = ..., review_reason: _Optional[_Union[ReviewReason, str]] = ..., extras: _Optional[_Iterable[str]] = ..., kept_copy_id: _Optional[str] = ...) -> None: ...
 
 class FindDuplicatesRequest(_message.Message):
     __slots__ = ("collection", "request_id")
@@ -2436,14 +2474,14 @@ class DecideDuplicatesResponse(_message.Message):
     def __init__(self, session_token: _Optional[_Union[SessionToken, _Mapping]] = ...) -> None: ...
 
 class SearchDuplicatesRequest(_message.Message):
-    __slots__ = ("collection", "picture", "image_id")
+    __slots__ = ("collection", "image", "image_id")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
-    PICTURE_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_FIELD_NUMBER: _ClassVar[int]
     IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
     collection: str
-    picture: bytes
+    image: bytes
     image_id: str
-    def __init__(self, collection: _Optional[str] = ..., picture: _Optional[bytes] = ..., image_id: _Optional[str] = ...) -> None: ...
+    def __init__(self, collection: _Optional[str] = ..., image: _Optional[bytes] = ..., image_id: _Optional[str] = ...) -> None: ...
 
 class SearchDuplicatesResponse(_message.Message):
     __slots__ = ("duplicates", "incomplete")
@@ -2535,10 +2573,10 @@ class Event(_message.Message):
     def __init__(self, image_id: _Optional[str] = ..., score: _Optional[float] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., cursor: _Optional[str] = ..., relevance: _Optional[float] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., image_deleted: bool = ...) -> None: ...
 
 class CreateSubscriptionRequest(_message.Message):
-    __slots__ = ("collection", "subscription", "picture", "text", "image_id", "embedding", "box", "field", "filter", "min_score", "min_relevance", "retention", "request_id")
+    __slots__ = ("collection", "subscription", "image", "text", "image_id", "embedding", "box", "field", "filter", "min_score", "min_relevance", "retention", "request_id")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
-    PICTURE_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
     IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
     EMBEDDING_FIELD_NUMBER: _ClassVar[int]
@@ -2551,7 +2589,7 @@ class CreateSubscriptionRequest(_message.Message):
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     collection: str
     subscription: str
-    picture: bytes
+    image: bytes
     text: str
     image_id: str
     embedding: Embedding
@@ -2562,7 +2600,7 @@ class CreateSubscriptionRequest(_message.Message):
     min_relevance: float
     retention: _duration_pb2.Duration
     request_id: str
-    def __init__(self, collection: _Optional[str] = ..., subscription: _Optional[str] = ..., picture: _Optional[bytes] = ..., text: _Optional[str] = ..., image_id: _Optional[str] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., field: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., min_score: _Optional[float] = ..., min_relevance: _Optional[float] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., request_id: _Optional[str] = ...) -> None: ...
+    def __init__(self, collection: _Optional[str] = ..., subscription: _Optional[str] = ..., image: _Optional[bytes] = ..., text: _Optional[str] = ..., image_id: _Optional[str] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., field: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., min_score: _Optional[float] = ..., min_relevance: _Optional[float] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., request_id: _Optional[str] = ...) -> None: ...
 
 class CreateSubscriptionResponse(_message.Message):
     __slots__ = ("subscription",)

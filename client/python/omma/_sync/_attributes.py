@@ -9,14 +9,14 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from omma import _updates
-from omma._filters import Filter, to_filter, to_part
+from omma._filters import Filter, to_filter, to_operand
 from omma._outage import FATAL_REASONS
 from omma._proto import api_pb2 as pb
 from omma._reports import EFFECTS
 from omma._settings import new_request_id
 from omma._sources import Table
-from omma._values import check_text
-from omma._sync._calls import CollectionCalls, warn_about_filter
+from omma._values import check_string
+from omma._sync._base import CollectionBase, warn_about_filter
 from omma.errors import OmmaError, from_status, invalid_argument
 from omma.results import Effect, Failure, Report
 
@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     import pandas
 
 
-class CollectionAttributes(CollectionCalls):
-    """The methods of a `Collection` that change attributes. They need no picture, and leave all else as it is."""
+class CollectionAttributes(CollectionBase):
+    """The `Collection` methods that update attributes without uploading the image again."""
 
     def update_attributes(
         self,
@@ -38,24 +38,25 @@ class CollectionAttributes(CollectionCalls):
         if_match: str | None = None,
         condition: Filter | None = None,
     ) -> Effect:
-        """Sets attributes of one image: `update_attributes("a.jpg", {"price": 9.5})`. Returns `replaced` or `unchanged`.
+        """Sets attributes of one image: `update_attributes("a.jpg", {"price": 9.5})`. Returns `updated` or `unchanged`.
 
         - `remove`: the names of attributes to remove.
-        - `remove_others`: remove all that are not in `attributes`.
-        - `if_match`: only if this is still its `Image.etag`.
-        - `condition`: only if it satisfies this filter, such as `revision < 7`.
+        - `remove_others`: remove all attributes that are not in `attributes`.
+        - `if_match`: update the image only if its `Image.etag` still has this value.
+        - `condition`: update the image only if it matches this filter, such as `revision < 7`.
 
         Raises NotFoundError if there is no such image, and PreconditionError with the reason `IMAGE_CHANGED` or
         `CONDITION_NOT_MET`.
         """
         if if_match == "":
-            raise invalid_argument("if_match= is empty, which would be no condition")
+            raise invalid_argument("if_match= is empty, which would make the update unconditional")
+
         update = pb.AttributeUpdate(
-            id=check_text("the id", id),
+            id=check_string("the ID", id),
             remove_others=remove_others,
-            if_match=None if if_match is None else check_text("if_match=", if_match),
-            condition=to_part(condition),
-            **_updates.change(attributes, remove),
+            if_match=None if if_match is None else check_string("if_match=", if_match),
+            condition=to_operand(condition),
+            **_updates.build_change(attributes, remove),
         )
         [result] = self._update([update])
         if error := from_status(result.error):
@@ -68,20 +69,24 @@ class CollectionAttributes(CollectionCalls):
         *,
         remove_missing: bool = False,
     ) -> Report:
-        """Sets attributes of any number of images. One that fails, for example because it does not exist, is listed in the
-        report, and the others are changed. An invalid id or name, or too large a value, raises InvalidArgumentError.
+        """Sets attributes of any number of images.
 
-        - `source`: a DataFrame whose column `id` or whose index has the ids, and whose other columns are attributes; a
-          Series with such an index and a name; or a dict from ids to dicts of attributes, or such pairs.
+        Images that fail, for example because they do not exist, are listed in the report. An invalid ID or name, or an
+        oversized value, raises InvalidArgumentError.
+
+        - `source`: a DataFrame whose column `id` or whose index has the IDs, and whose other columns are attributes; a
+          Series with such an index and a name; or a dict from IDs to dicts of attributes, or such pairs.
         - `remove_missing`: None and NaN remove an attribute. By default they leave it as it is.
         """
-        report, started = Report(), time.monotonic()
-        # All calls are about one collection, even if its alias is switched.
-        same = CollectionAttributes(self._connection, (self._info()).name)
+        report = Report()
+        started = time.monotonic()
+        # Resolve an alias once, so that switching it does not redirect later batches.
+        collection = CollectionAttributes(self._connection, (self._info()).name)
         batches = _updates.batches(_updates.read(source, remove_missing, report))
+
         try:
             while batch := next(batches, None):
-                for result in same._update(batch):
+                for result in collection._update(batch):
                     if not (error := from_status(result.error)):
                         report._count(result)
                     elif error.reason in FATAL_REASONS:
@@ -89,8 +94,9 @@ class CollectionAttributes(CollectionCalls):
                     else:
                         report.failed.append(Failure._from_error(result.id, error))
         except OmmaError as failure:
-            failure.add_note(f"{report.replaced:,} images were changed before this.")
+            failure.add_note(f"{report.updated:,} images were changed before this.")
             raise
+
         report.seconds = time.monotonic() - started
         return report
 
@@ -103,8 +109,9 @@ class CollectionAttributes(CollectionCalls):
         all_images: bool = False,
         allow_unknown_attributes: bool = False,
     ) -> int:
-        """Sets and removes attributes of the images that satisfy a filter. A job does it, and this waits for its end.
-        Returns the number of changed images, and warns of those that would have had too many attributes.
+        """Sets and removes attributes of all images that match a filter, and waits for the resulting job.
+
+        Returns the number of updated images. Warns if images were skipped because they would exceed an attribute limit.
 
         - `all_images`: confirms that there is no filter.
         - `allow_unknown_attributes`: confirms a filter such as `not exists(seen)` although no image has that attribute,
@@ -116,16 +123,15 @@ class CollectionAttributes(CollectionCalls):
             all_images=all_images,
             allow_unknown_attributes=allow_unknown_attributes,
             request_id=new_request_id(),
-            **_updates.change(attributes, remove),
+            **_updates.build_change(attributes, remove),
         )
         response = self._connection.call("ImageService/UpdateMatchingImages", request, pb.UpdateMatchingImagesResponse)
         if not allow_unknown_attributes:
             warn_about_filter(response)
-        job = self._finish(response.job, "update")
+
+        job = self._wait_for_job(response.job, "update")
         if job.skipped:
-            warnings.warn(
-                f"{job.skipped:,} images were left as they are: their attributes would exceed a limit", stacklevel=2
-            )
+            warnings.warn(f"{job.skipped:,} images were not updated: their attributes would exceed a limit", stacklevel=2)
         return job.done
 
     def _update(self, updates: list[pb.AttributeUpdate]) -> list[pb.WriteResult]:

@@ -1,5 +1,5 @@
 # Generated from omma/aio/_batches.py by `generate`. Do not edit.
-"""Makes the reads that may take several calls: an answer has at most 4 MiB, and a part of a batch may fail alone."""
+"""Reads that may need several requests, because responses are limited to 4 MiB or because part of a batch fails."""
 
 from __future__ import annotations
 
@@ -15,24 +15,27 @@ from omma.errors import OmmaError, from_status
 _Hits = TypeVar("_Hits", pb.SearchResponse, pb.RecommendResponse)
 
 
-def whole_page(connection: Connection, request: pb.SearchRequest | pb.RecommendRequest, kind: type[_Hits]) -> _Hits:
-    """Returns all `k` hits, even if they do not fit into one answer. Changes the request."""
+def fetch_full_page(
+    connection: Connection, request: pb.SearchRequest | pb.RecommendRequest, response_type: type[_Hits]
+) -> _Hits:
+    """Returns all `k` hits, even if they span several responses. Modifies `request`."""
     method, query = ("Search", request.query) if isinstance(request, pb.SearchRequest) else ("Recommend", request)
-    whole = part = connection.call(f"SearchService/{method}", request, kind)
+    merged = part = connection.call(f"SearchService/{method}", request, response_type)
     while part.truncated and 0 < len(part.hits) < query.k:
-        query.k, request.page_token = query.k - len(part.hits), part.next_page_token
-        part = connection.call(f"SearchService/{method}", request, kind)
-        whole.hits.extend(part.hits)
-        whole.next_page_token = part.next_page_token
+        query.k = query.k - len(part.hits)
+        request.page_token = part.next_page_token
+        part = connection.call(f"SearchService/{method}", request, response_type)
+        merged.hits.extend(part.hits)
+        merged.next_page_token = part.next_page_token
         if isinstance(part, pb.SearchResponse) and part.coverage.successful_groups < part.coverage.total_groups:
-            whole.coverage.CopyFrom(part.coverage)
-    return whole
+            merged.coverage.CopyFrom(part.coverage)
+    return merged
 
 
-def all_images(
+def fetch_images(
     connection: Connection, request: pb.BatchGetImagesRequest, retries: int | None = None
 ) -> list[pb.Image]:
-    """Returns the images that exist, even if they do not fit into one answer. Changes the request."""
+    """Returns the requested images that exist, even if they span several responses. Modifies `request`."""
     images: list[pb.Image] = []
     while request.ids:
         part = connection.call("ImageService/BatchGetImages", request, pb.BatchGetImagesResponse, retries=retries)
@@ -41,53 +44,62 @@ def all_images(
     return images
 
 
-def answers(
+def search_in_batches(
     connection: Connection, request: pb.BatchSearchRequest, queries: Iterable[pb.Query]
 ) -> Iterator[tuple[pb.Query, pb.SearchResponse]]:
-    """Yields each query with its answer, in their order. `request` has the options. Raises the first error."""
-    batches, count = _queries.batches(queries), 0
-    # Reading and encoding pictures would hold up other tasks.
+    """Yields each query with its response, in order. `request` provides the shared options. Raises the first error."""
+    batches = _queries.batches(queries)
+    count = 0
+    # Reading and encoding images would block the event loop.
     while batch := next(batches, None):
-        for query, result in zip(batch, settle(connection, request, batch), strict=True):
+        for query, result in zip(batch, send_batch(connection, request, batch), strict=True):
             error = from_status(result.error)
             if error and error.reason == "MESSAGE_TOO_LARGE":
                 options = {field.name: value for field, value in request.ListFields() if field.name != "queries"}
-                alone = pb.SearchRequest(query=query, **options)
-                result.response.CopyFrom(whole_page(connection, alone, pb.SearchResponse))
+                single_request = pb.SearchRequest(query=query, **options)
+                result.response.CopyFrom(fetch_full_page(connection, single_request, pb.SearchResponse))
             elif error:
                 error.add_note(f"Query {count} failed.")
                 raise error
+
             yield query, result.response
             count += 1
 
 
-def settle(connection: Connection, request: pb.BatchSearchRequest | pb.EmbedRequest, batch: list[Any]) -> list[Any]:
-    """Returns the results of a batch of queries or inputs. Those that the server had no time for are sent again. An
-    EmbedRequest gets the name of the field, so that all further calls use the same.
+def send_batch(
+    connection: Connection, request: pb.BatchSearchRequest | pb.EmbedRequest, batch: list[Any]
+) -> list[Any]:
+    """Sends a batch of queries or embedding inputs, retries the items with transient errors, and returns all results.
+
+    An EmbedRequest is updated with the field that the server chose, so that later requests use the same field.
     """
     results: list[Any] = [None] * len(batch)
-    left, retry_state = [*range(len(batch))], RetryState(connection.settings, connection.settings.retries)
+    pending = [*range(len(batch))]
+    retry_state = RetryState(connection.settings, connection.settings.retries)
     while True:
         items = request.inputs if isinstance(request, pb.EmbedRequest) else request.queries
         del items[:]
-        items.extend(batch[place] for place in left)
+        items.extend(batch[index] for index in pending)
         response: pb.EmbedResponse | pb.BatchSearchResponse
         if isinstance(request, pb.EmbedRequest):
             response = connection.call("SearchService/Embed", request, pb.EmbedResponse)
             request.field = response.field
         else:
             response = connection.call("SearchService/BatchSearch", request, pb.BatchSearchResponse)
-        for place, result in zip(left, response.results, strict=True):
-            results[place] = result
-        errors = {place: from_status(results[place].error) for place in left}
-        failed = [place for place, error in errors.items() if error and retry_delay(error) is not None]
+
+        for index, result in zip(pending, response.results, strict=True):
+            results[index] = result
+
+        errors = {index: from_status(results[index].error) for index in pending}
+        failed = [index for index, error in errors.items() if error and retry_delay(error) is not None]
         error = errors[failed[0]] if failed else None
         if not error:
             return results
-        if len(failed) < len(left):
-            # The server makes progress, however long it takes for all.
+        if len(failed) < len(pending):
+            # Some items succeeded, so reset the deadline and the retry budget.
             retry_state = RetryState(connection.settings, connection.settings.retries)
-        left = failed
+
+        pending = failed
         try:
             delay = retry_state.next_delay(error)
         except OmmaError:

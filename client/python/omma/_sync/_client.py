@@ -14,10 +14,10 @@ from omma._proto import api_pb2 as pb
 from omma._server import Server
 from omma._session import Session
 from omma._settings import Consistency, Settings, new_request_id
-from omma._values import MAX_DIMENSION, check_names, check_number, check_text
+from omma._values import MAX_DIMENSION, check_names, check_number, check_string
 from omma._sync._collection import Collection
 from omma._sync._connection import Connection
-from omma._sync._fields import provide
+from omma._sync._fields import ensure_model
 from omma._sync._jobs import Jobs
 from omma.errors import (
     CONNECTION_FAILED,
@@ -43,14 +43,15 @@ def connect(
 ) -> Client:
     """Connects to a running server.
 
-    - `endpoint`: such as `localhost:7700`, or `https://omma.example:7700` for TLS. Default: `OMMA_ENDPOINT`, or port 7700 of
-      this machine.
+    - `endpoint`: such as `localhost:7700`, or `https://omma.example:7700` for TLS. Default: `OMMA_ENDPOINT`, or port
+      7700 of this machine.
     - `api_key`: an API key, or a token of the identity provider. Default: `OMMA_API_KEY`.
     - `ca`: a PEM file with certificate authorities. Default: `OMMA_CA`, or the public authorities.
-    - `timeout`: seconds per call, including retries.
+    - `timeout`: seconds per request, including retries.
     - `consistency`: which writes a read sees. See `Consistency`.
 
-    Failed calls are retried if that may help. Each write takes effect only once. Threads and tasks may share the client.
+    Failed requests are retried if that may help. Each write takes effect only once. Threads and tasks may share the
+    client.
     """
     return Client(Connection(Settings.create(endpoint, api_key, ca, timeout, consistency), Session()))
 
@@ -63,20 +64,21 @@ def local(
 ) -> Client:
     """Starts a server on this machine, and connects to it. The server stops with the program, even if that is killed.
 
-    - `folder`: the server's data folder. It is created if it does not exist, and keeps all collections for the next start.
+    - `folder`: the server's data folder. It is created if it does not exist, and keeps all collections for the next
+      start.
     - `model`: a model's name or folder. Default: the built-in model. "siglip2" understands sentences; the first start
       downloads 1.5 GB, which `omma model get siglip2` does ahead, with a progress bar.
     - `arguments`: more arguments of `omma serve`, such as `["--device", "cuda:0"]`.
 
-    The server listens on free ports of the loopback interface: see `Client.address` and `Client.http_url`. A second call
-    with the same folder connects to the same server. If the server ends, the next call starts it again.
+    The server listens on free ports of the loopback interface: see `Client.address` and `Client.http_url`. A second
+    call with the same folder connects to the same server. If the server exits, the next request restarts it.
 
-    Raises ServerStartError if the server does not start. The server's program comes with this package; `OMMA_BINARY` names
-    another one.
+    Raises ServerStartError if the server does not start. This package includes the server binary. Set `OMMA_BINARY` to
+    use a different one.
     """
     all_arguments = ["--model", str(Path(model).expanduser()), *arguments] if model else [*arguments]
     server = Server.get_or_start(folder, all_arguments)
-    # The environment's API key is one for other servers.
+    # Ignore the environment, whose API key is meant for other servers.
     settings = Settings.create(server.address, None, None, 30.0, "linearizable", environment={})
     return Client(Connection(replace(settings, server=server), Session()))
 
@@ -85,18 +87,19 @@ class Client:
     """A connection to a server. Create it with `connect` or `local`, and use it in a `with` statement or call `close`."""
 
     def __init__(self, connection: Connection) -> None:
-        self._connection, self._server = connection, connection.settings.server
+        self._connection = connection
+        self._server = connection.settings.server
 
     def __enter__(self) -> Self:
-        self._check()
+        self._check_connection()
         return self
 
     def __exit__(self, *_: object) -> None:
         self.close()
 
     def __repr__(self) -> str:
-        web_page = f", web page at {self.http_url}" if self.http_url else ""
-        return f"<omma at {self.address}{web_page}>"
+        web_ui = f", web UI at {self.http_url}" if self.http_url else ""
+        return f"<omma at {self.address}{web_ui}>"
 
     @property
     def address(self) -> str:
@@ -105,28 +108,30 @@ class Client:
 
     @property
     def http_url(self) -> str | None:
-        """URL of the web page and the REST API of a server that `local` started; None for other servers."""
+        """URL of the web UI and the REST API of a server that `local` started; None for other servers."""
         return self._server.http_url if self._server else None
 
     @property
     def jobs(self) -> Jobs:
-        """The long work of the cluster."""
+        """The cluster's background jobs."""
         return Jobs(self._connection)
 
-    def _check(self) -> None:
+    def _check_connection(self) -> None:
         """Raises an error if the server cannot be reached, or rejects the API key."""
         request = pb.ListCollectionsRequest(page_size=1)
         try:
             self._connection.call("CollectionService/ListCollections", request, pb.ListCollectionsResponse, retries=0)
         except (UnavailableError, AccessError) as error:
-            # The server answered: it may be starting, or the API key may be valid for other calls only.
+            # Other errors show that the server is reachable. It may be starting, or the key may lack only this
+            # permission.
             if error.reason == CONNECTION_FAILED or error.code == "UNAUTHENTICATED":
                 raise
 
     def close(self) -> None:
         """Closes the connection, and stops the server if `local` started it."""
         self._connection.close()
-        server, self._server = self._server, None
+        server = self._server
+        self._server = None
         if server:
             server.release()
 
@@ -152,23 +157,24 @@ class Client:
 
         - `name`: 1 to 64 of a-z, 0-9, `-` and `_`.
         - `create`: create the collection if it does not exist. The following options only apply to new collections.
-        - `models`: up to 8, as `CollectionFields.add_model` takes them. The first is the default. Without them, the
-          collection has the model that the server was started with.
-        - `regions`: also find things inside pictures: see `CollectionFields.add_regions`.
-        - `dimension`: for your own embeddings: their number of floats, 1 to 8192. Default: a collection for pictures.
+        - `models`: up to 8 model names or folders (see `CollectionFields.add_model`). The first is the default. Without
+          them, the collection has the model that the server was started with.
+        - `regions`: enable search for objects within images: see `CollectionFields.add_regions`.
+        - `dimension`: the dimension of embeddings that you supply, 1 to 8192. By default, Omma computes the embeddings.
         - `vector_space`: a name for the model of your own embeddings.
-        - `thumbnails`: whether to keep a thumbnail of each picture, about 14 KB.
-        - `keep_gps`: whether to keep where pictures were taken, for `filter="place within 5 km of (48.14, 11.58)"`.
-        - `image_url`: where the original pictures are, such as `https://example.com/{id}`.
-        - `expiry_attribute`: an attribute with the time at which an image expires: it is no longer found from then on, and
-          deleted soon after. Images without the attribute do not expire.
+        - `thumbnails`: whether to keep a thumbnail of each image, about 14 KB.
+        - `keep_gps`: whether to store GPS coordinates, for `filter="place within 5 km of (48.14, 11.58)"`.
+        - `image_url`: the URL template of the original files, such as `https://example.com/{id}`.
+        - `expiry_attribute`: an attribute with the time at which an image expires: it is no longer found from then on,
+          and deleted soon after. Images without the attribute do not expire.
         - `quantization`: the precision of the embeddings in the search index. Default: the server's, usually `i16`.
-        - `tenant`: who is charged with it; only an admin of all collections may choose. Default: that of the key.
-        - `text_attributes`: up to 8 in which searches look for their words, besides the id, title, caption and keywords.
-        - `target_recall`: the share of the ten nearest images that searches should find, 0.5 to 0.999. Default: 0.97.
+        - `tenant`: the tenant to charge. Setting it requires admin permission on all collections. Default: the API
+          key's tenant.
+        - `text_attributes`: up to 8 attributes for keyword search, in addition to the ID, title, caption and keywords.
+        - `target_recall`: the recall@10 that the vector index is tuned for, 0.5 to 0.999. Default: 0.97.
 
-        Without `create`, this makes no call: the first use raises NotFoundError if the collection does not exist. Raises
-        InvalidArgumentError if an existing collection has another dimension.
+        Without `create`, this sends no request: the first use raises NotFoundError if the collection does not exist.
+        Raises InvalidArgumentError if an existing collection has another dimension.
         """
         if quantization not in (None, *QUANTIZATIONS):
             raise invalid_argument(f"quantization must be one of {', '.join(QUANTIZATIONS)}, not {quantization!r}")
@@ -180,14 +186,15 @@ class Client:
             raise invalid_argument("pass either regions= or dimension=; regions need a model that Omma runs")
         if dimension is not None:
             check_number("dimension", dimension, MAX_DIMENSION)
-        collection = Collection(self._connection, check_text("the name", name))
+
+        collection = Collection(self._connection, check_string("the name", name))
         if not create:
             return collection
         try:
             info = collection.info()
         except NotFoundError:
             space = pb.VectorSpace(id=vector_space or "custom", dimension=dimension) if dimension else None
-            fields = [pb.Field(model=provide(self._connection, model, None)) for model in models]
+            fields = [pb.Field(model=ensure_model(self._connection, model, None)) for model in models]
             fields += [pb.Field(source="regions")] if regions else []
             request = pb.CreateCollectionRequest(
                 collection=name,
@@ -203,12 +210,14 @@ class Client:
                 text_attributes=check_names("text_attributes=", text_attributes) if text_attributes else [],
                 target_recall=target_recall,
             )
+
             try:
                 self._connection.call("CollectionService/CreateCollection", request, pb.CreateCollectionResponse)
                 return collection
             except AlreadyExistsError:
                 # Another client created it in the meantime.
                 info = collection.info()
+
         if dimension not in (None, *(model.dimension for model in info.fields.values())):
             raise invalid_argument(f"the collection {name} exists with dimension {info.dimension}, not {dimension}")
         return collection
@@ -230,15 +239,16 @@ class Client:
         self._connection.call("CollectionService/DeleteCollection", request, pb.DeleteCollectionResponse)
 
     def set_alias(self, name: str, collection: str) -> str | None:
-        """Gives a collection another name, or switches that name to another collection in one step. `collection(name)`
-        accepts such names, too. Returns the collection that had the name before.
+        """Creates an alias, or atomically points it to another collection. Returns its previous collection, if any.
+
+        `collection(name)` accepts aliases as well as collection names.
         """
         request = pb.SetAliasRequest(alias=name, collection=collection, request_id=new_request_id())
         response = self._connection.call("CollectionService/SetAlias", request, pb.SetAliasResponse)
         return response.previous_collection or None
 
     def get_alias(self, name: str) -> str:
-        """Returns the name of the collection that has an alias. Raises NotFoundError if there is no such alias."""
+        """Returns the name of the collection that an alias points to. Raises NotFoundError if there is no such alias."""
         request = pb.GetAliasRequest(alias=name)
         return (self._connection.call("CollectionService/GetAlias", request, pb.GetAliasResponse)).alias.collection
 
@@ -249,7 +259,7 @@ class Client:
         return {alias.name: alias.collection for alias in response.aliases}
 
     def delete_alias(self, name: str) -> None:
-        """Deletes an alias. The collection stays."""
+        """Deletes an alias, but not its collection."""
         request = pb.DeleteAliasRequest(alias=name, request_id=new_request_id())
         self._connection.call("CollectionService/DeleteAlias", request, pb.DeleteAliasResponse)
 

@@ -10,42 +10,42 @@ from typing import TYPE_CHECKING, Any
 from omma import _filters, _queries
 from omma._facets import Period, to_period
 from omma._filters import Filter
-from omma._pictures import Array, Picture, matrix_rows
+from omma._images import Array, ImageInput, matrix_rows
 from omma._proto import api_pb2 as pb
-from omma._queries import Fields, Order, Query, Term
+from omma._queries import Fields, Order, Query, WeightedTarget
 from omma._settings import new_request_id
-from omma._values import check_ids, check_names, check_number, check_text
+from omma._values import check_ids, check_names, check_number, check_string
 from omma._sync._attributes import CollectionAttributes
-from omma._sync._batches import all_images, answers, whole_page
-from omma._sync._calls import MAX_PAGE_SIZE, warn_about_filter
+from omma._sync._base import MAX_PAGE_SIZE, warn_about_filter
+from omma._sync._batches import fetch_full_page, fetch_images, search_in_batches
 from omma._sync._duplicates import Duplicates
-from omma._sync._exploring import CollectionExploring
+from omma._sync._exploration import CollectionExploration
 from omma._sync._learning import CollectionLearning
-from omma._sync._matrices import CollectionMatrices
+from omma._sync._matrices import CollectionEmbeddings
 from omma._sync._subscriptions import Subscriptions
 from omma._sync._writes import CollectionWrites
 from omma.errors import NotFoundError
-from omma.results import Answers, CollectionInfo, Facet, Hits, Image, Images, unknown_words_message
+from omma.results import BatchHits, CollectionInfo, Facet, Hits, Image, Images, unknown_words_message
 
 if TYPE_CHECKING:
     import pandas
 
-# Images per call.
+# The default number of images per request.
 _PAGE_SIZE = 250
 
 
-class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, CollectionLearning, CollectionMatrices):
+class Collection(CollectionWrites, CollectionAttributes, CollectionExploration, CollectionLearning, CollectionEmbeddings):
     """A named set of images. `Client.collection` returns one.
 
-    A `Picture` can be a path, the bytes of a picture file, an open file, a Pillow image, or an array of shape (height,
-    width, 3). A list or a one-dimensional array of floats is an embedding.
+    An `ImageInput` can be a path, the bytes of an image file, an open file, a Pillow image, or an array of shape
+    (height, width, 3). A list or a one-dimensional array of floats is an embedding.
 
     `filter` is a filter on attributes, such as `price < 10 and color = 'red'`, or a dict: `{"color": "red"}`. See
     `Filter`.
 
-    `CollectionWrites` has the methods that store and delete images, `CollectionAttributes` those that change attributes,
-    `CollectionFields` those that add and drop models, regions and other fields, `CollectionLearning` has `learn`, `evaluate`
-    and `recommend`, `CollectionMatrices` gives embeddings, and `CollectionExploring` tags, a map, and what is odd.
+    More methods are inherited from `CollectionWrites` (upsert and delete), `CollectionAttributes` (attribute updates),
+    `CollectionFields` (models, regions and other fields), `CollectionLearning` (learn, evaluate and recommend),
+    `CollectionEmbeddings` (embeddings) and `CollectionExploration` (tags, the embedding map and outliers).
     """
 
     def __repr__(self) -> str:
@@ -65,7 +65,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, Co
 
     @property
     def subscriptions(self) -> Subscriptions:
-        """Stores queries, and tells of each new image that matches one."""
+        """Stored queries that emit an event for each new matching image."""
         return Subscriptions(self._connection, self.name)
 
     def info(self) -> CollectionInfo:
@@ -83,8 +83,9 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, Co
         text_attributes: Iterable[str] | None = None,
         target_recall: float | None = None,
     ) -> CollectionInfo:
-        """Changes settings of the collection: see `Client.collection`. None leaves a setting as it is, and an empty text
-        removes it. `default_field` is the one that searches use unless they name others. `keep_gps` cannot be undone.
+        """Updates the settings that `Client.collection` describes. None keeps a setting, and an empty string clears it.
+
+        `default_field` is the field that searches use by default. `keep_gps` cannot be turned off again.
         """
         request = pb.UpdateCollectionRequest(
             collection=self.name,
@@ -103,7 +104,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, Co
 
     def search(
         self,
-        picture: Picture | None = None,
+        image: ImageInput | None = None,
         /,
         *,
         image_id: str | None = None,
@@ -112,7 +113,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, Co
         box: Iterable[float] | None = None,
         more: Iterable[str] = (),
         less: Iterable[str] = (),
-        terms: Iterable[Term | Mapping[str, Any]] = (),
+        targets: Iterable[WeightedTarget | Mapping[str, Any]] = (),
         fields: Fields | None = None,
         k: int = 10,
         filter: Filter | None = None,
@@ -132,48 +133,59 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, Co
         thumbnail: bool = False,
         after: str = "",
     ) -> Hits:
-        """Returns the `k` most similar images that satisfy the filter, best first.
+        """Returns the `k` most similar images that match the filter, best first.
 
-        The query can combine up to 16 terms:
+        The query can combine up to 16 targets:
 
-        - `picture`: a picture or an embedding;
-        - `image_id`: the id of a stored image, which is not returned itself;
-        - `text`: what the images show, have written in them or are called, such as `a red bicycle` or `IMG_0417`;
-        - `embedding`: an embedding, also of the shape (1, n);
-        - `more`, `less`: ids of stored images that the hits should be similar to, or not. `less` has half the weight;
-        - `terms`: any of these with weights, such as `[{"image_id": "a.jpg"}, {"text": "snow", "weight": -0.5}]`.
+        - `image`: an image or an embedding;
+        - `image_id`: the ID of a stored image, which is not returned itself;
+        - `text`: a description, visible text or a file name, such as `a red bicycle` or `IMG_0417`;
+        - `embedding`: an embedding of shape (n,) or (1, n);
+        - `more`, `less`: IDs of stored images to use as positive and negative examples. `less` has half the weight;
+        - `targets`: any of these with weights, such as `[{"image_id": "a.jpg"}, {"text": "snow", "weight": -0.5}]`.
 
         Options:
 
-        - `box`: search for only this part of `picture` or `image_id`: (left, top, width, height) in fractions from 0 to 1,
-          such as a `Hit.box`.
-        - `fields`: such as `"siglip2"`, or `{"siglip2": 1, "dinov2-small": 0.5}` for one ranking by several. Default: the
-          collection's default field; for words one that takes words; for an embedding the one it was created with.
-        - `k`: 1 to 1000.
+        - `box`: search for only this part of `image` or `image_id`: (left, top, width, height) in fractions from 0 to
+          1, such as a `Hit.box`.
+        - `fields`: the fields to search, such as `"siglip2"` or `{"siglip2": 1, "dinov2-small": 0.5}`. By default,
+          images use the collection's default field, text uses a field with a text encoder, and embeddings use the first
+          field.
+        - `k`: the number of hits, 1 to 1000.
         - `filter`: a filter. See `Collection`.
         - `min_score`: the lowest score to return, from -1 to 1.
         - `min_relevance`: the lowest relevance to return, from 0 to 1. With 0.5, only images that really match remain.
-        - `group_by`: an attribute. At most `group_size` hits are returned for each of its values, such as one per product.
+        - `group_by`: an attribute. At most `group_size` hits are returned for each of its values, such as one per
+          product.
         - `collapse_duplicates`: only the best hit of each group that `duplicates.find` has found. Not together with
           `group_by`.
-        - `diversity`: prefer hits that differ from each other, 0 to 1. With 0.5, that counts as much as their scores.
+        - `diversity`: prefer hits that differ from each other, 0 to 1. With 0.5, diversity and score have equal weight.
         - `include_hidden`: also find images that `duplicates.hide` has hidden.
         - `without_regions`: compare only whole images, even if the collection has regions.
-        - `text_weight`: how much it counts that an image's texts have the words, 0 to 100. Default: 1. See `Hit.matches`.
-        - `parse_dates`: turn a date in `text`, such as `in March 2022`, into a filter on `taken`. See `Hits.date_filter`.
-        - `accuracy`: how thoroughly to search, 0.1 to 100 times as much as usual. 2 finds more of the most similar images,
-          and takes up to twice the time. 100 compares all images.
-        - `allow_partial`: accept an answer without some shard groups. `Hits.complete` tells whether all answered.
-        - `attributes`: the names of those that the hits bring, or False for none. `thumbnail`: they bring theirs.
-        - `after`: `Hits.next_page` of the previous page of the same query. Pages reach 10,000 hits deep.
+        - `text_weight`: the weight of keyword matches in hybrid search, 0 to 100. Default: 1. See `Hit.matches`.
+        - `parse_dates`: turn a date in `text`, such as `in March 2022`, into a filter on `taken`. See
+          `Hits.date_filter`.
+        - `accuracy`: trades latency for recall, from 0.1 to 100. Default: 1. A value of 2 takes up to twice as long,
+          and 100 runs an exact search.
+        - `allow_partial`: return partial results if some shard groups do not respond. See `Hits.complete`.
+        - `attributes`: the names of the attributes to include in hits, True for all, or False for none.
+        - `thumbnail`: whether to include thumbnails in hits.
+        - `after`: `Hits.next_page` of the previous page of the same query. Pagination is limited to 10,000 hits.
 
-        Raises NotFoundError if a stored image or the collection does not exist, and PreconditionError if the model does not
-        support text, or is not calibrated for `min_relevance`.
+        Raises NotFoundError if a stored image or the collection does not exist, and PreconditionError if the model does
+        not support text, or is not calibrated for `min_relevance`.
         """
-        target = {"picture": picture, "image_id": image_id, "text": text, "embedding": embedding, "more": more, "less": less}
-        options = {"terms": terms, "fields": fields, "k": k, "filter": filter, "accuracy": accuracy, "diversity": diversity}
-        least = {"min_score": min_score, "min_relevance": min_relevance}
-        words = {"text_weight": text_weight, "parse_dates": parse_dates}
+        target = {"image": image, "image_id": image_id, "text": text, "embedding": embedding, "more": more, "less": less}
+        options = {
+            "targets": targets,
+            "fields": fields,
+            "k": k,
+            "filter": filter,
+            "accuracy": accuracy,
+            "diversity": diversity,
+        }
+        thresholds = {"min_score": min_score, "min_relevance": min_relevance}
+        text_options = {"text_weight": text_weight, "parse_dates": parse_dates}
         grouping = {
             "group_by": group_by,
             "group_size": group_size,
@@ -181,16 +193,17 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, Co
             "include_hidden": include_hidden,
         }
         regions = {"box": box, "without_regions": without_regions}
-        # Reading and encoding a picture would hold up other tasks.
-        query = _queries.create_query(target | options | least | words | grouping | regions)
+
+        # Reading and encoding an image would block the event loop.
+        query = _queries.create_query(target | options | thresholds | text_options | grouping | regions)
         contents = _queries.hit_contents(attributes, thumbnail) | self._read_options()
         request = pb.SearchRequest(
             collection=self.name, query=query, allow_partial=allow_partial, page_token=after, **contents
         )
-        response = whole_page(self._connection, request, pb.SearchResponse)
+        response = fetch_full_page(self._connection, request, pb.SearchResponse)
         warn_about_filter(response)
         if group_by and not any(group_by in hit.attributes for hit in response.hits):
-            self._check_exists(group_by)
+            self._warn_if_unknown(group_by)
         if response.unknown_words:
             warnings.warn(unknown_words_message(response.unknown_words), stacklevel=2)
         return Hits._from_proto(response, self._thumbnails)
@@ -208,39 +221,43 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, Co
         allow_partial: bool = False,
         attributes: bool | Iterable[str] = True,
         thumbnail: bool = False,
-    ) -> Answers:
-        """Answers many queries, such as `[{"image_id": "a.jpg"}, {"text": "snow", "k": 3}]`, and returns the hits of each in
-        the same order. This is faster than single searches. Raises the error of the first query that fails.
+    ) -> BatchHits:
+        """Runs many queries, such as `[{"image_id": "a.jpg"}, {"text": "snow", "k": 3}]`, and returns the hits of each
+        in the same order. This is faster than single searches. Raises the error of the first query that fails.
 
-        A query can have all options of `search`. Those that are passed here apply to queries without their own.
+        A query can have all options of `search`. The keyword arguments are defaults for all queries.
         `queries` may also be a matrix with an embedding in each row.
         """
         defaults = {"fields": fields, "k": k, "filter": filter, "min_score": min_score, "min_relevance": min_relevance}
         defaults["without_regions"] = without_regions
-        given: Any = queries if (matrix := matrix_rows(queries)) is None else ({"embedding": row} for row in matrix)
-        all_queries = (_queries.create_query(query, defaults) for query in given)
+        query_specs: Any = queries if (matrix := matrix_rows(queries)) is None else ({"embedding": row} for row in matrix)
+        all_queries = (_queries.create_query(query, defaults) for query in query_specs)
         contents = _queries.hit_contents(attributes, thumbnail) | self._read_options()
         request = pb.BatchSearchRequest(collection=self.name, allow_partial=allow_partial, **contents)
-        results, empty = Answers(), []
-        for _, response in answers(self._connection, request, all_queries):
+        results = BatchHits()
+        empty_responses = []
+
+        for _, response in search_in_batches(self._connection, request, all_queries):
             results.append(Hits._from_proto(response, self._thumbnails))
             if not response.hits:
-                empty.append(response)
-        warn_about_filter(*empty)
+                empty_responses.append(response)
+
+        warn_about_filter(*empty_responses)
         if words := dict.fromkeys(word for hits in results for word in hits.unknown_words):
             warnings.warn(unknown_words_message(words), stacklevel=2)
         return results
 
     def get(self, id: str, *, embeddings: bool = False, thumbnail: bool = False) -> Image:
-        """Returns an image, on request with its embeddings and thumbnail. Raises NotFoundError if it does not exist."""
+        """Returns an image, optionally with its embeddings and thumbnail. Raises NotFoundError if it does not exist."""
         fields = {"include_embeddings": embeddings, "include_thumbnail": thumbnail, **self._read_options()}
-        request = pb.GetImageRequest(collection=self.name, id=check_text("the id", id), **fields)
+        request = pb.GetImageRequest(collection=self.name, id=check_string("the ID", id), **fields)
         response = self._connection.call("ImageService/GetImage", request, pb.GetImageResponse)
-        return Image._from_proto(response.image)._fetching(self._thumbnails)
+        return Image._from_proto(response.image)._with_thumbnail_loader(self._thumbnails)
 
     def get_many(self, ids: Iterable[str], *, embeddings: bool = False, thumbnail: bool = False) -> Images:
-        """Returns the images that exist, in the order of `ids`. There is no limit on the number of ids."""
-        all_ids, images = check_ids(ids), []
+        """Returns the images that exist, in the order of `ids`. There is no limit on the number of IDs."""
+        all_ids = check_ids(ids)
+        images = []
         for begin in range(0, len(all_ids), _PAGE_SIZE):
             request = pb.BatchGetImagesRequest(
                 collection=self.name,
@@ -249,17 +266,17 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, Co
                 include_thumbnail=thumbnail,
                 **self._read_options(),
             )
-            images += all_images(self._connection, request)
+            images += fetch_images(self._connection, request)
         return Images(map(Image._from_proto, images), self._thumbnails)
 
     def thumbnail(self, id: str) -> bytes:
-        """Returns the thumbnail of a picture: a JPEG whose shorter side has at most 512 pixels. Raises NotFoundError if it
-        has none.
+        """Returns the thumbnail of an image: a JPEG whose shorter side has at most 512 pixels. Raises NotFoundError if
+        it has none.
         """
         thumbnail = (self.get(id, thumbnail=True)).thumbnail
         if thumbnail is None:
             message = f"the image {id} has no thumbnail: it is an embedding, or the collection does not keep thumbnails"
-            raise NotFoundError(message, code="NOT_FOUND", advice="use the original picture")
+            raise NotFoundError(message, code="NOT_FOUND", advice="use the original image")
         return thumbnail
 
     def list(
@@ -273,14 +290,14 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, Co
         thumbnail: bool = False,
         page_size: int = _PAGE_SIZE,
     ) -> Iterator[Image]:
-        """Yields all images that satisfy the filter, and loads them page by page.
+        """Yields all images that match the filter, and loads them page by page.
 
-        - `prefix`: only images whose id begins with it.
+        - `prefix`: only images whose ID begins with it.
         - `order_by`: an attribute with numbers or times; `-price` for descending order. Images without it are skipped.
-          Default: by id.
-        - `order`: `newest` or `oldest` first, by the time when images were first stored. `shuffled`: the first images are a
-          random sample, and always the same one.
-        - `page_size`: the most images per call, 1 to 1000.
+          Default: by ID.
+        - `order`: `newest` or `oldest` first, by the time when images were first stored. `shuffled`: a fixed
+          pseudorandom order, which is useful for sampling.
+        - `page_size`: the maximum number of images per request, 1 to 1000.
         """
         next_page = ""
         while True:
@@ -294,6 +311,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, Co
                 embeddings=embeddings,
                 thumbnail=thumbnail,
             )
+
             for image in images:
                 yield image
             if not (next_page := images.next_page):
@@ -311,9 +329,9 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, Co
         embeddings: bool = False,
         thumbnail: bool = False,
     ) -> Images:
-        """Returns one page of `list`, for example for a web page.
+        """Returns one page of the results of `list`.
 
-        - `size`: the most images to return, 1 to 1000.
+        - `size`: the maximum number of images to return, 1 to 1000.
         - `after`: `Images.next_page` of the previous page. The other arguments must be the same.
         """
         request = pb.ListImagesRequest(
@@ -335,6 +353,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, Co
             and (self._count(_filters.to_filter(filter))).image_count
         ):
             warnings.warn(f"no image has a number or time {request.order.attribute!r} to order by", stacklevel=2)
+
         images = Images((Image._from_proto(image) for image in response.images), self._thumbnails)
         images.next_page = response.next_page_token
         return images
@@ -342,12 +361,12 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, Co
     def to_pandas(
         self, filter: Filter | None = None, *, embeddings: bool = False, thumbnail: bool = False
     ) -> pandas.DataFrame:
-        """Returns a row for each image that satisfies the filter. `Gallery.to_pandas` lists the columns."""
+        """Returns a row for each image that matches the filter. `Gallery.to_pandas` lists the columns."""
         images = Images([image for image in self.list(filter, embeddings=embeddings, thumbnail=thumbnail)])
         return images.to_pandas()
 
     def count(self, filter: Filter | None = None) -> int:
-        """Returns the number of images that satisfy the filter, or of all images."""
+        """Returns the number of images that match the filter, or of all images."""
         counts = self._count(_filters.to_filter(filter))
         warn_about_filter(counts)
         return counts.image_count
@@ -355,18 +374,18 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, Co
     def facet(
         self, attribute: str, *, filter: Filter | None = None, limit: int = 100, period: Period | None = None
     ) -> Facet:
-        """Counts the values of an attribute. Returns pairs such as `[("red", 12), ("blue", 3)]`, the most frequent value
-        first.
+        """Counts the values of an attribute. Returns pairs such as `[("red", 12), ("blue", 3)]`, the most frequent
+        value first.
 
-        - `limit`: the most values to return, 1 to 1000.
+        - `limit`: the maximum number of values to return, 1 to 1000.
         - `period`: count each time as the beginning of its `day`, `month` or `year`, in UTC.
 
-        Each text of a list counts as a value.
+        Each string in a list attribute is counted separately.
         """
         counts = self._count(
             _filters.to_filter(filter), attributes=[attribute], max_values=limit, period=to_period(period)
         )
         facet = Facet._from_proto(counts.attributes[0])
         if not facet:
-            self._check_exists(attribute)
+            self._warn_if_unknown(attribute)
         return facet

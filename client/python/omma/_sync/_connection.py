@@ -1,5 +1,5 @@
 # Generated from omma/aio/_connection.py by `generate`. Do not edit.
-"""Makes the calls of the API, with deadlines, retries and credentials."""
+"""Sends RPCs with deadlines, retries and credentials."""
 
 from __future__ import annotations
 
@@ -19,20 +19,23 @@ _Response = TypeVar("_Response", bound=Message)
 
 
 class Connection:
-    """A gRPC channel, opened by the first call."""
+    """A gRPC channel, opened by the first request."""
 
     def __init__(self, settings: Settings, session: Session) -> None:
-        self.settings, self.session = settings, session
+        self.settings = settings
+        self.session = session
         self._open_channel: grpc.Channel | None = None
-        self._has_answered = False
-        # Threads may make the first calls at the same time.
-        self._opening = Lock()
+        self._has_responded = False
+        # Threads may make the first requests at the same time.
+        self._channel_lock = Lock()
 
     @property
     def _channel(self) -> grpc.Channel:
-        with self._opening:
+        with self._channel_lock:
             if self._open_channel is None:
-                target, credentials, options = self.settings.target, self.settings.credentials, self.settings.channel_options
+                target = self.settings.target
+                credentials = self.settings.credentials
+                options = self.settings.channel_options
                 if credentials:
                     self._open_channel = grpc.secure_channel(target, credentials, options)
                 else:
@@ -48,27 +51,34 @@ class Connection:
         retries: int | None = None,
         min_timeout: float = 0,
     ) -> _Response:
-        """Makes a call and retries it if that may help. `retries` replaces the setting. `min_timeout` is for slow calls."""
+        """Sends a unary RPC, and retries transient errors.
+
+        `retries` overrides the connection's setting. `min_timeout` extends the timeout for slow RPCs.
+        """
         settings = replace(self.settings, timeout=min_timeout) if min_timeout > self.settings.timeout else self.settings
         retries = self.settings.retries if retries is None else retries
-        retry_state, server, has_restarted = RetryState(settings, retries), settings.server, False
+        retry_state = RetryState(settings, retries)
+        server = settings.server
+        has_restarted = False
         send: Any = self._channel.unary_unary(
             f"/omma.v1.{method}",
             request_serializer=type(request).SerializeToString,
             response_deserializer=response_type.FromString,
         )
+
         while True:
-            if server and server.has_ended:
+            if server and server.has_exited:
                 server.restart()
-                retry_state, has_restarted = RetryState(settings, retries), True
+                retry_state = RetryState(settings, retries)
+                has_restarted = True
             try:
                 response: _Response = send(
                     request, timeout=retry_state.time_left, metadata=self.settings.metadata, wait_for_ready=has_restarted
                 )
-                self._has_answered = True
+                self._has_responded = True
                 return response
             except grpc.RpcError as error:
-                delay = retry_state.next_delay(from_rpc_error(error, self.settings.target), self._has_answered)
+                delay = retry_state.next_delay(from_rpc_error(error, self.settings.target), self._has_responded)
             self.pause(delay)
 
     def stream(self, method: str, requests: Any, response_type: type[Message]) -> Any:
@@ -81,7 +91,7 @@ class Connection:
         return open_stream(requests, metadata=self.settings.metadata)
 
     def pause(self, delay: float) -> None:
-        """Waits before a call is repeated."""
+        """Waits before a retry."""
         pause(self._open_channel, delay)
 
     def close(self) -> None:

@@ -1,5 +1,5 @@
 # Generated from omma/aio/_fields.py by `generate`. Do not edit.
-"""Adds and drops the fields of collections, and hands their models to the cluster."""
+"""Adds and drops fields, and uploads their models to the cluster."""
 
 from __future__ import annotations
 
@@ -13,29 +13,29 @@ from pathlib import Path
 from typing import Any
 
 from omma import _model_files
-from omma._exploring import Words, new_field
-from omma._pictures import new_image
+from omma._exploration import Tags, new_field
+from omma._images import new_image
 from omma._progress import ProgressLine
 from omma._proto import api_pb2 as pb
 from omma._settings import Backoff, new_request_id
-from omma._values import MAX_DIMENSION, check_number, check_text
-from omma._sync._calls import CollectionCalls
+from omma._values import MAX_DIMENSION, check_number, check_string
+from omma._sync._base import CollectionBase
 from omma._sync._connection import Connection
 from omma._sync._jobs import Jobs
 from omma.errors import AccessError, AlreadyExistsError, DeadlineError, UnavailableError, invalid_argument
 from omma.results import CollectionInfo, Job
 
-# Seconds that the nodes may take to get and load a model.
-_MAX_LOADING = 3600
-# Seconds that the server may take to embed the words of tags, or to lay out a map.
-_TIME_FOR_WEIGHTS = 300
-# How often the upload of a file may fail to advance.
-_MAX_SETBACKS = 10
+# Seconds that the nodes may take to download and load a model.
+_MODEL_LOAD_TIMEOUT = 3600
+# Seconds that the server may take to embed tag names, or to lay out a map.
+_FIT_TIMEOUT = 300
+# The maximum number of upload requests per file that may fail to make progress.
+_MAX_UPLOAD_STALLS = 10
 _MAX_UPSERT_IMAGES = 256
 
 
-class CollectionFields(CollectionCalls):
-    """The methods of a `Collection` that concern its fields. It has up to 16: `CollectionInfo.fields` lists them."""
+class CollectionFields(CollectionBase):
+    """The `Collection` methods that manage fields. A collection has up to 16, which `CollectionInfo.fields` lists."""
 
     def add_model(
         self,
@@ -43,44 +43,52 @@ class CollectionFields(CollectionCalls):
         *,
         name: str = "",
         as_published: bool = False,
-        gated: bool = False,
+        prefilter: bool = False,
         background: bool = False,
         wait: bool = True,
         progress: bool | None = None,
     ) -> Job:
-        """Adds a model while the collection answers. A job computes its embeddings from the thumbnails. Once the model has
-        seen every image, it is the default of searches. Call this again to go on after the job was cancelled.
+        """Adds a model without downtime. A backfill job computes its embeddings from the thumbnails.
 
-        - `model`: the name of one of the cluster's models, of a built-in one, or of one that the command `omma model get`
-          has fetched, such as `siglip2`; or a model's folder. Only an admin of the cluster may hand it a new model.
-        - `name`: that of the new field; the model's by default.
-        - `as_published`: show the model pictures as its publisher does, which for most models is only their middle. That
-          is faster, and fits embeddings that other programs have computed with it. By default it sees all of each picture.
-        - `gated`: for `ocr`, which reads the text in pictures and needs these again: skip those whose thumbnail shows none.
-        - `background`: writes do not wait for this model. The job follows them, and `Hits.missing_counts` says how far.
+        When the backfill is complete, the model becomes the default for searches. Call this again to resume a cancelled
+        job.
+
+        - `model`: a model folder, or the name of a model that is in the cluster, built in, or downloaded by `omma model
+          get`, such as `siglip2`. Uploading a new model requires cluster admin permission.
+        - `name`: the name of the new field. Default: the model's name.
+        - `as_published`: use the publisher's preprocessing, which is usually a center crop. This is faster, and
+          compatible with embeddings from other programs. By default, the whole image is embedded.
+        - `prefilter`: for the `ocr` model, which needs the original files: skip images whose thumbnail shows no text.
+        - `background`: compute embeddings in the background instead of during writes. `Hits.missing_counts` shows the
+          backlog.
         - `wait`: whether to wait for the job, as `Jobs.wait` does.
-        - `progress`: whether to show progress. Default: at a terminal and in notebooks.
+        - `progress`: whether to show progress. Default: in terminals and in notebooks.
 
-        Returns the job. Warns of images that have no thumbnail: `ingest` sends their pictures again. Raises NotFoundError if
+        Returns the job. Warns about images without a thumbnail, which you must `ingest` again. Raises NotFoundError if
         there is no such model, and PreconditionError if the nodes cannot run it.
         """
-        # A misspelled collection should not cost an upload.
+        # Check that the collection exists before uploading the model.
         self._info()
-        field = pb.Field(name=check_text("name=", name), background=background, gated=gated)
-        field.model = provide(self._connection, model, progress)
+        field = pb.Field(name=check_string("name=", name), background=background)
+        if prefilter:
+            field.ocr.prefilter = True
+
+        field.model = ensure_model(self._connection, model, progress)
         if as_published:
             models = (list_models(self._connection)).models
-            field.vector_space.CopyFrom(next(one.vector_space for one in models if one.name == field.model))
-        return self._fill(field, wait, progress)
+            field.vector_space.CopyFrom(
+                next(candidate.vector_space for candidate in models if candidate.name == field.model)
+            )
+        return self._add_and_backfill(field, wait, progress)
 
     def add_regions(self, *, background: bool = False, wait: bool = True, progress: bool | None = None) -> Job:
-        """Also stores regions of each picture, so that a thing is found inside it: `Hit.box` says where. Storing then takes
-        about five times as long, and the index ten times the memory.
+        """Indexes regions of each image, so that searches find objects within images. `Hit.box` gives their position.
+        Writes take about five times as long, and the index needs ten times as much memory.
 
-        The default model embeds them, and a job fills in those of stored images: `Hits.missing_counts` says how far
-        it is. The arguments and the result are those of `add_model`.
+        The default model embeds the regions, and a job backfills existing images. See `add_model` for the arguments and
+        the result.
         """
-        return self._fill(pb.Field(source="regions", background=background), wait, progress)
+        return self._add_and_backfill(pb.Field(source="regions", background=background), wait, progress)
 
     def drop_regions(self) -> CollectionInfo:
         """Drops the regions of all models, if there are any."""
@@ -89,13 +97,14 @@ class CollectionFields(CollectionCalls):
             info = self.drop_field(name)
         return info
 
-    def _fill(self, field: pb.Field, wait: bool, progress: bool | None, stacklevel: int = 3) -> Job:
-        job_id, jobs = (self._add(field)).job_id, Jobs(self._connection)
+    def _add_and_backfill(self, field: pb.Field, wait: bool, progress: bool | None, stacklevel: int = 3) -> Job:
+        job_id = (self._add(field)).job_id
+        jobs = Jobs(self._connection)
         job = (jobs.wait(job_id, progress=progress) if wait else jobs.get(job_id))
         if wait and job.skipped:
-            advice = "ingest their pictures again; the job then goes on by itself"
-            unseen = f"{job.field} has not seen {job.skipped:,} images, for which no thumbnail will do"
-            warnings.warn(f"{unseen}: {advice}", stacklevel=stacklevel)
+            advice = "ingest their files again, and the job resumes automatically"
+            message = f"{job.field} has no value for {job.skipped:,} images, which have no usable thumbnail"
+            warnings.warn(f"{message}: {advice}", stacklevel=stacklevel)
         return job
 
     def add_field(
@@ -106,7 +115,8 @@ class CollectionFields(CollectionCalls):
         vector_space: str = "",
         source: str = "",
         input: str = "",
-        words: Words = (),
+        tags: Tags = (),
+        cluster_names: Iterable[str] = (),
         labels: str = "",
         min_score: float | None = None,
         background: bool = False,
@@ -115,51 +125,57 @@ class CollectionFields(CollectionCalls):
     ) -> CollectionInfo:
         """Adds a field that Omma computes, or one for the embeddings of a model that you run yourself.
 
-        - `name`: as that of a collection. Filters know a number by it.
-        - `dimension`: the number of floats of your own embeddings, 1 to 8192. Send them with `update_embeddings` and `put`.
-        - `vector_space`: the id of what has computed these; the field's name by default.
-        - `source`: what computes the field otherwise; its name by default. The error for an unknown one lists them. A job
-          fills it in for the stored images: the other arguments are those of `add_model`.
-        - `input`, `words`, `labels`, `min_score`: the settings of the sources `tags`, `map`, `outlier` and `mislabeled`.
-          `CollectionExploring` explains them, and returns the values as tables.
+        - `name`: the field's name, which follows the same rules as a collection name. Filters refer to the field by
+          this name.
+        - `dimension`: the dimension of your own embeddings, 1 to 8192. Send them with `update_embeddings` and `upsert`.
+        - `vector_space`: an ID for the model that computed your embeddings. Default: the field's name.
+        - `source`: the source of a computed field. Default: the field's name. The error for an unknown source lists the
+          valid ones. A job backfills existing images: see `add_model` for `background`, `wait` and `progress`.
+        - `input`, `tags`, `cluster_names`, `labels`, `min_score`: the settings of the sources `tags`, `map`, `outlier`
+          and `mislabeled`. `CollectionExploration` explains them, and returns the values as tables.
         """
         source = source or (name if dimension is None else "")
-        field = new_field(name, source, input=input, words=words, labels=labels, min_score=min_score)
+        field = new_field(
+            name, source, input=input, tags=tags, cluster_names=cluster_names, labels=labels, min_score=min_score
+        )
         field.background = background
         if dimension is None:
-            self._fill(field, wait, progress)
+            self._add_and_backfill(field, wait, progress)
             return self._info()
-        field.vector_space.id = check_text("vector_space=", vector_space) or name
+
+        field.vector_space.id = check_string("vector_space=", vector_space) or name
         field.vector_space.dimension = check_number("dimension", dimension, MAX_DIMENSION)
         return CollectionInfo._from_proto((self._add(field)).collection)
 
     def _add(self, field: pb.Field) -> pb.AddFieldResponse:
         request = pb.AddFieldRequest(collection=self.name, field=field, request_id=new_request_id())
-        least = _TIME_FOR_WEIGHTS if field.source in ("tags", "map") else 0
-        return self._connection.call("CollectionService/AddField", request, pb.AddFieldResponse, min_timeout=least)
+        min_timeout = _FIT_TIMEOUT if field.source in ("tags", "map") else 0
+        return self._connection.call(
+            "CollectionService/AddField", request, pb.AddFieldResponse, min_timeout=min_timeout
+        )
 
     def drop_field(self, name: str) -> CollectionInfo:
-        """Drops a field with its values, which frees disk and memory. `name` is a key of `CollectionInfo.fields`. Raises
-        PreconditionError if it is the default, and no other field is ready to take its place.
+        """Drops a field with its values, which frees disk and memory. `name` is a key of `CollectionInfo.fields`.
+        Raises PreconditionError if it is the default, and no other field is ready to take its place.
         """
-        request = pb.DropFieldRequest(collection=self.name, field=check_text("the name", name))
+        request = pb.DropFieldRequest(collection=self.name, field=check_string("the name", name))
         request.request_id = new_request_id()
         response = self._connection.call("CollectionService/DropField", request, pb.DropFieldResponse)
         return CollectionInfo._from_proto(response.collection)
 
     def update_embeddings(self, field: str, embeddings: Mapping[str, Any] | Iterable[tuple[str, Any]]) -> None:
-        """Gives stored images the embeddings of a model that you run yourself, and leaves all else of them as it is.
+        """Sets one field of stored images to embeddings that you computed. Other fields and attributes are unchanged.
 
-        - `embeddings`: a dict from ids to embeddings, or any number of such pairs.
+        - `embeddings`: a dict from IDs to embeddings, or any number of such pairs.
 
-        Raises the first error, such as NotFoundError for an id; other images may have got their embeddings by then.
+        Raises the first error, such as NotFoundError for an ID; other images may have been updated by then.
         """
         pairs = iter(embeddings.items() if isinstance(embeddings, Mapping) else embeddings)
         while batch := [*islice(pairs, _MAX_UPSERT_IMAGES)]:
             images = [new_image(id, None, {"embeddings": {field: values}}) for id, values in batch]
             for image in images:
                 image.update_mask.append(field)
-            self._put_many(images)
+            self._upsert_many(images)
 
 
 def list_models(connection: Connection) -> pb.ListModelsResponse:
@@ -167,63 +183,75 @@ def list_models(connection: Connection) -> pb.ListModelsResponse:
     return connection.call("ModelService/ListModels", pb.ListModelsRequest(), pb.ListModelsResponse)
 
 
-def provide(connection: Connection, model: str | os.PathLike[str], progress: bool | None) -> str:
-    """Hands a model to the cluster, unless that has it. Returns its name there."""
+def ensure_model(connection: Connection, model: str | os.PathLike[str], progress: bool | None) -> str:
+    """Uploads and loads a model unless the cluster already has it. Returns its name in the cluster."""
     if not model or not isinstance(model, (str, os.PathLike)):
         raise invalid_argument(f"a model must be a name or a folder, not {model!r:.60}")
-    name, folder = _model_files.name_in_cluster(model), _model_files.own_folder(model)
-    listed = list_models(connection)
-    known = next((one for one in listed.models if one.name == name), None)
-    # Folders, and repositories of different owners, may have the same name: only their files can tell.
-    if known and not folder and model in (name, _model_files.RECOMMENDED.get(name)):
+
+    name = _model_files.name_in_cluster(model)
+    folder = _model_files.local_folder(model)
+    listing = list_models(connection)
+    existing = next((candidate for candidate in listing.models if candidate.name == name), None)
+
+    # Different folders or repositories may have the same name, so they are compared by their files below.
+    if existing and not folder and model in (name, _model_files.RECOMMENDED.get(name)):
         return name
     if not folder and model not in _model_files.BUILT_IN:
-        folder = _model_files.fetched_folder(model)
+        folder = _model_files.downloaded_folder(model)
+
     files = _model_files.describe(folder) if folder else []
-    for one in listed.models:
-        if files and [*one.files] == files:
-            # The nodes may have lost files. Using a model needs no right to send them.
+    for candidate in listing.models:
+        if files and [*candidate.files] == files:
+            # Restore any files that the nodes have lost. This is optional, because the caller may lack upload
+            # permission.
             with suppress(AccessError):
                 for file in files:
                     _upload(connection, Path(folder or "", file.path), file, ProgressLine(False))
-            return one.name
-    # The files of the model that the nodes were started with are not known, so the cluster decides about that one.
-    if known and known.files:
+            return candidate.name
+
+    # The nodes' startup model lists no files, so the server checks that case for conflicts.
+    if existing and existing.files:
         message = f"the cluster has a model {name} with other files"
         advice = f"pass {name!r} to use that one, or give the folder another name"
         raise AlreadyExistsError(message, code="ALREADY_EXISTS", reason="MODEL_EXISTS", advice=advice)
-    line = ProgressLine(progress)
+
+    progress_line = ProgressLine(progress)
     try:
         for file in files:
-            _upload(connection, Path(folder or "", file.path), file, line)
-        _load(connection, pb.LoadModelRequest(model=name, files=files), line)
+            _upload(connection, Path(folder or "", file.path), file, progress_line)
+        _load(connection, pb.LoadModelRequest(model=name, files=files), progress_line)
     finally:
-        line.clear()
+        progress_line.clear()
     return name
 
 
-def _upload(connection: Connection, path: Path, file: pb.ModelFile, line: ProgressLine) -> None:
-    """Sends what the cluster lacks of a file. The first call has no data, and asks where to begin."""
-    request, setbacks = pb.UploadModelFileRequest(digest=file.digest, size_bytes=file.size_bytes), 0
-    while setbacks <= _MAX_SETBACKS:
+def _upload(connection: Connection, path: Path, file: pb.ModelFile, progress_line: ProgressLine) -> None:
+    """Uploads the missing part of a file. The first request has no data, and returns the offset to resume from."""
+    request = pb.UploadModelFileRequest(digest=file.digest, size_bytes=file.size_bytes)
+    stalls = 0
+    while stalls <= _MAX_UPLOAD_STALLS:
         response = connection.call("ModelService/UploadModelFile", request, pb.UploadModelFileResponse)
         if response.received_bytes == file.size_bytes:
             return
-        setbacks += response.received_bytes <= request.offset
+        if response.received_bytes <= request.offset:
+            stalls += 1
         request.offset = response.received_bytes
         request.data = _model_files.read_part(path, request.offset)
-        line.show(f"uploading {file.path}: {request.offset / 1e6:,.0f} of {file.size_bytes / 1e6:,.0f} MB")
+        progress_line.show(f"uploading {file.path}: {request.offset / 1e6:,.0f} of {file.size_bytes / 1e6:,.0f} MB")
+
     advice = "check that the file does not change, and that the nodes stay up; then try again"
-    raise UnavailableError(f"the upload of {path} does not advance", code="UNAVAILABLE", advice=advice)
+    raise UnavailableError(f"the upload of {path} is making no progress", code="UNAVAILABLE", advice=advice)
 
 
-def _load(connection: Connection, request: pb.LoadModelRequest, line: ProgressLine) -> None:
-    backoff, deadline = Backoff(0.05, 1), time.monotonic() + _MAX_LOADING
+def _load(connection: Connection, request: pb.LoadModelRequest, progress_line: ProgressLine) -> None:
+    backoff = Backoff(0.05, 1)
+    deadline = time.monotonic() + _MODEL_LOAD_TIMEOUT
     while time.monotonic() < deadline:
         response = connection.call("ModelService/LoadModel", request, pb.LoadModelResponse)
         if response.HasField("model"):
             return
-        line.show(f"{response.loaded_count} of {response.node_count} nodes have loaded {request.model}")
+        progress_line.show(f"{response.loaded_count} of {response.node_count} nodes have loaded {request.model}")
         connection.pause(backoff.next_delay())
-    message = f"the nodes have not loaded {request.model} within {_MAX_LOADING} s"
+
+    message = f"the nodes have not loaded {request.model} within {_MODEL_LOAD_TIMEOUT} s"
     raise DeadlineError(message, code="DEADLINE_EXCEEDED", advice="see their logs, then try again")

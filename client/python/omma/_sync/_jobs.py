@@ -1,5 +1,5 @@
 # Generated from omma/aio/_jobs.py by `generate`. Do not edit.
-"""Shows and controls the long work of the cluster."""
+"""Lists and controls background jobs."""
 
 from __future__ import annotations
 
@@ -14,35 +14,35 @@ from omma._sync._connection import Connection
 from omma.errors import DeadlineError, PreconditionError, invalid_argument
 from omma.results import Job
 
-# Most seconds that a waiting job gets to notice new pictures.
-_WAKE_TIME = 10
+# The maximum number of seconds that a waiting job needs to notice new images.
+_WAKE_TIMEOUT = 10
 
 
 class Jobs:
-    """The jobs of a cluster: `Client.jobs`. `add_model`, `delete(filter=…)` and `duplicates.find` start them. A job runs at
-    a lower priority than requests, and goes on after a node has failed, whether or not a program waits for it.
+    """The jobs of a cluster: `Client.jobs`. `add_model`, `delete(filter=…)` and `duplicates.find` start them. A job
+    runs at a lower priority than requests, and survives node failures, whether or not a program waits for it.
 
-    The methods take a `Job` or its id. They raise NotFoundError if the job does not exist, or ended long ago.
+    The methods take a `Job` or its ID. They raise NotFoundError if the job does not exist, or ended long ago.
     """
 
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
 
     def list(self, collection: str = "") -> builtins.list[Job]:
-        """Returns the jobs that have not ended and the latest 100 that have, the newest first: all, or a collection's."""
+        """Returns all active jobs and the 100 most recently ended jobs, newest first, optionally for one collection."""
         request = pb.ListJobsRequest(collection=collection)
         response = self._connection.call("JobService/ListJobs", request, pb.ListJobsResponse)
         return [Job._from_proto(job) for job in response.jobs]
 
     def get(self, job: Job | int) -> Job:
-        """Returns a job as it stands now."""
+        """Returns the current state of a job."""
         response = self._connection.call("JobService/GetJob", pb.GetJobRequest(job_id=_id(job)), pb.GetJobResponse)
         self._connection.session.record(response.job.session_token)
         return Job._from_proto(response.job)
 
     def skipped(self, job: Job | int) -> Iterator[tuple[str, str]]:
-        """Yields the ids of the images that a job has skipped, each with `no_thumbnail`, `needs_content`, `no_embedding`
-        or `unusable`.
+        """Yields the IDs of the images that a job has skipped, each with `no_thumbnail`, `needs_content`,
+        `no_embedding` or `unusable`.
         """
         reasons = {number: name.removeprefix("SKIP_REASON_").lower() for name, number in pb.SkipReason.items()}
         request = pb.ListSkippedImagesRequest(job_id=_id(job), page_size=1000)
@@ -55,31 +55,36 @@ class Jobs:
             request.page_token = page.next_page_token
 
     def wait(self, job: Job | int, *, timeout: float | None = None, progress: bool | None = None) -> Job:
-        """Waits until a job is done, cancelled, or has done all that it can for now. Returns it: see `Job.state`. A queued
-        or paused job is waited for, too. Raises PreconditionError if the job fails.
+        """Blocks until a job is `done`, `cancelled`, or `waiting` with no work left, and returns it.
 
-        - `timeout`: seconds after which DeadlineError is raised. The job goes on.
-        - `progress`: whether to show progress. Default: at a terminal and in notebooks.
+        Keeps waiting while the job is queued or paused. Raises PreconditionError if it fails.
+
+        - `timeout`: seconds after which DeadlineError is raised. The job continues.
+        - `progress`: whether to show progress. Default: in terminals and in notebooks.
         """
-        line, backoff, started = ProgressLine(progress), Backoff(0.05, 1), time.monotonic()
+        progress_line = ProgressLine(progress)
+        backoff = Backoff(0.05, 1)
+        started = time.monotonic()
         try:
-            waits_since = None
-            while (now := self.get(job)).state in ("queued", "running", "paused", "waiting"):
-                if now.state == "waiting":
-                    waits_since = waits_since or time.monotonic()
-                    if time.monotonic() - waits_since >= _WAKE_TIME or self._is_up_to_date(now):
+            waiting_since = None
+            while (current := self.get(job)).state in ("queued", "running", "paused", "waiting"):
+                if current.state == "waiting":
+                    waiting_since = waiting_since or time.monotonic()
+                    if time.monotonic() - waiting_since >= _WAKE_TIMEOUT or self._is_up_to_date(current):
                         break
                 if timeout is not None and time.monotonic() - started >= timeout:
-                    advice = f"it goes on; wait again with db.jobs.wait({now.id})"
-                    raise DeadlineError(f"after {timeout:g} s, {now}", code="DEADLINE_EXCEEDED", advice=advice)
-                line.show(repr(now))
+                    advice = f"the job is still running; wait again with db.jobs.wait({current.id})"
+                    raise DeadlineError(f"after {timeout:g} s, {current}", code="DEADLINE_EXCEEDED", advice=advice)
+
+                progress_line.show(repr(current))
                 self._connection.pause(backoff.next_delay())
-            if now.state == "failed":
-                advice = f"remove the cause, then start it again with db.jobs.resume({now.id})"
-                raise PreconditionError(repr(now), code="FAILED_PRECONDITION", reason="JOB_FAILED", advice=advice)
-            return now
+
+            if current.state == "failed":
+                advice = f"fix the cause, then resume it with db.jobs.resume({current.id})"
+                raise PreconditionError(repr(current), code="FAILED_PRECONDITION", reason="JOB_FAILED", advice=advice)
+            return current
         finally:
-            line.clear()
+            progress_line.clear()
 
     def _is_up_to_date(self, job: Job) -> bool:
         """Whether a waiting job has noticed the latest writes: only the images that it has skipped lack its field."""
@@ -87,12 +92,13 @@ class Jobs:
         response = self._connection.call("CollectionService/GetCollection", request, pb.GetCollectionResponse)
         collection = response.collection
         counts = {field.name: field.image_count for field in collection.fields}
+
         for field in collection.fields:
             if field.name == job.field:
                 # A job does not count images that lack the embeddings of its input, not even as skipped.
                 total = counts[field.input] if field.input and field.source != "regions" else collection.image_count
-                lacking = max(total - field.image_count, 0)
-                return lacking == job.skipped and (lacking > 0 or field.state == pb.FIELD_STATE_READY)
+                missing_count = max(total - field.image_count, 0)
+                return missing_count == job.skipped and (missing_count > 0 or field.state == pb.FIELD_STATE_READY)
         return True
 
     def pause(self, job: Job | int) -> Job:
@@ -106,7 +112,7 @@ class Jobs:
         return Job._from_proto((self._connection.call("JobService/ResumeJob", request, pb.ResumeJobResponse)).job)
 
     def cancel(self, job: Job | int) -> Job:
-        """Ends a job for good. What it has done stays done, and `add_model` goes on from there."""
+        """Cancels a job. Completed work is kept, and calling `add_model` again continues a cancelled backfill."""
         request = pb.CancelJobRequest(job_id=_id(job), request_id=new_request_id())
         return Job._from_proto((self._connection.call("JobService/CancelJob", request, pb.CancelJobResponse)).job)
 
@@ -115,5 +121,5 @@ def _id(job: Job | int) -> int:
     if isinstance(job, Job):
         return job.id
     if not isinstance(job, int) or not 0 < job < 2**64:
-        raise invalid_argument(f"pass a job or its id, not {job!r:.60}")
+        raise invalid_argument(f"pass a job or its ID, not {job!r:.60}")
     return job

@@ -10,14 +10,14 @@ from collections.abc import Iterator, Iterable, Mapping
 from typing import TYPE_CHECKING
 
 from omma._filters import Filter
+from omma._images import ImageInput, to_content
 from omma._matrices import stack
-from omma._pictures import Picture, to_content
 from omma._progress import ProgressLine
 from omma._proto import api_pb2 as pb
 from omma._queries import batches
 from omma._values import check_names
-from omma._sync._batches import settle
-from omma._sync._calls import CollectionCalls
+from omma._sync._base import CollectionBase
+from omma._sync._batches import send_batch
 from omma.errors import from_status, invalid_argument
 from omma.results import Classification, Embeddings, Field, unknown_words_message
 
@@ -26,84 +26,99 @@ if TYPE_CHECKING:
     from numpy.typing import NDArray
 
 
-class CollectionMatrices(CollectionCalls):
-    """The methods of a `Collection` that give embeddings. Those of two fields cannot be compared, and an array does not know
-    its field. So `embeddings`, `embed` and `embed_many` need the name of the `field` if the collection has several.
+class CollectionEmbeddings(CollectionBase):
+    """The `Collection` methods that return embeddings.
+
+    Embeddings from different fields are not comparable, so `embeddings`, `embed` and `embed_many` require `field` if
+    the collection has several vector fields.
     """
 
     def embeddings(self, filter: Filter | None = None, *, field: str = "") -> Embeddings:
-        """Returns the ids and the matrix of the images that satisfy the filter. Warns of images that lack the field."""
+        """Returns the IDs and the matrix of the images that match the filter. Warns about images that lack the field."""
         import numpy as np
 
         parts = [part for part in self._matrices(filter, self._vector_field(field))]
         return Embeddings([id for part in parts for id in part.ids], np.concatenate([part.matrix for part in parts]))
 
     def embed(
-        self, picture: Picture | None = None, /, *, text: str | None = None, field: str = ""
+        self, image: ImageInput | None = None, /, *, text: str | None = None, field: str = ""
     ) -> NDArray[np.float32]:
-        """Returns the embedding of a picture or a text, of the shape (dimension,). See `embed_many`."""
-        pictures, texts = None if picture is None else [picture], None if text is None else [text]
-        return (self.embed_many(pictures, texts=texts, field=field)).ravel()
+        """Returns the embedding of an image or a text, of the shape (dimension,). See `embed_many`."""
+        images = None if image is None else [image]
+        texts = None if text is None else [text]
+        return (self.embed_many(images, texts=texts, field=field)).ravel()
 
     def embed_many(
-        self, pictures: Iterable[Picture] | None = None, /, *, texts: Iterable[str] | None = None, field: str = ""
+        self, images: Iterable[ImageInput] | None = None, /, *, texts: Iterable[str] | None = None, field: str = ""
     ) -> NDArray[np.float32]:
-        """Returns a row of length 1 for each of any number of pictures or texts, and stores nothing. A text that names
-        nothing that the model knows gets a row of NaN, and a warning. Raises the error of the first one that fails.
+        """Returns one unit-length row for each image or text, without storing anything.
+
+        Text that is entirely outside the model's vocabulary yields a row of NaN and a warning. Raises the first error.
         """
-        if (pictures is None) == (texts is None):
-            raise invalid_argument("pass either pictures or texts")
-        if isinstance(pictures, (str, bytes, os.PathLike)) or len(getattr(pictures, "shape", ())) in (2, 3):
-            raise invalid_argument("pass a list of pictures; embed takes a single one")
-        inputs = _texts(texts) if pictures is None else map(_picture, pictures)
+        if (images is None) == (texts is None):
+            raise invalid_argument("pass either images or texts")
+        if isinstance(images, (str, bytes, os.PathLike)) or len(getattr(images, "shape", ())) in (2, 3):
+            raise invalid_argument("pass a list of images; embed takes a single one")
+        inputs = _text_inputs(texts) if images is None else map(_image_input, images)
         return (self._embed(inputs, self._vector_field(field)))[0]
 
     def classify(
         self, classes: Iterable[str] | Mapping[str, str], *, filter: Filter | None = None, field: str = ""
     ) -> Classification:
-        """Scores each image that satisfies the filter for each class, without any labels (zero-shot). Stores nothing.
+        """Scores each image that matches the filter for each class, without any labels (zero-shot). Stores nothing.
 
-        - `classes`: their names, or a dict from names to descriptions: `{"outwear": "a jacket or a coat"}`. One that the
-          model does not know gets no image, and a warning. Raises InvalidArgumentError if it knows none.
-        - `field`: default: the one that a search by words uses.
+        - `classes`: class names, or a dict from names to descriptions: `{"outwear": "a jacket or a coat"}`. A class
+          outside the model's vocabulary is never assigned, and causes a warning. Raises InvalidArgumentError if all
+          classes are unknown.
+        - `field`: the field to use. Default: the same field as for text search.
         """
         import numpy as np
 
-        described = classes if isinstance(classes, Mapping) else {name: name for name in check_names("classes", classes)}
-        texts, chosen = self._embed(_texts(described.values()), self._vector_field(field) if field else None)
+        descriptions = classes if isinstance(classes, Mapping) else {name: name for name in check_names("classes", classes)}
+        texts, vector_field = self._embed(
+            _text_inputs(descriptions.values()), self._vector_field(field) if field else None
+        )
         if np.isnan(texts).all():
-            raise invalid_argument(f"{chosen.name} knows none of the classes; describe them in other words")
-        parts = [(ids, matrix @ texts.T) for ids, matrix in self._matrices(filter, chosen)]
-        return Classification([id for ids, _ in parts for id in ids], [*described], np.concatenate([s for _, s in parts]))
+            raise invalid_argument(f"{vector_field.name} knows none of the classes; describe them in other words")
+        parts = [(ids, matrix @ texts.T) for ids, matrix in self._matrices(filter, vector_field)]
+        return Classification(
+            [id for ids, _ in parts for id in ids], [*descriptions], np.concatenate([scores for _, scores in parts])
+        )
 
     def to_parquet(
         self, path: str | os.PathLike[str], filter: Filter | None = None, *, progress: bool | None = None
     ) -> int:
-        """Writes the images that satisfy the filter to a file that `ingest` reads. Returns their number. Requires pyarrow.
+        """Writes the images that match the filter to a file that `ingest` reads. Returns their number. Requires
+        pyarrow.
 
-        The columns are `id`, `embedding` for the first field and `embeddings` (a struct) for others, and the attributes,
-        including those of the pictures' files. What an image lacks is null. An attribute that is named like one of the first
-        is in a column such as `attribute_id`, and one with several types in `price_float` and `price_integer`. This warns of
-        them, and `ingest` restores them. Thumbnails, colors and duplicates are left out, and with a warning regions and
-        learned and computed fields: `omma backup` keeps everything.
+        The columns are `id`, `embedding` (the first field), `embeddings` (a struct of other fields), the attributes and
+        the file metadata. Missing values are null. An attribute with a reserved name gets a column such as
+        `attribute_id`, and one with several types gets columns such as `price_float` and `price_integer`. Both cause a
+        warning, and `ingest` restores the names.
 
-        Memory stays constant; the disk needs about twice the file's size meanwhile. The file appears, or replaces an older
-        one, only when it is complete.
+        Thumbnails, colors, duplicates, regions and computed fields are not exported. Use `omma backup` to keep
+        everything.
+
+        The export uses constant memory, and temporarily needs about twice the file's size on disk. The file is created
+        or replaced atomically.
         """
         from omma._export import export_to
 
         info = self._info()
-        learned = {field.name for field in info.fields.values() if field.source == "projection"}
-        line = ProgressLine(progress)
+        projection_fields = {field.name for field in info.fields.values() if field.source == "projection"}
+        progress_line = ProgressLine(progress)
         try:
             with export_to(path) as export:
                 for page in self._pages(filter, embeddings=True):
-                    export.add(page, info.embedding_field, learned)
-                    line.show(f"{export.count:,} images")
+                    export.add(page, info.embedding_field, projection_fields)
+                    progress_line.show(f"{export.count:,} images")
                 renamed = export.write()
         finally:
-            line.clear()
-        if computed := [field.name for field in info.fields.values() if field.name in learned or field.kind != "vector"]:
+            progress_line.clear()
+
+        if computed := [
+            field.name for field in info.fields.values() if field.name in projection_fields or field.kind != "vector"
+        ]:
             warnings.warn(f"the file lacks the fields that `ingest` cannot store: {', '.join(computed)}", stacklevel=2)
         if renamed:
             message = f"attributes with several types or reserved names have other columns: {', '.join(renamed)}"
@@ -113,44 +128,51 @@ class CollectionMatrices(CollectionCalls):
     def _vector_field(self, name: str) -> Field:
         """Returns the field of this name; without a name, the only one with embeddings."""
         fields = [field for field in (self._info()).fields.values() if field.kind == "vector"]
-        if len(named := [field for field in fields if name in ("", field.name)]) != 1:
+        if len(candidates := [field for field in fields if name in ("", field.name)]) != 1:
             raise invalid_argument(f"pass field= with one of {', '.join(repr(field.name) for field in fields)}")
-        return named[0]
+        return candidates[0]
 
     def _matrices(self, filter: Filter | None, field: Field) -> Iterator[Embeddings]:
-        lacking = 0
+        missing_count = 0
         for page in self._pages(filter, embeddings=True):
             rows = {image.id: image.embeddings[field.name] for image in page.images if field.name in image.embeddings}
-            lacking += len(page.images) - len(rows)
+            missing_count += len(page.images) - len(rows)
             yield Embeddings([*rows], stack([*rows.values()], field.dimension))
-        if lacking:
-            warnings.warn(f"{lacking:,} images lack {field.name}, and were left out", stacklevel=4)
+        if missing_count:
+            warnings.warn(f"{missing_count:,} images lack {field.name}, and were left out", stacklevel=4)
 
     def _embed(self, inputs: Iterable[pb.EmbedInput], field: Field | None) -> tuple[NDArray[np.float32], Field]:
-        """Without a field, the server chooses it."""
-        request, all_batches = pb.EmbedRequest(collection=self.name, field=field.name if field else ""), batches(inputs)
+        """Returns the embeddings of `inputs` and the field that was used. If `field` is None, the server chooses it."""
+        request = pb.EmbedRequest(collection=self.name, field=field.name if field else "")
+        all_batches = batches(inputs)
         results: list[pb.EmbedResult] = []
-        # Reading and encoding pictures would hold up other tasks.
+
+        # Reading and encoding images would block the event loop.
         while batch := next(all_batches, None):
-            for given, result in zip(batch, settle(self._connection, request, batch), strict=True):
+            for embed_input, result in zip(batch, send_batch(self._connection, request, batch), strict=True):
                 if error := from_status(result.error):
                     error.add_note(f"Input {len(results)} failed.")
                     raise error
                 if not result.embedding.values:
-                    warnings.warn(f"{given.text!r} names nothing that the model knows: its numbers are NaN", stacklevel=3)
+                    warnings.warn(
+                        f"{embed_input.text!r} is outside the model's vocabulary: its embedding is NaN", stacklevel=3
+                    )
                 elif result.unknown_words:
                     warnings.warn(unknown_words_message(result.unknown_words), stacklevel=3)
                 results.append(result)
+
         field = field or self._vector_field(request.field)
-        unknown = pb.Embedding(values=[math.nan] * field.dimension)
-        return stack([one.embedding if one.embedding.values else unknown for one in results], field.dimension), field
+        nan_embedding = pb.Embedding(values=[math.nan] * field.dimension)
+        return stack(
+            [result.embedding if result.embedding.values else nan_embedding for result in results], field.dimension
+        ), field
 
 
-def _texts(texts: Iterable[str] | None) -> list[pb.EmbedInput]:
+def _text_inputs(texts: Iterable[str] | None) -> list[pb.EmbedInput]:
     return [pb.EmbedInput(text=text) for text in check_names("the texts", texts)]
 
 
-def _picture(picture: Picture) -> pb.EmbedInput:
-    if not isinstance(content := to_content(picture), bytes):
-        raise invalid_argument("this is an embedding already; embed_many takes a list of pictures")
-    return pb.EmbedInput(picture=content)
+def _image_input(image: ImageInput) -> pb.EmbedInput:
+    if not isinstance(content := to_content(image), bytes):
+        raise invalid_argument("this is an embedding already; embed_many takes a list of images")
+    return pb.EmbedInput(image=content)

@@ -10,30 +10,31 @@ from datetime import timedelta
 
 from omma._boxes import to_box
 from omma._filters import Filter, to_filter
-from omma._pictures import Picture, to_content
+from omma._images import ImageInput, to_content
 from omma._proto import api_pb2 as pb
 from omma._settings import new_request_id
-from omma._values import check_text
+from omma._values import check_string
 from omma._sync._connection import Connection
 from omma.errors import invalid_argument
 from omma.results import Event, Subscription
 
-# Most seconds that the server waits for an event before it answers without one.
+# The long-polling timeout, in seconds.
 _MAX_WAIT = 15
 
 
 class Subscriptions:
-    """The subscriptions of a collection, up to 1000: `Collection.subscriptions`. Each put or update that creates or
-    changes a matching image makes exactly one event.
+    """The subscriptions of a collection, up to 1000: `Collection.subscriptions`. Each upsert or update that creates or
+    changes a matching image emits exactly one event.
     """
 
     def __init__(self, connection: Connection, collection: str) -> None:
-        self._connection, self._collection = connection, collection
+        self._connection = connection
+        self._collection = collection
 
     def create(
         self,
         name: str,
-        picture: Picture | None = None,
+        image: ImageInput | None = None,
         /,
         *,
         image_id: str = "",
@@ -45,41 +46,44 @@ class Subscriptions:
         min_relevance: float | None = None,
         retention: timedelta = timedelta(days=7),
     ) -> Subscription:
-        """Watches for one of `picture` (or an embedding), `image_id` and `text` from now on. The options are those of
-        `search`. Without `min_score` and `min_relevance`, images that are really alike match: a relevance of 0.5. A
-        `filter` alone watches for all images that satisfy it.
+        """Subscribes to new images that match one of `image` (or an embedding), `image_id` and `text`.
 
-        - `name`: as that of a collection. Raises AlreadyExistsError if it is taken.
+        See `search` for the options. The default threshold is a relevance of 0.5. With only a `filter`, every image
+        that matches the filter emits an event.
+
+        - `name`: follows the same rules as a collection name. Raises AlreadyExistsError if it is taken.
         - `retention`: how long events are kept, from a second to 90 days.
         """
         if not isinstance(retention, timedelta):
             raise invalid_argument(f"retention= must be a timedelta, not {retention!r:.60}")
+
         request = pb.CreateSubscriptionRequest(
             collection=self._collection,
-            subscription=check_text("the name", name),
-            text=check_text("text=", text),
-            image_id=check_text("image_id=", image_id),
+            subscription=check_string("the name", name),
+            text=check_string("text=", text),
+            image_id=check_string("image_id=", image_id),
             box=None if box is None else to_box(box),
-            field=check_text("field=", field),
+            field=check_string("field=", field),
             filter=to_filter(filter),
             min_score=min_score,
             min_relevance=min_relevance,
             request_id=new_request_id(),
         )
         request.retention.FromTimedelta(retention)
-        if picture is not None:
-            # Reading and encoding a picture would hold up other tasks.
-            if isinstance(content := to_content(picture), bytes):
-                request.picture = content
+        if image is not None:
+            # Reading and encoding an image would block the event loop.
+            if isinstance(content := to_content(image), bytes):
+                request.image = content
             else:
                 request.embedding.CopyFrom(content)
-        answer = self._connection.call(
+
+        response = self._connection.call(
             "SubscriptionService/CreateSubscription", request, pb.CreateSubscriptionResponse
         )
-        return Subscription._from_proto(answer.subscription)
+        return Subscription._from_proto(response.subscription)
 
     def list(self) -> builtins.list[Subscription]:
-        """Returns all of them, the oldest first."""
+        """Returns all subscriptions, oldest first."""
         request = pb.ListSubscriptionsRequest(collection=self._collection)
         subscriptions: builtins.list[Subscription] = []
         while True:
@@ -93,7 +97,7 @@ class Subscriptions:
 
     def delete(self, name: str) -> None:
         """Deletes a subscription and its events. Raises NotFoundError if it does not exist."""
-        request = pb.DeleteSubscriptionRequest(collection=self._collection, subscription=check_text("the name", name))
+        request = pb.DeleteSubscriptionRequest(collection=self._collection, subscription=check_string("the name", name))
         request.request_id = new_request_id()
         self._connection.call("SubscriptionService/DeleteSubscription", request, pb.DeleteSubscriptionResponse)
 
@@ -102,25 +106,30 @@ class Subscriptions:
     ) -> Iterator[Event]:
         """Yields the events of a subscription, and then each new one as it comes.
 
-        - `cursor`: `Event.cursor` of the last event that you have dealt with. Default: from the oldest one that is kept.
+        - `cursor`: the `Event.cursor` of the last event that you processed. Default: start at the oldest retained
+          event.
         - `only_new`: without a cursor, leave out the events from before the iteration begins.
-        - `wait`: with False, it ends after the events that there are now.
+        - `wait`: if False, stop after the existing events.
         - `attributes`: also read `Event.attributes`.
 
-        If events after the cursor are not kept any more, it warns, and the next one has `Event.after_gap`.
+        If events after the cursor have expired, this warns and sets `Event.after_gap` on the next event.
         """
-        request = pb.ListEventsRequest(collection=self._collection, subscription=check_text("the name", name))
-        request.cursor, request.only_new, after_gap = check_text("the cursor", cursor), only_new, False
+        request = pb.ListEventsRequest(collection=self._collection, subscription=check_string("the name", name))
+        request.cursor = check_string("the cursor", cursor)
+        request.only_new = only_new
+        after_gap = False
         request.include_attributes = attributes
         request.wait.FromSeconds(_MAX_WAIT if wait else 0)
+
         while True:
             page = self._connection.call("SubscriptionService/ListEvents", request, pb.ListEventsResponse)
             if page.missed:
                 after_gap = True
-                warnings.warn(f"some events of {name!r} were missed: they are not kept any more", stacklevel=2)
+                warnings.warn(f"some events of {name!r} were missed: they have expired", stacklevel=2)
             for event in page.events:
                 yield Event._from_proto(event, after_gap)
                 after_gap = False
+
             if not (wait or page.events):
                 return
             request.cursor = page.cursor

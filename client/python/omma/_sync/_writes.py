@@ -7,41 +7,41 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Literal, overload
 
 from omma import _ingest
-from omma._boxes import boxes_in
+from omma._boxes import extract_boxes
 from omma._filters import Filter
-from omma._pictures import Picture, new_image
+from omma._images import ImageInput, new_image
 from omma._proto import api_pb2 as pb
 from omma._settings import new_request_id
 from omma._sources import Source
 from omma._values import flatten_ids
-from omma._sync._calls import CollectionCalls
+from omma._sync._base import CollectionBase
 from omma.errors import invalid_argument
-from omma.results import Effect, Image, WriteResult, Report
+from omma.results import Effect, Image, Report, WriteResult
 
 _MAX_DELETED_IDS = 1000
 
 
 def _as_row(embeddings: Mapping[str, Any] | None, boxes: Iterable[Any] | None) -> dict[str, Any]:
-    """Returns these options of a put in the form that a row of `ingest` has them.
+    """Converts upsert options to the row format of `ingest`.
 
     Raises InvalidArgumentError for a value that such a row would store as an attribute.
     """
     row = {"embeddings": embeddings or None, "boxes": boxes}
     if embeddings is not None and not isinstance(embeddings, Mapping):
         raise invalid_argument('embeddings= must be a dict of embeddings by field name, such as {"mine": [0.1, 0.2]}')
-    if boxes is not None and boxes_in(row) is None:
+    if boxes is not None and extract_boxes(row) is None:
         raise invalid_argument("boxes= must be a list of rectangles, such as [(0.1, 0.2, 0.3, 0.4)]")
     return row
 
 
-class CollectionWrites(CollectionCalls):
+class CollectionWrites(CollectionBase):
     """The methods of a `Collection` that store and delete images."""
 
     @overload
-    def put(
+    def upsert(
         self,
         id: str,
-        picture: Picture | None,
+        content: ImageInput | None,
         attributes: Mapping[str, Any] | None = None,
         *,
         embeddings: Mapping[str, Any] | None = None,
@@ -50,10 +50,10 @@ class CollectionWrites(CollectionCalls):
         find_duplicates: Literal[True],
     ) -> WriteResult: ...
     @overload
-    def put(
+    def upsert(
         self,
         id: str,
-        picture: Picture | None,
+        content: ImageInput | None,
         attributes: Mapping[str, Any] | None = None,
         *,
         embeddings: Mapping[str, Any] | None = None,
@@ -62,10 +62,10 @@ class CollectionWrites(CollectionCalls):
         find_duplicates: Literal[False] = False,
     ) -> Effect: ...
     @overload
-    def put(
+    def upsert(
         self,
         id: str,
-        picture: Picture | None,
+        content: ImageInput | None,
         attributes: Mapping[str, Any] | None = None,
         *,
         embeddings: Mapping[str, Any] | None = None,
@@ -73,10 +73,10 @@ class CollectionWrites(CollectionCalls):
         drop_content: bool = False,
         find_duplicates: bool,
     ) -> Effect | WriteResult: ...
-    def put(
+    def upsert(
         self,
         id: str,
-        picture: Picture | None,
+        content: ImageInput | None,
         attributes: Mapping[str, Any] | None = None,
         *,
         embeddings: Mapping[str, Any] | None = None,
@@ -84,46 +84,51 @@ class CollectionWrites(CollectionCalls):
         drop_content: bool = False,
         find_duplicates: bool = False,
     ) -> Effect | WriteResult:
-        """Stores an image, and replaces a stored image with the same id. When this returns, the image is durable, and
+        """Stores an image, and replaces a stored image with the same ID. When this returns, the image is durable, and
         searches find it.
 
         - `id`: 1 to 256 bytes of UTF-8 without control characters.
-        - `attributes`: a dict of up to 64 strings, numbers, booleans, times, or lists of strings. Times without a time zone
-          are in UTC. None is skipped. Keyword arguments are always options, never attributes.
-        - `embeddings={"mine": [0.1, …]}`: those of models that you run yourself. With them, `picture` may be None.
-        - `boxes=[(left, top, width, height), …]`: up to 16 things in the picture, in fractions from 0 to 1. They are its
-          regions in place of a grid, and stay while the picture does. The collection must have regions.
-        - `find_duplicates`: also ask whether the picture is here already. It is stored either way.
-        - `drop_content`: let an embedding replace an image that was stored as a picture, and so lose its thumbnail. To
+        - `attributes`: a dict of up to 64 strings, numbers, booleans, times, or lists of strings. Times without a time
+          zone are in UTC. None is skipped. Keyword arguments are always options, never attributes.
+        - `embeddings={"mine": [0.1, …]}`: embeddings that you computed, by field name. With them, `content` may be
+          None.
+        - `boxes=[(left, top, width, height), …]`: up to 16 bounding boxes, in fractions from 0 to 1. They replace the
+          default grid of regions until the image file changes. The collection must have a regions field.
+        - `find_duplicates`: also search for duplicates of the image. It is stored either way.
+        - `drop_content`: let an embedding replace an image that was stored from a file, and so lose its thumbnail. To
           change only attributes, use `update_attributes`.
 
-        Returns `created`, `replaced` or `unchanged`; with `find_duplicates`, a `WriteResult` with that and the copies. Raises
-        InvalidArgumentError if the picture cannot be decoded. Warns if the replaced image had values that are lost.
+        Returns `created`, `updated` or `unchanged`, or a `WriteResult` if `find_duplicates` is set. Raises
+        InvalidArgumentError if the file cannot be decoded. Warns if replacing the image drops field values.
         """
-        # Reading and encoding a picture would hold up other tasks.
-        image = new_image(id, picture, attributes, _as_row(embeddings, boxes))
-        image.find_duplicates, image.drop_content = find_duplicates, drop_content and not image.picture
-        result = self._put(image)
+        # Reading and encoding an image would block the event loop.
+        image = new_image(id, content, attributes, _as_row(embeddings, boxes))
+        image.find_duplicates = find_duplicates
+        image.drop_content = drop_content and not image.content
+        result = self._upsert(image)
         return result if find_duplicates else result.effect
 
-    def put_if(
+    def upsert_if(
         self,
         stored: Image | None,
         id: str,
-        picture: Picture | None,
+        content: ImageInput | None,
         attributes: Mapping[str, Any] | None = None,
         *,
         embeddings: Mapping[str, Any] | None = None,
         boxes: Iterable[Any] | None = None,
         drop_content: bool = False,
     ) -> Effect:
-        """Like `put`, but undoes no change of another client. `stored` is the image as it was read, or None if there must be
-        none with this id. Raises PreconditionError with the reason `IMAGE_CHANGED` otherwise: read the image again.
+        """Like `upsert`, but with optimistic concurrency control.
+
+        `stored` is the image as you last read it, or None if it must not exist. If another client has changed it, this
+        raises PreconditionError with the reason `IMAGE_CHANGED`. Read the image again, and retry.
         """
-        image = new_image(id, picture, attributes, _as_row(embeddings, boxes))
-        image.if_match, image.if_absent = stored.etag if stored else "", not stored
-        image.drop_content = drop_content and not image.picture
-        return (self._put(image)).effect
+        image = new_image(id, content, attributes, _as_row(embeddings, boxes))
+        image.if_match = stored.etag if stored else ""
+        image.if_absent = not stored
+        image.drop_content = drop_content and not image.content
+        return (self._upsert(image)).effect
 
     def ingest(
         self,
@@ -142,25 +147,25 @@ class CollectionWrites(CollectionCalls):
         """Stores many images.
 
         - `source`: a folder, a matrix, a DataFrame, a Hugging Face dataset, Parquet files, or an iterable of
-          `(id, picture)` or `(id, picture, attributes)`. See `Source`.
-        - `ids`: those of the rows of a matrix. Default: their numbers.
-        - `prefix`: prepended to each id, such as `camera-b/`.
-        - `attributes`: a function that returns more attributes for an id.
-        - `replace`: let the files of a folder replace other pictures with their ids: edited files, or those of another
-          folder. By default such a file fails with `ID_CONFLICT`. Ids from tables and iterables always replace.
+          `(id, image)` or `(id, image, attributes)`. See `Source`.
+        - `ids`: the IDs of the rows of a matrix. Default: the row numbers.
+        - `prefix`: prepended to each ID, such as `camera-b/`.
+        - `attributes`: a function that returns more attributes for an ID.
+        - `replace`: let a folder's files overwrite different images with the same IDs, for example after editing. By
+          default, such files fail with `ID_CONFLICT`. Tables and iterables always overwrite.
         - `replace_attributes`: replace the attributes of stored images. By default, new attributes are added to them.
-        - `drop_content`: as for `put`.
-        - `reencode`: encode stored pictures again, after an update of Omma that reads some files better. Searches and
-          writes go on. Pictures whose embedding changes count as replaced.
-        - `find_duplicates`: ask of each image that is sent whether its picture is here already: see `Report.duplicates`. It
-          is stored either way. Images of one ingest may miss each other: `duplicates.find` finds those, too.
-        - `progress`: whether to show progress. Default: at a terminal and in notebooks.
+        - `drop_content`: see `upsert`.
+        - `reencode`: recompute the embeddings of unchanged files, for example after an upgrade that improves decoding.
+          Images whose embedding changes count as updated.
+        - `find_duplicates`: search for duplicates of each uploaded image: see `Report.duplicates`. The image is stored
+          either way. Duplicates within one ingest may be missed, so use `duplicates.find` for those.
+        - `progress`: whether to show progress. Default: in terminals and in notebooks.
 
-        Memory stays constant. A picture that cannot be stored is listed in the report; the ingest continues. It also
-        continues after the server restarts. Run it again at any time: images that are already stored are skipped, unless a
-        new model needs their pictures.
+        Memory stays constant. An image that cannot be stored is listed in the report; the ingest continues. It also
+        continues after the server restarts. Run it again at any time: images that are already stored are skipped,
+        unless a new model needs their files.
 
-        Raises errors that concern all images, such as a full disk.
+        Raises errors that affect all images, such as a full disk.
         """
         ingest = _ingest.Ingest(
             self._connection.settings,
@@ -177,25 +182,27 @@ class CollectionWrites(CollectionCalls):
             find_duplicates=find_duplicates,
             progress=progress,
         )
+
         try:
             return ingest.run()
         finally:
             ingest.stop()
 
     def delete(self, *ids: str | Iterable[str], filter: Filter | None = None) -> int:
-        """Deletes images by id, or all that satisfy a filter. Returns the number of deleted images.
+        """Deletes images by ID, or all that match a filter. Returns the number of deleted images.
 
-        - `ids`: ids, or lists of them.
+        - `ids`: IDs, or lists of them.
 
-        Raises InvalidArgumentError if the filter matches all images, because a misspelled attribute may be the reason. To
-        delete all images, delete the collection.
+        Raises InvalidArgumentError if the filter matches all images, because a misspelled attribute may be the reason.
+        To delete all images, delete the collection.
         """
         if (filter is None) == (not ids):
-            raise invalid_argument("pass either ids or filter=")
+            raise invalid_argument("pass either IDs or filter=")
         if filter is not None:
             return self._delete_matching(filter)
+
         all_ids = flatten_ids(ids)
-        # All calls are about the collection of the first one, even if its alias is switched.
+        # Pin the collection by its UID after the first batch, in case its alias is switched.
         deleted = uid = 0
         for begin in range(0, len(all_ids), _MAX_DELETED_IDS):
             batch = all_ids[begin : begin + _MAX_DELETED_IDS]
@@ -204,7 +211,8 @@ class CollectionWrites(CollectionCalls):
             )
             response = self._connection.call("ImageService/DeleteImages", request, pb.DeleteImagesResponse)
             self._connection.session.record(response.session_token)
-            deleted, uid = deleted + response.deleted_count, response.collection_uid
+            deleted += response.deleted_count
+            uid = response.collection_uid
         return deleted
 
     def delete_if(self, stored: Image) -> bool:

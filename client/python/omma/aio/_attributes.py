@@ -49,7 +49,7 @@ class CollectionAttributes(CollectionBase):
         `CONDITION_NOT_MET`.
         """
         if if_match == "":
-            raise invalid_argument("if_match= is empty, which would be no condition")
+            raise invalid_argument("if_match= is empty, which would make the update unconditional")
 
         update = pb.AttributeUpdate(
             id=check_string("the ID", id),
@@ -131,9 +131,7 @@ class CollectionAttributes(CollectionBase):
 
         job = await self._wait_for_job(response.job, "update")
         if job.skipped:
-            warnings.warn(
-                f"{job.skipped:,} images were left as they are: their attributes would exceed a limit", stacklevel=2
-            )
+            warnings.warn(f"{job.skipped:,} images were not updated: their attributes would exceed a limit", stacklevel=2)
         return job.done
 
     async def _update(self, updates: list[pb.AttributeUpdate]) -> list[pb.WriteResult]:

@@ -20,7 +20,7 @@ from omma.results import CollectionInfo, Job, WriteResult
 
 MAX_PAGE_SIZE = 1000
 
-_WriteResponse = TypeVar("_Written", pb.UpsertImagesResponse, pb.UpdateAttributesResponse)
+_WriteResponse = TypeVar("_WriteResponse", pb.UpsertImagesResponse, pb.UpdateAttributesResponse)
 
 
 def warn_about_filter(*responses: Any, stacklevel: int = 3) -> None:

@@ -162,7 +162,7 @@ class Duplicates:
 
 class Comparison:
     """The result of `Duplicates.compare`. Iterating over it yields `(id, copies)` for each image that has copies or
-    other shots in the other collection, in the order of the IDs. Warns at the end if copies may be missing.
+    similar shots in the other collection, in the order of the IDs. Warns at the end if copies may be missing.
     """
 
     checked: int = 0

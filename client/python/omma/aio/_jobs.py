@@ -72,14 +72,14 @@ class Jobs:
                     if time.monotonic() - waiting_since >= _WAKE_TIMEOUT or await self._is_up_to_date(current):
                         break
                 if timeout is not None and time.monotonic() - started >= timeout:
-                    advice = f"it continues; wait again with db.jobs.wait({current.id})"
+                    advice = f"the job is still running; wait again with db.jobs.wait({current.id})"
                     raise DeadlineError(f"after {timeout:g} s, {current}", code="DEADLINE_EXCEEDED", advice=advice)
 
                 progress_line.show(repr(current))
                 await self._connection.pause(backoff.next_delay())
 
             if current.state == "failed":
-                advice = f"remove the cause, then start it again with db.jobs.resume({current.id})"
+                advice = f"fix the cause, then resume it with db.jobs.resume({current.id})"
                 raise PreconditionError(repr(current), code="FAILED_PRECONDITION", reason="JOB_FAILED", advice=advice)
             return current
         finally:

@@ -53,9 +53,9 @@ class CollectionLearning(CollectionBase):
         - `all_classes`: declares that the labels cover all classes that the collection will ever have. This allows a
           method that is better for known classes and worse for new ones.
         - `dry_run`: report the improvement without adding a field.
-        - `wait`, `progress`: as for `add_model`.
+        - `wait`, `progress`: see `add_model`.
 
-        Warns about unknown IDs, and of classes with one image. Raises InvalidArgumentError if fewer than 40 images in 2
+        Warns about unknown IDs and classes with one image. Raises InvalidArgumentError if fewer than 40 images in 2
         classes are left.
         """
         request = pb.LearnProjectionRequest(collection=self.name, input=field, name=name, request_id=new_request_id())
@@ -88,12 +88,12 @@ class CollectionLearning(CollectionBase):
         accuracy: float | None = None,
         held_out: bool = False,
     ) -> Evaluation:
-        """Searches with each labeled image, and measures how well that finds the others of its class.
+        """Searches with each labeled image, and measures how well it retrieves the other images of its class.
 
         - `labels`: the name of an attribute, or a dict or a Series from IDs to labels. Hits without one are ignored.
-        - `fields`, `accuracy`: as for `search`.
-        - `filter`: only these images are queries and hits, such as `split = 'test'`.
-        - `k`: the number of first hits that count for precision and recall.
+        - `fields`, `accuracy`: see `search`.
+        - `filter`: restricts both the queries and the hits, such as `split = 'test'`.
+        - `k`: the cutoff for precision@k and recall@k.
         - `queries`: the maximum number of queries. Larger sets are sampled evenly.
         - `held_out`: confirms that `learn` has not seen these images. Otherwise a learned field gives a warning.
 
@@ -126,7 +126,7 @@ class CollectionLearning(CollectionBase):
         problem_counts = {
             "labels were left out: their images do not exist, or they are not strings, integers or booleans": unusable_count,
             "images are the only ones of their class, and were not used as queries": singleton_count,
-            f"queries have too few labeled images among their first {_MAX_K:,} hits, so the metrics are too low": truncated_count,
+            f"queries have too few labeled images in their top {_MAX_K:,} hits, so metrics are too low": truncated_count,
             **{f"images lack {name}, so the metrics are too low": n for name, n in response.missing_counts.items()},
         }
         projection_fields = [field.name for field in (await self._info()).fields.values() if field.source == "projection"]

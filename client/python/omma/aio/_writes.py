@@ -154,7 +154,7 @@ class CollectionWrites(CollectionBase):
         - `replace`: let a folder's files overwrite different images with the same IDs, for example after editing. By
           default, such files fail with `ID_CONFLICT`. Tables and iterables always overwrite.
         - `replace_attributes`: replace the attributes of stored images. By default, new attributes are added to them.
-        - `drop_content`: as for `upsert`.
+        - `drop_content`: see `upsert`.
         - `reencode`: recompute the embeddings of unchanged files, for example after an upgrade that improves decoding.
           Images whose embedding changes count as updated.
         - `find_duplicates`: search for duplicates of each uploaded image: see `Report.duplicates`. The image is stored

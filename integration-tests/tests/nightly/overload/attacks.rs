@@ -1,4 +1,5 @@
-//! The six attacks that Omma promises to withstand. Each goes on while a polite client is measured.
+//! Denial-of-service attacks that Omma must withstand. Each runs while the latency of a well-behaved client is
+//! measured.
 
 use std::io::Cursor;
 use std::sync::Arc;
@@ -16,37 +17,34 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::polite::{acknowledged, compare};
-use super::{COLLECTION, PATIENCE, started};
+use super::harness::{is_acknowledged, measure_attack};
+use super::{COLLECTION, TIMEOUT, start_cluster};
 
-/// Widths of the polite client's picture.
-const SMALL: u32 = 400;
-const LARGE: u32 = 1_600;
+/// The widths of the well-behaved client's query image, in pixels.
+const SMALL_WIDTH: u32 = 400;
+const LARGE_WIDTH: u32 = 1_600;
 /// How long attackers hold a connection or a stream, unless the server ends it.
-const HOLD: Duration = Duration::from_secs(5);
+const HOLD_TIME: Duration = Duration::from_secs(5);
 
-/// `callers` clients search with `files` and put them in turn. Each calls again at once, whatever the answer says.
+/// Floods the cluster with `files`. Half of the `callers` search and half upsert, all without any backoff.
 async fn flood(name: &str, callers: usize, files: Vec<Bytes>, width: u32) -> Result<()> {
-    let (cluster, ..) = started(name).await?;
+    let (cluster, ..) = start_cluster(name).await?;
     let files = Arc::new(files);
-    compare(name, &cluster, width, |attackers| {
+    measure_attack(name, &cluster, width, |attackers| {
         for caller in 0..callers {
             let client = attackers.client(&cluster, None)?;
             let files = files.clone();
             attackers.repeat(move |n| {
                 let client = client.clone();
-                let picture = files[n as usize % files.len()].clone();
+                let content = files[n as usize % files.len()].clone();
                 async move {
                     if caller.is_multiple_of(2) {
-                        return client
-                            .search(COLLECTION, Target::Picture(picture), 1)
-                            .await
-                            .ok()
-                            .and(None);
+                        let _ = client.search(COLLECTION, Target::Image(content), 1).await;
+                        return None;
                     }
                     let id = format!("flood {n}");
-                    let answer = client.put(COLLECTION, vec![image_with_content(&id, picture)]).await;
-                    answer.is_ok_and(|answer| acknowledged(&answer)).then_some(id)
+                    let response = client.put(COLLECTION, vec![image_with_content(&id, content)]).await;
+                    response.is_ok_and(|response| is_acknowledged(&response)).then_some(id)
                 }
             });
         }
@@ -55,8 +53,8 @@ async fn flood(name: &str, callers: usize, files: Vec<Bytes>, width: u32) -> Res
     .await
 }
 
-/// An empty picture with the most pixels that a node with [`NODE_MEMORY`](super::NODE_MEMORY) accepts.
-fn largest<P: PixelWithColorType<Subpixel: Primitive>>() -> Result<Vec<Bytes>>
+/// Returns a blank PNG with the maximum pixel count for a node with [`NODE_MEMORY_MIB`](super::NODE_MEMORY_MIB).
+fn largest_png<P: PixelWithColorType<Subpixel: Primitive>>() -> Result<Vec<Bytes>>
 where
     DynamicImage: From<ImageBuffer<P, Vec<P::Subpixel>>>,
 {
@@ -67,36 +65,42 @@ where
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: benchmark of latency under attack"]
-async fn bombs_and_other_hostile_pictures() -> Result<()> {
+async fn malicious_files() -> Result<()> {
     let Some(folder) = shared_data("malformed/synthetic") else {
         return Ok(());
     };
     let files = std::fs::read_dir(folder)?.map(|entry| Ok(std::fs::read(entry?.path())?.into()));
-    flood("hostile-pictures", 32, files.collect::<Result<_>>()?, SMALL).await
+    flood("hostile-images", 32, files.collect::<Result<_>>()?, SMALL_WIDTH).await
 }
 
-/// Each picture is valid, and needs nearly all memory for decoding.
+/// Each image is valid, and decoding it needs nearly all available memory.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: benchmark of latency under attack"]
-async fn bombs_that_are_accepted() -> Result<()> {
-    flood("accepted-bombs", 32, largest::<Rgba<u8>>()?, LARGE).await
+async fn accepted_decompression_bombs() -> Result<()> {
+    flood("accepted-bombs", 32, largest_png::<Rgba<u8>>()?, LARGE_WIDTH).await
 }
 
-/// Each file has about a megabyte, and is refused after it was read.
+/// Each file is about 1 MB, and is rejected only after it has been received.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: benchmark of latency under attack"]
-async fn bombs_that_are_refused() -> Result<()> {
-    flood("refused-bombs", 32, largest::<Rgba<u16>>()?, LARGE).await
+async fn rejected_decompression_bombs() -> Result<()> {
+    flood("rejected-bombs", 32, largest_png::<Rgba<u16>>()?, LARGE_WIDTH).await
 }
 
-/// There are more searches than the encoder has time for, so that most are told to wait.
+/// The searches exceed the encoder's capacity, so most of them are rejected with a retry delay.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: benchmark of latency under attack"]
 async fn a_client_that_ignores_retry_info() -> Result<()> {
-    flood("ignored-retry-info", 128, vec![jpeg(&draw(2, 400, 300), 90)?], SMALL).await
+    flood(
+        "ignored-retry-info",
+        128,
+        vec![jpeg(&draw(2, 400, 300), 90)?],
+        SMALL_WIDTH,
+    )
+    .await
 }
 
-/// Half of the messages are too large for the server. The others are read, and refused because they hold no picture.
+/// Half of the messages exceed the size limit. The rest are received, and then rejected because they are not images.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: benchmark of latency under attack"]
 async fn giant_messages() -> Result<()> {
@@ -104,34 +108,36 @@ async fn giant_messages() -> Result<()> {
         "giant-messages",
         8,
         [15 << 20, 40 << 20].map(|bytes| vec![7; bytes].into()).into(),
-        SMALL,
+        SMALL_WIDTH,
     )
     .await
 }
 
-/// Twice as many connections as the server keeps. They say nothing, and come again when they are closed.
+/// Opens twice as many connections as the server allows. They send nothing, and reconnect when they are closed.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: benchmark of latency under attack"]
 async fn half_open_connections() -> Result<()> {
-    let most = rustix::process::getrlimit(rustix::process::Resource::Nofile).maximum;
-    let files = rustix::process::Rlimit {
-        current: most,
-        maximum: most,
+    let max_files = rustix::process::getrlimit(rustix::process::Resource::Nofile).maximum;
+    let limit = rustix::process::Rlimit {
+        current: max_files,
+        maximum: max_files,
     };
-    rustix::process::setrlimit(rustix::process::Resource::Nofile, files)?;
+    rustix::process::setrlimit(rustix::process::Resource::Nofile, limit)?;
     ensure!(
-        most.is_none_or(|most| most > 10_000),
-        "this process may open only {most:?} files"
+        max_files.is_none_or(|max_files| max_files > 10_000),
+        "this process may open only {max_files:?} files"
     );
-    let (cluster, ..) = started("half-open").await?;
-    compare("half-open-connections", &cluster, SMALL, |attackers| {
+
+    let (cluster, ..) = start_cluster("half-open").await?;
+    measure_attack("half-open-connections", &cluster, SMALL_WIDTH, |attackers| {
         for _ in 0..8_192 {
             let address = cluster.address()?.to_owned();
             attackers.repeat(move |_| {
                 let address = address.clone();
                 async move {
                     let mut connection = TcpStream::connect(address).await.ok()?;
-                    timeout(HOLD, connection.read_u8()).await.ok().and(None)
+                    let _ = timeout(HOLD_TIME, connection.read_u8()).await;
+                    None
                 }
             });
         }
@@ -140,15 +146,15 @@ async fn half_open_connections() -> Result<()> {
     .await
 }
 
-/// 256 searches at a time for 1,000 hits each, whose answers are never read.
+/// Sends 256 concurrent searches for 1,000 hits each, and never reads the responses.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: benchmark of latency under attack"]
 async fn slow_readers() -> Result<()> {
-    let (cluster, client, _) = started("slow-readers").await?;
+    let (cluster, client, _) = start_cluster("slow-readers").await?;
     client.create("plane", Some(2)).await?;
     for first in (0..1_000).step_by(250) {
         let images = (first..first + 250).map(|n| vector_image(&format!("{n:0100}"), vec![1.0, n as f32]));
-        client.store("plane", images.collect(), PATIENCE).await?;
+        client.store("plane", images.collect(), TIMEOUT).await?;
     }
     let query = Some(Query {
         target: Some(by_vector(&[1.0, 0.5])),
@@ -160,7 +166,8 @@ async fn slow_readers() -> Result<()> {
         query,
         ..SearchRequest::default()
     };
-    compare("slow-readers", &cluster, SMALL, |attackers| {
+
+    measure_attack("slow-readers", &cluster, SMALL_WIDTH, |attackers| {
         let client = attackers.client(&cluster, Some(0))?;
         for _ in 0..256 {
             let client = client.clone();
@@ -168,7 +175,10 @@ async fn slow_readers() -> Result<()> {
             attackers.repeat(move |_| {
                 let mut searches = client.searches();
                 let request = request.clone();
-                async move { timeout(HOLD, searches.search(request)).await.ok().and(None) }
+                async move {
+                    let _ = timeout(HOLD_TIME, searches.search(request)).await;
+                    None
+                }
             });
         }
         Ok(())
@@ -176,12 +186,12 @@ async fn slow_readers() -> Result<()> {
     .await
 }
 
-/// 4,096 ingest streams without a message, which is more than a client may have. They come again when they are refused.
+/// Opens 4,096 idle ingest streams, which exceeds the per-client limit, and reopens those that are rejected.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: benchmark of latency under attack"]
 async fn many_streams() -> Result<()> {
-    let (cluster, ..) = started("many-streams").await?;
-    compare("many-streams", &cluster, SMALL, |attackers| {
+    let (cluster, ..) = start_cluster("many-streams").await?;
+    measure_attack("many-streams", &cluster, SMALL_WIDTH, |attackers| {
         for _ in 0..8 {
             for client in std::iter::repeat_n(attackers.client(&cluster, None)?, 512) {
                 attackers.repeat(move |_| {
@@ -190,7 +200,8 @@ async fn many_streams() -> Result<()> {
                         let stream = images
                             .ingest_images(tokio_stream::pending::<IngestImagesRequest>())
                             .await;
-                        timeout(HOLD, stream.ok()?.into_inner().message()).await.ok().and(None)
+                        let _ = timeout(HOLD_TIME, stream.ok()?.into_inner().message()).await;
+                        None
                     }
                 });
             }

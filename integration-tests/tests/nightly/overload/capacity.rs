@@ -1,4 +1,4 @@
-//! Measures searches by picture at 0.5, 1, 2 and 5 times the cluster's capacity.
+//! Measures image searches at 0.5, 1, 2 and 5 times the cluster's capacity.
 
 use std::time::{Duration, Instant};
 
@@ -13,16 +13,16 @@ use omma_proto::v1::{Query, SearchRequest};
 use tokio::task::JoinSet;
 use tonic::Code;
 
-use super::{COLLECTION, PATIENCE, memory_is_bounded, percentile, search, started};
+use super::{COLLECTION, TIMEOUT, check_peak_memory, percentile, search, start_cluster};
 
 /// Duration of the load at each rate.
-const TIME: Duration = Duration::from_secs(10);
-/// Largest p99 latency of served searches, and their deadline.
-const MOST_P99: Duration = Duration::from_secs(2);
-/// Largest p99 latency of rejections.
-const MOST_SHED: Duration = Duration::from_millis(200);
-/// Least throughput from full capacity on, in percent of the capacity.
-const LEAST_SERVED: f64 = 70.0;
+const LOAD_DURATION: Duration = Duration::from_secs(10);
+/// The maximum p99 latency of served searches, and their deadline.
+const MAX_P99: Duration = Duration::from_secs(2);
+/// The maximum p99 latency of rejections.
+const MAX_REJECTION_P99: Duration = Duration::from_millis(200);
+/// The minimum throughput at or above full load, as a percentage of the capacity.
+const MIN_THROUGHPUT_PERCENT: f64 = 70.0;
 
 #[derive(Debug, Default)]
 struct Outcome {
@@ -38,20 +38,20 @@ impl Outcome {
 }
 
 /// Sends `rate` searches per second for `time`, even if earlier ones are still running.
-async fn load(clients: &[Client], picture: &Bytes, rate: f64, time: Duration) -> Outcome {
-    let mut calls = JoinSet::new();
-    let begin = Instant::now();
+async fn generate_load(clients: &[Client], content: &Bytes, rate: f64, time: Duration) -> Outcome {
+    let mut requests = JoinSet::new();
+    let start = Instant::now();
     let mut n = 0u32;
-    while begin.elapsed() < time {
+    while start.elapsed() < time {
         let due = Duration::from_secs_f64(f64::from(n) / rate);
-        tokio::time::sleep(due.saturating_sub(begin.elapsed())).await;
+        tokio::time::sleep(due.saturating_sub(start.elapsed())).await;
         let client = clients[n as usize % clients.len()].clone();
-        let picture = picture.clone();
+        let content = content.clone();
         n += 1;
-        calls.spawn(async move {
-            let begin = Instant::now();
+        requests.spawn(async move {
+            let start = Instant::now();
             let query = Some(Query {
-                target: Some(Target::Picture(picture)),
+                target: Some(Target::Image(content)),
                 k: 1,
                 ..Query::default()
             });
@@ -60,18 +60,19 @@ async fn load(clients: &[Client], picture: &Bytes, rate: f64, time: Duration) ->
                 query,
                 ..Default::default()
             };
-            let answer = client
+            let response = client
                 .searches()
-                .search(Deadline::after(MOST_P99).request(request))
+                .search(Deadline::after(MAX_P99).request(request))
                 .await;
-            (answer.err().map(|status| status.code()), begin.elapsed())
+            (response.err().map(|status| status.code()), start.elapsed())
         });
     }
+
     let mut outcome = Outcome::default();
-    for (code, took) in calls.join_all().await {
+    for (code, latency) in requests.join_all().await {
         match code {
-            None => outcome.served.push(took),
-            Some(Code::ResourceExhausted) => outcome.shed.push(took),
+            None => outcome.served.push(latency),
+            Some(Code::ResourceExhausted) => outcome.shed.push(latency),
             Some(_) => outcome.failed += 1,
         }
     }
@@ -80,66 +81,80 @@ async fn load(clients: &[Client], picture: &Bytes, rate: f64, time: Duration) ->
     outcome
 }
 
-/// Searches per second if each client waits for an answer before its next search.
-async fn capacity(clients: &[Client], picture: &Bytes) -> Result<f64> {
-    let begin = Instant::now();
+/// Returns the closed-loop throughput in searches per second.
+async fn measure_capacity(clients: &[Client], content: &Bytes) -> Result<f64> {
+    let start = Instant::now();
     let mut workers = JoinSet::new();
     for client in clients {
         let client = client.clone();
-        let picture = picture.clone();
+        let content = content.clone();
         workers.spawn(async move {
             let mut n = 0u32;
-            while begin.elapsed() < TIME / 2 {
-                search(&client, &picture).await?;
+            while start.elapsed() < LOAD_DURATION / 2 {
+                search(&client, &content).await?;
                 n += 1;
             }
             Ok::<_, anyhow::Error>(n)
         });
     }
     let served = workers.join_all().await.into_iter().sum::<Result<u32>>()?;
-    Ok(f64::from(served) / begin.elapsed().as_secs_f64())
+    Ok(f64::from(served) / start.elapsed().as_secs_f64())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "nightly: benchmark of latency above capacity"]
-async fn above_capacity_the_served_share_keeps_its_latency() -> Result<()> {
-    let (cluster, client, _) = started("overload").await?;
-    // A picture that takes long to decode, so that the load generator, on the same cores, can exceed the cluster's capacity.
-    let picture = png(&draw(2, 1600, 1200))?;
+async fn load_shedding_keeps_latency_bounded() -> Result<()> {
+    let (cluster, client, _) = start_cluster("overload").await?;
+    // Use an image that is slow to decode, so that a load generator on the same cores can exceed the capacity.
+    let content = png(&draw(2, 1600, 1200))?;
     client
-        .store(COLLECTION, vec![image_with_content("known", picture.clone())], PATIENCE)
+        .store(COLLECTION, vec![image_with_content("known", content.clone())], TIMEOUT)
         .await?;
     let clients: Vec<Client> = (0..4).map(|_| cluster.client()).collect::<Result<_>>()?;
-    capacity(&clients, &picture).await?;
-    let capacity = capacity(&clients, &picture).await?;
-    note!("capacity: {capacity:.0} searches by picture a second");
-    note!("| of capacity | sent a second | served a second | p50 | p99 | refused a second | p99 of rejections |");
+
+    // The first run warms up the cluster.
+    measure_capacity(&clients, &content).await?;
+    let capacity = measure_capacity(&clients, &content).await?;
+    note!("capacity: {capacity:.0} image searches per second");
+    note!(
+        "| of capacity | sent per second | served per second | p50 | p99 | rejected per second | p99 of rejections |"
+    );
     note!("|---|---|---|---|---|---|---|");
-    for times in [0.5, 1.0, 2.0, 5.0] {
-        let begun = Instant::now();
-        let o = load(&clients, &picture, capacity * times, TIME).await;
-        let sent = o.sent() as f64 / TIME.as_secs_f64();
+    for load_factor in [0.5, 1.0, 2.0, 5.0] {
+        let start = Instant::now();
+        let outcome = generate_load(&clients, &content, capacity * load_factor, LOAD_DURATION).await;
+        let sent = outcome.sent() as f64 / LOAD_DURATION.as_secs_f64();
         // The queue is still served after the last search was sent.
-        let served = o.served.len() as f64 / begun.elapsed().as_secs_f64();
-        let refused = o.shed.len() as f64 / TIME.as_secs_f64();
-        let p50 = percentile(&o.served, 50);
-        let p99 = percentile(&o.served, 99);
-        let shed = percentile(&o.shed, 99);
-        note!("| {times} × | {sent:.0} | {served:.0} | {p50:.0?} | {p99:.0?} | {refused:.0} | {shed:.0?} |");
-        ensure!(
-            sent > capacity * times * 0.9,
-            "{sent:.0} a second were sent, not {:.0}",
-            capacity * times
+        let served = outcome.served.len() as f64 / start.elapsed().as_secs_f64();
+        let rejected = outcome.shed.len() as f64 / LOAD_DURATION.as_secs_f64();
+        let p50 = percentile(&outcome.served, 50);
+        let p99 = percentile(&outcome.served, 99);
+        let rejection_p99 = percentile(&outcome.shed, 99);
+        note!(
+            "| {load_factor} × | {sent:.0} | {served:.0} | {p50:.0?} | {p99:.0?} | {rejected:.0} | {rejection_p99:.0?} |"
         );
-        ensure!(o.failed == 0, "{} failed otherwise", o.failed);
-        ensure!(p99 < MOST_P99, "p99 at {times} ×: {p99:?}");
-        ensure!(shed < MOST_SHED, "p99 of rejections at {times} ×: {shed:?}");
+
         ensure!(
-            times < 1.0 || served > capacity / 100.0 * LEAST_SERVED,
-            "{served} a second served at {times} ×"
+            sent > capacity * load_factor * 0.9,
+            "{sent:.0} per second were sent, not {:.0}",
+            capacity * load_factor
+        );
+        ensure!(
+            outcome.failed == 0,
+            "{} searches failed with unexpected errors",
+            outcome.failed
+        );
+        ensure!(p99 < MAX_P99, "p99 at {load_factor} ×: {p99:?}");
+        ensure!(
+            rejection_p99 < MAX_REJECTION_P99,
+            "p99 of rejections at {load_factor} ×: {rejection_p99:?}"
+        );
+        ensure!(
+            load_factor < 1.0 || served > capacity / 100.0 * MIN_THROUGHPUT_PERCENT,
+            "{served} per second served at {load_factor} ×"
         );
     }
-    memory_is_bounded(&cluster)?;
-    search(&client, &picture).await?;
+    check_peak_memory(&cluster)?;
+    search(&client, &content).await?;
     Ok(())
 }

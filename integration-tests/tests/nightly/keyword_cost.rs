@@ -1,4 +1,4 @@
-//! Compares searches that also look at the titles of a million images with the same searches that do not.
+//! Compares the CPU cost of hybrid search and pure semantic search, on a million images with titles.
 
 use std::time::Duration;
 
@@ -16,21 +16,21 @@ use rand::rngs::StdRng;
 use crate::update_cost::metric;
 
 const MODEL: &str = "efficientnet-lite0-512";
-const PATIENCE: Duration = Duration::from_secs(3600);
-const THINGS: &str = "dog cat kettle lamp chair table guitar piano bicycle ship train sofa jacket shoe hat clock camera bottle \
+const TIMEOUT: Duration = Duration::from_secs(3600);
+const SUBJECTS: &str = "dog cat kettle lamp chair table guitar piano bicycle ship train sofa jacket shoe hat clock camera bottle \
                       umbrella backpack pizza banana castle bridge";
-const KINDS: &str = "small large old new wooden classic modern soft heavy handmade cheap";
+const ADJECTIVES: &str = "small large old new wooden classic modern soft heavy handmade cheap";
 
-/// Makes the text of a query of the words of a title.
-type Text = fn(&[&str]) -> String;
+/// Builds a query from the words of a title.
+type QueryBuilder = fn(&[&str]) -> String;
 
 fn pick<'a>(words: &'a str, rng: &mut StdRng) -> (usize, &'a str) {
-    let all = Vec::from_iter(words.split(' ').enumerate());
+    let all: Vec<_> = words.split(' ').enumerate().collect();
     all[rng.random_range(0..all.len())]
 }
 
-/// One of 100,000 made-up words, whose frequencies follow Zipf's law.
-fn name(rng: &mut StdRng) -> String {
+/// Returns one of 100,000 made-up words, whose frequencies follow Zipf's law.
+fn random_name(rng: &mut StdRng) -> String {
     let digits = format!("{:05}", 100_000f64.powf(rng.random()) as u32);
     digits
         .bytes()
@@ -38,59 +38,65 @@ fn name(rng: &mut StdRng) -> String {
         .collect()
 }
 
-/// What an image shows, and its title: such as "Kalomizure wooden lamp, kakarelomi 48213".
+/// Returns the index of an image's subject, and its title, such as "Kalomizure wooden lamp, kakarelomi 48213".
 fn title(seed: u64, n: u64) -> (usize, String) {
     let rng = &mut generator(seed, n);
-    let ((at, thing), (_, kind)) = (pick(THINGS, rng), pick(KINDS, rng));
+    let (index, subject) = pick(SUBJECTS, rng);
+    let (_, kind) = pick(ADJECTIVES, rng);
     (
-        at,
+        index,
         format!(
-            "{} {kind} {thing}, {} {}",
-            name(rng),
-            name(rng),
+            "{} {kind} {subject}, {} {}",
+            random_name(rng),
+            random_name(rng),
             rng.random_range(10_000..100_000)
         ),
     )
 }
 
 async fn fill(cluster: &Cluster, omma: &Omma, seed: u64, count: u64) -> Result<()> {
-    let inputs = THINGS.split(' ').map(|thing| EmbedInput {
-        text: thing.into(),
+    let inputs = SUBJECTS.split(' ').map(|subject| EmbedInput {
+        text: subject.into(),
         ..Default::default()
     });
-    let mut things = Vec::new();
+    let mut subjects = Vec::new();
     for result in omma.embed("c", inputs.collect(), "").await?.1 {
-        things.push(result?.embedding.context("no embedding")?.values);
+        subjects.push(result?.embedding.context("no embedding")?.values);
     }
-    let looks = Vec::from_iter((0..1000).map(|n| unit_vector(&mut generator(!seed, n), things[0].len())));
+
+    let noise: Vec<_> = (0..1000)
+        .map(|n| unit_vector(&mut generator(!seed, n), subjects[0].len()))
+        .collect();
     let image = |n: u64| {
-        let (thing, title) = title(seed, n);
+        let (subject, title) = title(seed, n);
         let rng = &mut generator(seed ^ 1, n);
-        let [a, b, c] = [(); 3].map(|()| &looks[rng.random_range(0..looks.len())]);
-        let share = rng.random_range(0.1..0.6);
-        let values = (0..a.len()).map(|at| share * things[thing][at] + a[at] + 0.6 * b[at] + 0.4 * c[at]);
+        let [a, b, c] = [(); 3].map(|()| &noise[rng.random_range(0..noise.len())]);
+        let weight = rng.random_range(0.1..0.6);
+        let values =
+            (0..a.len()).map(|index| weight * subjects[subject][index] + a[index] + 0.6 * b[index] + 0.4 * c[index]);
         let mut image = image_from_embedding(format!("shop/{}/IMG_{n:07}.jpg", n % 500), values.collect());
         image.attributes.insert("title".into(), string(title));
         image
     };
+
     let client = cluster.client()?;
-    let puts = stream::iter(0..count / 250)
-        .map(|at| client.store("c", (at * 250..at * 250 + 250).map(image).collect(), PATIENCE));
-    puts.buffer_unordered(2).try_for_each(async |_| Ok(())).await?;
+    let upserts = stream::iter(0..count / 250)
+        .map(|index| client.store("c", (index * 250..index * 250 + 250).map(image).collect(), TIMEOUT));
+    upserts.buffer_unordered(2).try_for_each(async |_| Ok(())).await?;
     let is_indexed = async |cluster: &Cluster, _| {
         tokio::time::sleep(Duration::from_secs(2)).await;
         ensure!(metric(cluster, "omma_index_unindexed_images").await? == 0.0);
         Ok(())
     };
-    cluster.wait_until("all is indexed", PATIENCE, is_indexed).await
+    cluster.wait_until("all images are indexed", TIMEOUT, is_indexed).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: benchmark of keyword search in a million images"]
-async fn looking_at_titles_costs_at_most_half_as_much_again() -> Result<()> {
+async fn hybrid_search_costs_at_most_50_percent_more() -> Result<()> {
     let count = std::env::var("OMMA_IMAGES").map_or(Ok(1_000_000), |count| count.parse())?;
-    let seed = seed("words_cost");
-    let cluster = &Cluster::start(ClusterOptions::single("words_cost")).await?;
+    let seed = seed("keyword_cost");
+    let cluster = &Cluster::start(ClusterOptions::single("keyword_cost")).await?;
     let omma = &Omma::connect(cluster.address()?).await?;
     omma.load_model(MODEL, &[], |_| {}).await?;
     let fields = vec![Field {
@@ -107,11 +113,11 @@ async fn looking_at_titles_costs_at_most_half_as_much_again() -> Result<()> {
     .await?;
     fill(cluster, omma, seed, count).await?;
 
-    let kinds: [(&str, Text); 6] = [
-        ("a thing", |title| title[2].into()),
-        ("a kind of thing", |title| title[1..3].join(" ")),
-        ("a name and a thing", |title| format!("{} {}", title[0], title[2])),
-        ("that with a typing error", |title| {
+    let kinds: [(&str, QueryBuilder); 6] = [
+        ("a subject", |title| title[2].into()),
+        ("an adjective and a subject", |title| title[1..3].join(" ")),
+        ("a name and a subject", |title| format!("{} {}", title[0], title[2])),
+        ("a misspelled name and a subject", |title| {
             format!("{} {}", &title[0][1..], title[2])
         }),
         ("a whole title", |title| title.join(" ")),
@@ -121,22 +127,24 @@ async fn looking_at_titles_costs_at_most_half_as_much_again() -> Result<()> {
     ];
     note!("| {count} images, searched by | CPU ms without titles | with them |");
     let mut sums = [0.0; 2];
-    for (kind, text) in kinds {
-        let mut own = [0.0; 2];
-        for (round, (at, weight)) in (0..4).zip([(0, 0.0), (1, 1.0), (1, 1.0), (0, 0.0)]) {
+    for (kind, build_query) in kinds {
+        let mut cpu_millis = [0.0; 2];
+        for (round, (index, weight)) in (0..4).zip([(0, 0.0), (1, 1.0), (1, 1.0), (0, 0.0)]) {
             let before = metric(cluster, "omma_process_cpu_seconds_total").await?;
             for n in 0..50 {
-                let text = text(&Vec::from_iter(title(seed, round * 50 + n).1.split(' ')));
+                let (_, title) = title(seed, round * 50 + n);
+                let words: Vec<_> = title.split(' ').collect();
+                let text = build_query(&words);
                 let query = Query {
                     text_weight: Some(weight),
                     ..query::text(text, 10)
                 };
                 ensure!(omma.search("c", query, &SearchOptions::default()).await?.hits.len() == 10);
             }
-            own[at] += 10.0 * (metric(cluster, "omma_process_cpu_seconds_total").await? - before);
+            cpu_millis[index] += 10.0 * (metric(cluster, "omma_process_cpu_seconds_total").await? - before);
         }
-        note!("| {kind} | {:.1} | {:.1} |", own[0], own[1]);
-        sums = [sums[0] + own[0], sums[1] + own[1]];
+        note!("| {kind} | {:.1} | {:.1} |", cpu_millis[0], cpu_millis[1]);
+        sums = [sums[0] + cpu_millis[0], sums[1] + cpu_millis[1]];
     }
     ensure!(sums[1] <= 1.5 * sums[0], "{sums:?}");
     Ok(())

@@ -1,0 +1,162 @@
+# Generated from omma/aio/_exploration.py by `generate`. Do not edit.
+"""Dataset exploration: tags, the embedding map, outliers, mislabeled images and image quality."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING
+
+from omma._exploration import Tags, check_settings_match, new_field, to_row
+from omma._filters import Filter
+from omma._proto import api_pb2 as pb
+from omma._tables import to_frame
+from omma._sync._fields import CollectionFields
+from omma.errors import AccessError
+
+if TYPE_CHECKING:
+    import pandas
+
+_QUALITY_FIELDS = ("darkness", "overexposure", "sharpness", "emptiness")
+
+
+class CollectionExploration(CollectionFields):
+    """The `Collection` methods for dataset exploration. They require pandas.
+
+    Each method adds a field if necessary, waits for its backfill, and returns one row per image. The field is kept, so
+    later calls only read it, and its values can be used to filter, count and sort.
+
+    - `name`: the name of the field. Raises AlreadyExistsError if it exists with different settings.
+    - `input`: the field whose embeddings are used. Default: the one that was used before, or else the default field.
+    - `filter`: selects the rows to return. The field is always computed for all images.
+    - `refresh`: drop the field, and recompute it from the current images.
+    - `progress`: whether to show progress. Default: in terminals and in notebooks.
+    """
+
+    def tags(
+        self,
+        tags: Tags,
+        *,
+        min_score: float | None = None,
+        name: str = "tags",
+        input: str = "",
+        filter: Filter | None = None,
+        progress: bool | None = None,
+    ) -> pandas.DataFrame:
+        """Returns the columns `id` and `tag`, the best-matching tag if there is one. New images are tagged
+        automatically.
+
+        - `tags`: up to 256 tag names. If you run the model yourself, pass a dict from names to embeddings.
+        - `min_score`: the minimum score at which a tag is assigned. With -1, every image gets a tag. The default
+          depends on the model, and is -1 for a dict.
+        """
+        self._ensure_field(
+            new_field(name, "tags", input=input, tags=tags, min_score=min_score), refresh=False, progress=progress
+        )
+        return self._read_table({"tag": name}, filter)
+
+    def map(
+        self,
+        cluster_names: Iterable[str] = (),
+        *,
+        name: str = "map",
+        input: str = "",
+        filter: Filter | None = None,
+        refresh: bool = False,
+        progress: bool | None = None,
+    ) -> pandas.DataFrame:
+        """Returns a 2D embedding map, with the columns `id`, `x`, `y` (both from 0 to 1) and `cluster`.
+
+        New images are placed near similar existing images, so `refresh` the map after adding new kinds of content.
+
+        - `cluster_names`: the candidate names for clusters. Default: common words. Names only change with `refresh`.
+        """
+        self._ensure_field(new_field(name, "map", input=input, cluster_names=cluster_names), refresh, progress)
+        return self._read_table({column: f"{name}.{column}" for column in ("x", "y", "cluster")}, filter)
+
+    def outliers(
+        self,
+        *,
+        name: str = "outlier",
+        input: str = "",
+        filter: Filter | None = None,
+        refresh: bool = False,
+        progress: bool | None = None,
+    ) -> pandas.DataFrame:
+        """Returns the columns `id` and `score`, most unusual image first.
+
+        The score is the mean distance to the nearest neighbors, from 0 to 2. It only changes with `refresh`.
+        """
+        self._ensure_field(new_field(name, "outlier", input=input), refresh, progress)
+        return _highest_first(self._read_table({"score": name}, filter))
+
+    def mislabeled(
+        self,
+        labels: str,
+        *,
+        name: str = "mislabeled",
+        input: str = "",
+        filter: Filter | None = None,
+        refresh: bool = False,
+        progress: bool | None = None,
+    ) -> pandas.DataFrame:
+        """Returns the columns `id`, `label`, `suggested_label` and `score`, most likely mistake first.
+
+        The nearest labeled neighbors vote on the suggested label. The score ranges from 0 to 1, and exceeds 0.5 if
+        another label outvotes the current one. Pass `refresh=True` after you have corrected labels.
+
+        - `labels`: the attribute with the labels: strings, integers or booleans.
+        """
+        self._ensure_field(new_field(name, "mislabeled", input=input, labels=labels), refresh, progress)
+        columns = {"label": labels, "suggested_label": f"{name}.label", "score": f"{name}.score"}
+        return _highest_first(self._read_table(columns, filter))
+
+    def quality(self, *, filter: Filter | None = None, progress: bool | None = None) -> pandas.DataFrame:
+        """Returns image quality metrics: the columns `id`, `darkness`, `overexposure`, `sharpness` and `emptiness`."""
+        for name in _QUALITY_FIELDS:
+            self._ensure_field(new_field(name, name), refresh=False, progress=progress)
+        return self._read_table({name: name for name in _QUALITY_FIELDS}, filter)
+
+    def _ensure_field(self, field: pb.Field, refresh: bool, progress: bool | None) -> None:
+        info = self._info()
+        if existing := info.fields.get(field.name):
+            is_map = field.source == "map"
+            check_settings_match(existing, field, ignore_cluster_names=is_map and refresh)
+            unused = [name for name in field.map.cluster_names if name not in existing.cluster_names]
+            if is_map and not refresh and unused:
+                advice = "pass refresh=True to choose its names again"
+                warnings.warn(f"{field.name} exists, and no cluster is named {unused!r:.200}: {advice}", stacklevel=3)
+            if not refresh and existing.images == info.images:
+                return
+
+            field.input = existing.input
+            field.background = existing.background
+            if refresh:
+                self.drop_field(field.name)
+            elif not field.tags.embeddings.data:
+                # Without settings, the server keeps the existing ones and returns the field's job.
+                field.ClearField("tags")
+                field.ClearField("map")
+
+        try:
+            self._add_and_backfill(field, wait=True, progress=progress, stacklevel=4)
+        except AccessError:
+            # Adding a field requires admin permission, even if it only resumes a backfill.
+            if refresh or not existing:
+                raise
+            missing_count = (info.images or 0) - (existing.images or 0)
+            warnings.warn(f"{field.name} has no value for {missing_count:,} images so far", stacklevel=3)
+            return
+
+        info = self._info()
+        input = info.fields.get(info.fields[field.name].input)
+        if input and (missing_count := (info.images or 0) - (input.images or 0)) > 0:
+            warnings.warn(f"{field.name} has no value for {missing_count:,} images, which lack {input.name}", stacklevel=3)
+
+    def _read_table(self, columns: Mapping[str, str], filter: Filter | None) -> pandas.DataFrame:
+        rows = [{"": to_row(image, columns)} for page in self._pages(filter) for image in page.images]
+        return to_frame(rows, ["id", *columns])
+
+
+def _highest_first(table: pandas.DataFrame) -> pandas.DataFrame:
+    return table.sort_values("score", ascending=False, kind="stable", ignore_index=True)
