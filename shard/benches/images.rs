@@ -1,4 +1,4 @@
-//! The image state machine: applying puts, and searching what was applied.
+//! Benchmarks the image state machine: applying upserts, and searching.
 
 // Benches fail by panicking, as tests do.
 #![allow(clippy::expect_used)]
@@ -15,7 +15,7 @@ use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{UpsertRecord, UpsertRecords};
 use omma_shard::group::state_machine::{CommittedEntry, StateMachine};
 use omma_shard::images::{ImageState, ImagesConfig, command};
-use omma_shard::search::{Reading, answer};
+use omma_shard::search::{SearchOptions, execute};
 use omma_shard::store::Store;
 
 mod schema;
@@ -25,46 +25,48 @@ use vectors::clustered;
 
 const UID: u64 = 7;
 const DIMENSION: usize = 512;
-const IMAGES: usize = 3_000;
-const CACHE: usize = 256 << 20;
+const IMAGE_COUNT: usize = 3_000;
+const CACHE_BYTES: usize = 256 << 20;
 
 fn open(folder: &std::path::Path) -> ImageState {
-    let store = Store::open(folder, CACHE).expect("a store");
+    let store = Store::open(folder, CACHE_BYTES).expect("a store");
     ImageState::open(store, 1, &ImagesConfig::default()).expect("a state")
 }
 
-/// A command that puts `vectors` under new ids.
-fn put(first: u64, vectors: &[Vec<f32>]) -> Bytes {
-    let record = |(i, v): (usize, &Vec<f32>)| UpsertRecord {
+/// Encodes a command that inserts `vectors` under consecutive IDs, starting at `first`.
+fn upsert(first: u64, vectors: &[Vec<f32>]) -> Bytes {
+    let record = |(i, vector): (usize, &Vec<f32>)| UpsertRecord {
         id: format!("i{}", first + i as u64),
-        values: [(FIELD, Embeddings::from(v.clone()).to_value())].into(),
+        values: [(FIELD, Embeddings::from(vector.clone()).to_value())].into(),
         ..UpsertRecord::default()
     };
     let records = vectors.iter().enumerate().map(record).collect();
-    let put = UpsertRecords {
+    let upsert = UpsertRecords {
         schema: Some(one_vector(DIMENSION)),
         records,
         ..UpsertRecords::default()
     };
-    command::encode(&format!("request-{first}"), UID, Command::Upsert(put))
+    command::encode(&format!("request-{first}"), UID, Command::Upsert(upsert))
 }
 
 fn apply(c: &mut Criterion) {
     let folder = tempfile::tempdir().expect("a folder");
     let state = open(folder.path());
     let vectors = clustered(3, 64, DIMENSION);
+
     let mut index = 0u64;
-    let mut next = 0u64;
+    let mut next_id = 0u64;
     let mut group = c.benchmark_group("apply");
     for (entries, images) in [(1, 1), (64, 1), (1, 64)] {
         group.sample_size(20).throughput(Throughput::Elements(entries * images));
         group.bench_function(BenchmarkId::new(format!("{entries} entries of"), images), |b| {
             let chunk = || {
                 let entry = |_| {
-                    (index, next) = (index + 1, next + images);
+                    index += 1;
+                    next_id += images;
                     CommittedEntry {
                         index,
-                        command: Some(put(next, &vectors[..images as usize])),
+                        command: Some(upsert(next_id, &vectors[..images as usize])),
                     }
                 };
                 (0..entries).map(entry).collect::<Vec<_>>()
@@ -82,35 +84,39 @@ fn apply(c: &mut Criterion) {
 fn search(c: &mut Criterion) {
     let folder = tempfile::tempdir().expect("a folder");
     let state = open(folder.path());
-    let vectors = clustered(4, IMAGES + 200, DIMENSION);
-    for (i, chunk) in vectors[..IMAGES].chunks(100).enumerate() {
+    let vectors = clustered(4, IMAGE_COUNT + 200, DIMENSION);
+    for (i, chunk) in vectors[..IMAGE_COUNT].chunks(100).enumerate() {
         let entry = CommittedEntry {
             index: i as u64 + 1,
-            command: Some(put(i as u64 * 100, chunk)),
+            command: Some(upsert(i as u64 * 100, chunk)),
         };
         state.apply(vec![entry], Bytes::new()).expect("applied");
     }
     while state.stats().unindexed > 0 {
         std::thread::sleep(Duration::from_millis(20));
     }
-    let mut at = 0;
-    c.bench_function(&format!("search/{IMAGES} images, ranked by stored embeddings"), |b| {
-        b.iter(|| {
-            at = (at + 1) % 200;
-            let query = plan::single(plan::knn(FIELD, to_bytes(&vectors[IMAGES + at])), 10);
-            black_box(
-                answer(
-                    &state,
-                    Reading {
-                        uid: UID,
-                        ..Reading::default()
-                    },
-                    &query,
+
+    let mut query_index = 0;
+    c.bench_function(
+        &format!("search/{IMAGE_COUNT} images, ranked by stored embeddings"),
+        |b| {
+            b.iter(|| {
+                query_index = (query_index + 1) % 200;
+                let query = plan::single(plan::knn(FIELD, to_bytes(&vectors[IMAGE_COUNT + query_index])), 10);
+                black_box(
+                    execute(
+                        &state,
+                        SearchOptions {
+                            uid: UID,
+                            ..SearchOptions::default()
+                        },
+                        &query,
+                    )
+                    .expect("hits"),
                 )
-                .expect("hits"),
-            )
-        });
-    });
+            });
+        },
+    );
 }
 
 criterion_group!(benches, apply, search);

@@ -1,4 +1,4 @@
-//! Proposals of a group of one replica: the log's group commit, without network.
+//! Benchmarks proposals to a single-replica group, which measures the log's group commit without any networking.
 
 // Benches fail by panicking, as tests do.
 #![allow(clippy::expect_used)]
@@ -13,33 +13,37 @@ use omma_shard::disk_space::DiskSpace;
 use omma_shard::group::state_machine::{CommittedEntry, SnapshotChunks, StateError, StateMachine};
 use omma_shard::group::{AddressBook, GroupHost, RaftTimings, Replica, Role};
 
-/// Of a command with one image of 512 dimensions.
-const COMMAND: usize = 2_100;
+/// The size of a command that contains one 512-dimensional embedding.
+const COMMAND_BYTES: usize = 2_100;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Applies nothing, so that only the log is measured.
-struct Nothing;
+struct NoopStateMachine;
 
-impl StateMachine for Nothing {
+impl StateMachine for NoopStateMachine {
     fn raft_state(&self) -> Result<Option<Bytes>, StateError> {
         Ok(None)
     }
+
     fn apply(&self, entries: Vec<CommittedEntry>, _raft: Bytes) -> Result<Vec<Bytes>, StateError> {
         Ok(entries.iter().map(|_| Bytes::new()).collect())
     }
+
     fn flush(&self) -> Result<(), StateError> {
         Ok(())
     }
+
     fn snapshot(&self) -> Result<(Bytes, SnapshotChunks), StateError> {
         Ok((Bytes::new(), Box::new(std::iter::empty())))
     }
+
     fn install(&self, _raft: Bytes, _chunks: SnapshotChunks) -> Result<(), StateError> {
         Ok(())
     }
 }
 
-async fn leader(host: &GroupHost, address: &str) -> Replica {
-    let replica = host.start(1, Arc::new(Nothing)).await.expect("a replica");
+async fn start_leader(host: &GroupHost, address: &str) -> Replica {
+    let replica = host.start(1, Arc::new(NoopStateMachine)).await.expect("a replica");
     replica.initialize(&[(1, address.to_owned())]).await.expect("a group");
     while replica.status().role != Role::Leader {
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -53,7 +57,8 @@ fn proposals(c: &mut Criterion) {
         .enable_all()
         .build()
         .expect("a runtime");
-    // Nobody calls it: there is no other member.
+
+    // The address is never dialed, because the group has no other member.
     let address = "127.0.0.1:9";
     let addresses = AddressBook::default();
     let timings = RaftTimings::default();
@@ -67,9 +72,10 @@ fn proposals(c: &mut Criterion) {
             DiskSpace::unchecked(),
         )
         .expect("a host");
-        let replica = leader(&host, address).await;
+        let replica = start_leader(&host, address).await;
         (host, replica)
     });
+
     let mut group = c.benchmark_group("proposals");
     for writers in [1usize, 16, 128] {
         group.sample_size(10).throughput(Throughput::Elements(writers as u64));
@@ -82,16 +88,16 @@ fn proposals(c: &mut Criterion) {
 }
 
 async fn propose(replica: Replica, writers: usize) {
-    let each = |i: usize| {
+    let spawn_writer = |i: usize| {
         let replica = replica.clone();
         tokio::spawn(async move {
             replica
-                .propose(Bytes::from(vec![i as u8; COMMAND]), Deadline::after(TIMEOUT))
+                .propose(Bytes::from(vec![i as u8; COMMAND_BYTES]), Deadline::after(TIMEOUT))
                 .await
                 .expect("committed")
         })
     };
-    futures::future::join_all((0..writers).map(each)).await;
+    futures::future::join_all((0..writers).map(spawn_writer)).await;
 }
 
 criterion_group!(benches, proposals);

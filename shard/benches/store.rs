@@ -1,4 +1,4 @@
-//! Appends to the store: one flush for so many values of an embedding's size.
+//! Benchmarks the store: appending and flushing batches of embedding-sized values, and reading them.
 
 // Benches fail by panicking, as tests do.
 #![allow(clippy::expect_used)]
@@ -8,14 +8,15 @@ use std::hint::black_box;
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use omma_shard::store::{Batch, Store};
 
-/// Of a log entry with one image of 512 dimensions.
-const VALUE: u64 = 2_100;
-const CACHE: usize = 64 << 20;
+/// The size of a log entry that contains one 512-dimensional embedding.
+const VALUE_BYTES: u64 = 2_100;
+const CACHE_BYTES: usize = 64 << 20;
 
 fn appends(c: &mut Criterion) {
     let folder = tempfile::tempdir().expect("a folder");
-    let store = Store::open(folder.path(), CACHE).expect("a store");
+    let store = Store::open(folder.path(), CACHE_BYTES).expect("a store");
     let table = store.table("log").expect("a table");
+
     let mut group = c.benchmark_group("store/append and flush");
     let mut index = 0u64;
     for entries in [1u64, 16, 128] {
@@ -25,10 +26,10 @@ fn appends(c: &mut Criterion) {
                 let mut batch = Batch::default();
                 for _ in 0..entries {
                     index += 1;
-                    // No two alike, and not to be compressed away.
-                    let at = index * VALUE;
-                    let byte = |i: u64| ((at + i).wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 56) as u8;
-                    batch.insert(index.to_be_bytes(), (0..VALUE).map(byte).collect::<Vec<u8>>());
+                    // Generate distinct, incompressible values.
+                    let offset = index * VALUE_BYTES;
+                    let byte = |i: u64| ((offset + i).wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 56) as u8;
+                    batch.insert(index.to_be_bytes(), (0..VALUE_BYTES).map(byte).collect::<Vec<u8>>());
                 }
                 table.apply(batch).expect("an append");
                 store.flush().expect("a flush");
@@ -36,11 +37,12 @@ fn appends(c: &mut Criterion) {
         });
     }
     group.finish();
+
     c.bench_function("store/get", |b| {
-        let mut at = 0;
+        let mut key = 0;
         b.iter(|| {
-            at = at % index + 1;
-            black_box(table.get(at.to_be_bytes()).expect("a value"))
+            key = key % index + 1;
+            black_box(table.get(key.to_be_bytes()).expect("a value"))
         });
     });
 }

@@ -1,9 +1,13 @@
-//! Free disk space, and what may still be written.
+//! Monitors free disk space, and decides which writes are still allowed.
 //!
-//! `--min-free-disk` sets a reserve with three thresholds. Below the whole reserve the node refuses new images, while the
-//! log, the state and checkpoints may still grow. Below half of it, the node writes no checkpoints. Below a quarter, it
-//! accepts no log entries from other replicas either. So acknowledged writes can still be applied, images can be deleted,
-//! and the disk is never full when the store writes: after a failed write, the store accepts no others.
+//! `--min-free-disk` sets a reserve with three thresholds:
+//!
+//! - Below the full reserve, the node rejects new images. The log, the state and checkpoints may still grow.
+//! - Below half of it, the node stops writing checkpoints.
+//! - Below a quarter, the node also rejects log entries from other replicas.
+//!
+//! This leaves room to apply acknowledged writes and to delete images. The store must never run out of space, because
+//! it accepts no further writes after one has failed.
 
 use std::path::{Path, PathBuf};
 
@@ -15,7 +19,7 @@ use rustix::fs::{StatVfs, statvfs};
 #[error(
     "the disk of {} is nearly full: {} MiB are free, and {} must stay free (--min-free-disk). Free some \
      space, enlarge the disk, or move replicas to other nodes",
-    path.display(), free >> 20, wanted >> 20
+    path.display(), free >> 20, required >> 20
 )]
 pub struct DiskFull {
     /// The node's data folder.
@@ -23,7 +27,7 @@ pub struct DiskFull {
     /// Free bytes.
     pub free: u64,
     /// Bytes that must be free.
-    pub wanted: u64,
+    pub required: u64,
 }
 
 /// Measures the free space of one disk.
@@ -32,32 +36,33 @@ pub struct DiskSpace {
     folder: PathBuf,
     /// Bytes that must stay free.
     pub(crate) reserve: u64,
-    /// Free bytes that tests report instead of the disk's.
-    pretended: Option<u64>,
+    /// Overrides the measured free space in tests.
+    free_override: Option<u64>,
 }
 
 impl DiskSpace {
-    /// For the disk of `folder`, of which `reserve` bytes must stay free; 0 turns the checks off.
+    /// Monitors the disk that contains `folder`, on which `reserve` bytes must stay free. A reserve of 0 disables the
+    /// checks.
     pub fn new(folder: &Path, reserve: u64) -> Self {
         Self {
             folder: folder.to_owned(),
             reserve,
-            pretended: None,
+            free_override: None,
         }
     }
 
-    /// Turns the checks off.
+    /// Returns a monitor whose checks always pass.
     pub fn unchecked() -> Self {
         Self::new(Path::new("."), 0)
     }
 
-    /// Free bytes that this process may use; `None` if they cannot be measured.
+    /// Returns the free bytes available to this process, or `None` if they cannot be measured.
     pub(crate) fn free(&self) -> Option<u64> {
         let bytes = |disk: StatVfs| disk.f_bavail.saturating_mul(disk.f_frsize);
-        self.pretended.or_else(|| statvfs(&self.folder).ok().map(bytes))
+        self.free_override.or_else(|| statvfs(&self.folder).ok().map(bytes))
     }
 
-    /// How much space is left for new images. `Ample` is at least a quarter more than the reserve.
+    /// Classifies the space that is left for new images. `Ample` means at least 125% of the reserve.
     pub(crate) fn assess(&self) -> DiskSpaceLevel {
         match self.free() {
             Some(free) if free < self.reserve => DiskSpaceLevel::None,
@@ -95,12 +100,12 @@ impl DiskSpace {
     }
 
     /// Passes if the free space cannot be measured: the write itself then reports what is wrong.
-    fn check_free(&self, wanted: u64) -> Result<(), DiskFull> {
+    fn check_free(&self, required: u64) -> Result<(), DiskFull> {
         match self.free() {
-            Some(free) if free < wanted => Err(DiskFull {
+            Some(free) if free < required => Err(DiskFull {
                 path: self.folder.clone(),
                 free,
-                wanted,
+                required,
             }),
             _ => Ok(()),
         }
@@ -116,14 +121,14 @@ mod tests {
             Self {
                 folder: "disk".into(),
                 reserve,
-                pretended: Some(free),
+                free_override: Some(free),
             }
         }
     }
 
     #[test]
     fn less_free_space_allows_fewer_writes() {
-        let may = |free: u64| {
+        let allowed_writes = |free: u64| {
             let disk = DiskSpace::with_free(400, free);
             [
                 disk.check_for_images().is_ok(),
@@ -131,10 +136,11 @@ mod tests {
                 disk.check_for_log().is_ok(),
             ]
         };
-        assert_eq!(may(400), [true, true, true]);
-        assert_eq!(may(399), [false, true, true]);
-        assert_eq!(may(249), [false, false, true]);
-        assert_eq!(may(99), [false, false, false]);
+        assert_eq!(allowed_writes(400), [true, true, true]);
+        assert_eq!(allowed_writes(399), [false, true, true]);
+        assert_eq!(allowed_writes(249), [false, false, true]);
+        assert_eq!(allowed_writes(99), [false, false, false]);
+
         let levels = [399, 400, 499, 500].map(|free| DiskSpace::with_free(400, free).assess());
         assert_eq!(
             levels,
@@ -145,8 +151,9 @@ mod tests {
                 DiskSpaceLevel::Ample
             ]
         );
+
         let error = DiskSpace::with_free(400, 99).check_for_images().unwrap_err();
-        assert_eq!((error.free, error.wanted), (99, 400));
+        assert_eq!((error.free, error.required), (99, 400));
     }
 
     #[test]
@@ -156,7 +163,7 @@ mod tests {
         let unchecked = DiskSpace::with_free(0, 0);
         assert!(
             unchecked.check_for_file(50).is_ok() && unchecked.assess() == DiskSpaceLevel::Ample,
-            "no checks were asked for"
+            "a reserve of 0 disables the checks"
         );
         assert!(DiskSpace::new(Path::new("/"), 1).free().is_some_and(|bytes| bytes > 0));
     }

@@ -4,7 +4,7 @@ use prost::Message;
 
 use crate::group::state_machine::StateError;
 
-const FORMAT: u8 = 1;
+const FORMAT_VERSION: u8 = 1;
 const CRC_BYTES: usize = 4;
 
 pub(crate) fn damaged(what: &str, reason: impl Into<String>) -> StateError {
@@ -17,7 +17,7 @@ pub(crate) fn damaged(what: &str, reason: impl Into<String>) -> StateError {
 /// Encodes `payload` as a stored value.
 pub(crate) fn with_checksum(payload: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(1 + payload.len() + CRC_BYTES);
-    out.push(FORMAT);
+    out.push(FORMAT_VERSION);
     out.extend_from_slice(payload);
     out.extend(crc32fast::hash(&out).to_le_bytes());
     out
@@ -26,37 +26,38 @@ pub(crate) fn with_checksum(payload: &[u8]) -> Vec<u8> {
 /// Encodes `message` as a stored value.
 pub(crate) fn message_with_checksum(message: &impl Message) -> Vec<u8> {
     let mut out = Vec::with_capacity(1 + message.encoded_len() + CRC_BYTES);
-    out.push(FORMAT);
+    out.push(FORMAT_VERSION);
     message.encode_raw(&mut out);
     out.extend(crc32fast::hash(&out).to_le_bytes());
     out
 }
 
-/// The payload of a stored value. Errors name the value as `what`.
-pub(crate) fn open<'a>(what: &str, value: &'a [u8]) -> Result<&'a [u8], StateError> {
+/// Verifies a stored value, and returns its payload. `what` describes the value in error messages.
+pub(crate) fn read_payload<'a>(what: &str, value: &'a [u8]) -> Result<&'a [u8], StateError> {
     let (body, crc) = value
         .split_last_chunk::<CRC_BYTES>()
         .ok_or_else(|| damaged(what, "too short"))?;
     if crc32fast::hash(body) != u32::from_le_bytes(*crc) {
         return Err(damaged(what, "its checksum is wrong"));
     }
+
     match body.split_first().ok_or_else(|| damaged(what, "too short"))? {
-        (&FORMAT, payload) => Ok(payload),
-        (other, _) => Err(damaged(
+        (&FORMAT_VERSION, payload) => Ok(payload),
+        (version, _) => Err(damaged(
             what,
-            format!("it has format {other}; this version reads format {FORMAT}"),
+            format!("it has format {version}; this version reads format {FORMAT_VERSION}"),
         )),
     }
 }
 
-/// The message in a stored value.
-pub(crate) fn open_message<M: Message + Default>(what: &str, value: &[u8]) -> Result<M, StateError> {
-    M::decode(open(what, value)?).map_err(|e| damaged(what, e.to_string()))
+/// Verifies a stored value, and decodes its payload as a protobuf message.
+pub(crate) fn read_message<M: Message + Default>(what: &str, value: &[u8]) -> Result<M, StateError> {
+    M::decode(read_payload(what, value)?).map_err(|error| damaged(what, error.to_string()))
 }
 
-/// The number in a stored value.
-pub(crate) fn open_u64(what: &str, value: &[u8]) -> Result<u64, StateError> {
-    let payload = open(what, value)?;
+/// Verifies a stored value, and decodes its payload as a big-endian integer.
+pub(crate) fn read_u64(what: &str, value: &[u8]) -> Result<u64, StateError> {
+    let payload = read_payload(what, value)?;
     payload
         .try_into()
         .map(u64::from_be_bytes)
@@ -71,18 +72,22 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_flipped_bit_is_noticed(payload in prop::collection::vec(any::<u8>(), 0..64), at: prop::sample::Index, bit in 0u8..8) {
-            let mut sealed = with_checksum(&payload);
-            prop_assert_eq!(open("x", &sealed).unwrap(), &payload[..]);
-            let at = at.index(sealed.len());
-            sealed[at] ^= 1 << bit;
-            prop_assert!(open("x", &sealed).is_err());
+        fn any_flipped_bit_is_noticed(
+            payload in prop::collection::vec(any::<u8>(), 0..64),
+            position: prop::sample::Index,
+            bit in 0u8..8,
+        ) {
+            let mut value = with_checksum(&payload);
+            prop_assert_eq!(read_payload("x", &value).unwrap(), &payload[..]);
+            let position = position.index(value.len());
+            value[position] ^= 1 << bit;
+            prop_assert!(read_payload("x", &value).is_err());
         }
 
         #[test]
         fn random_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
-            let _ = open_message::<omma_proto::internal::v1::StoredRecord>("x", &bytes);
-            let _ = open_u64("x", &bytes);
+            let _ = read_message::<omma_proto::internal::v1::StoredRecord>("x", &bytes);
+            let _ = read_u64("x", &bytes);
         }
     }
 }

@@ -1,6 +1,6 @@
-//! Entry points of the fuzz targets in `integration-tests/fuzz`, one function each. Only fuzzing and tests compile them, as
-//! they use private items. Each must return for any input. An input that made a target fail is added to its corpus, which
-//! the test below reads.
+//! The entry points of the fuzz targets in `integration-tests/fuzz`. They use private items, so they are compiled only
+//! for fuzzing and tests. None of them may panic or hang on any input. Inputs that have caused failures are added to
+//! the target's corpus, which the tests replay.
 
 pub use crate::group::fuzzing::raft;
 pub use crate::images::fuzzing::{snapshot, stored};

@@ -1,23 +1,41 @@
-//! Omma's shard node: stores, replicates and searches images, and turns pictures into embeddings.
+//! Omma's shard node: stores, replicates and searches images, and computes their embeddings.
 //!
-//! A write passes through [`api`] (receives images), [`features`] (compute the values of their fields), [`group`] (replicates the command),
-//! [`images`] (applies it) and `omma_index` (makes it searchable). Imports go one way: `api → jobs → features → node → offload → models → metadata →
-//! search → images → group → {log, store}`.
+//! A write passes through `api` (receives the images), `features` (computes their field values), `upsert` (evaluates
+//! conditions and subscriptions), [`group`] (replicates the command), [`images`] (applies it) and `omma_index` (makes
+//! it searchable). The modules form layers without cycles, which `ARCHITECTURE.md` lists.
+//!
+//! # Example
+//!
+//! ```no_run
+//! use omma_common::shutdown::Shutdown;
+//!
+//! # async fn example(args: omma_shard::ShardArgs) -> Result<(), Box<dyn std::error::Error>> {
+//! let listener = tokio::net::TcpListener::bind(&args.listen).await?;
+//! omma_shard::run(listener, args.config(), Shutdown::on_signals()).await?;
+//! # Ok(())
+//! # }
+//! ```
 
 #![deny(unsafe_code)]
 
 mod accounts;
+mod admission;
 mod api;
+mod background;
 mod broken;
+mod cluster;
 mod config;
 pub mod disk_space;
+mod error;
 mod features;
 mod format;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 pub mod group;
 pub mod images;
+mod inference;
 mod jobs;
+mod limiters;
 mod log;
 mod memory;
 pub mod metadata;
@@ -28,15 +46,17 @@ mod offload;
 #[cfg(test)]
 #[path = "../index/src/attributes/random.rs"]
 mod random_attributes;
+mod replicas;
 mod runtime;
 pub mod search;
 pub mod store;
+mod upsert;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 pub use config::{EncoderArgs, ShardArgs, ShardConfig};
-pub use node::NodeError;
+pub use error::NodeError;
 pub use offload::encoder_node::{EncoderNodeArgs, run_encoder_node};
 use omma_common::admin::HealthSource;
 use omma_common::shutdown::{self, Shutdown};
@@ -45,55 +65,64 @@ pub use runtime::runtime;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
-/// Time limit for running calls at a shutdown. Streams from peers never end by themselves.
+/// How long a shutdown waits for requests in flight. A limit is needed because streams from peers never end.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Runs a shard node on `listener` until the shutdown begins or a replica fails, then stops the node.
+///
+/// # Errors
+/// Fails if the data folder, the encoder or the TLS settings are unusable, or if a replica, a store or the gRPC server
+/// fails while the node runs.
 pub async fn run(listener: TcpListener, config: ShardConfig, shutdown: Shutdown) -> Result<(), NodeError> {
-    let address = listener.local_addr().map_err(|e| NodeError::Serve(e.into()))?;
-    let files = config.flags.peer_tls.files();
+    let address = listener.local_addr().map_err(|error| NodeError::Serve(error.into()))?;
+    let tls_files = config.flags.peer_tls.files();
     let plaintext = config.flags.peer_tls.plaintext();
-    let security = peer_port(files.as_ref(), plaintext, address)?;
-    let dialer = peer_dialer(files.as_ref(), plaintext, &config.peers)?;
+    let security = peer_port(tls_files.as_ref(), plaintext, address)?;
+    let dialer = peer_dialer(tls_files.as_ref(), plaintext, &config.peers)?;
+
     metrics::init();
     omma_encoder::init_metrics();
     let probes = config.probes.clone();
     let node = tokio::select! {
-        opened = node::Node::open(config, dialer) => opened?,
+        node = node::Node::open(config, dialer) => node?,
         () = shutdown.clone().begun() => return Ok(()),
     };
     probes.watch(&(node.clone() as Arc<dyn HealthSource>));
+
     let background = tokio::spawn(run_in_background(node.clone()));
     let (stop, stopped) = shutdown::channel();
-    let mut serving = tokio::spawn(api::serve(listener, security, node.clone(), stopped));
-    let (served, failure) = tokio::select! {
-        served = &mut serving => (Some(served), None),
+    let mut server = tokio::spawn(api::serve(listener, security, node.clone(), stopped));
+    let (server_result, failure) = tokio::select! {
+        result = &mut server => (Some(result), None),
         () = shutdown.begun() => (None, None),
         error = node.wait_for_failure() => {
             tracing::error!(%error, "the node stops");
             (None, Some(error))
         }
     };
+
     probes.stopping();
     background.abort();
-    // Other replicas take over the leadership while this node can still talk to them.
-    node.hand_over().await;
+    // Transfer leadership while this node can still reach its peers.
+    node.replicas.transfer_leadership().await;
     stop.fire();
-    let last_calls = async {
+
+    let drain_in_process = async {
         if let Some(in_process) = &node.config.in_process {
             in_process.close(DRAIN_TIMEOUT).await;
         }
     };
-    let last_connections = async {
-        match served {
-            Some(served) => Some(served),
-            None => timeout(DRAIN_TIMEOUT, &mut serving).await.ok(),
+    let drain_connections = async {
+        match server_result {
+            Some(server_result) => Some(server_result),
+            None => timeout(DRAIN_TIMEOUT, &mut server).await.ok(),
         }
     };
-    let ((), served) = tokio::join!(last_calls, last_connections);
-    serving.abort();
+    let ((), server_result) = tokio::join!(drain_in_process, drain_connections);
+    server.abort();
+
     if let Some(error) = failure {
-        // A failed store can write nothing more, and closing it may hang.
+        // A failed store accepts no more writes, and closing it may hang.
         if timeout(DRAIN_TIMEOUT, node.close()).await.is_err() {
             tracing::warn!("the node's stores did not close in time; the process ends anyway");
         }
@@ -101,14 +130,14 @@ pub async fn run(listener: TcpListener, config: ShardConfig, shutdown: Shutdown)
         return Err(error);
     }
     node.close().await;
-    match served {
-        Some(Ok(served)) => served.map_err(NodeError::Serve),
+    match server_result {
+        Some(Ok(server_result)) => server_result.map_err(NodeError::Serve),
         _ => Ok(()),
     }
 }
 
-/// Finds or forms the cluster, then does the node's background work. Never returns.
+/// Joins or forms the cluster, then runs all background tasks and jobs. Never returns.
 async fn run_in_background(node: Arc<node::Node>) {
-    node.find_cluster().await;
-    tokio::join!(node.follow_cluster(), jobs::drive(&node));
+    cluster::bootstrap::join_or_form(&node.cluster).await;
+    tokio::join!(node.run_background_tasks(), jobs::drive(&node));
 }

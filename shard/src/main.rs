@@ -8,7 +8,7 @@ use omma_common::shutdown::Shutdown;
 use omma_common::telemetry::TelemetryArgs;
 use omma_shard::{EncoderNodeArgs, ShardArgs};
 
-/// Runs a shard node of Omma: it stores, replicates and searches images, and turns pictures into embeddings.
+/// Runs an Omma shard node, which stores, replicates and searches images, and computes their embeddings.
 #[derive(Parser)]
 #[command(
     name = "omma-shard",
@@ -30,7 +30,7 @@ struct Args {
     telemetry: TelemetryArgs,
 }
 
-/// Runs an encoder node of Omma: it runs a cluster's models, usually on a GPU, and has no data.
+/// Runs an Omma encoder node, which runs a cluster's models, usually on a GPU, and stores no data.
 #[derive(Parser)]
 #[command(name = "omma-shard encoder", bin_name = "omma-shard encoder", version)]
 struct EncoderCommand {
@@ -43,18 +43,21 @@ struct EncoderCommand {
     telemetry: TelemetryArgs,
 }
 
-/// `omma-shard-broken` calls this, too.
+/// The entry point, which `omma-shard-broken` shares.
 pub(crate) fn main() -> std::process::ExitCode {
-    let runtime = omma_shard::runtime().map_err(|e| format!("cannot start the runtime: {e}").into());
+    let runtime = omma_shard::runtime().map_err(|error| format!("cannot start the runtime: {error}").into());
     let outcome = runtime.and_then(|runtime| {
-        let outcome = match std::env::args_os().nth(1).is_some_and(|first| first == "encoder") {
-            true => runtime.block_on(run_encoder(EncoderCommand::parse_from(std::env::args_os().skip(1)))),
-            false => runtime.block_on(run(Args::parse())),
+        let is_encoder_node = std::env::args_os().nth(1).is_some_and(|argument| argument == "encoder");
+        let outcome = if is_encoder_node {
+            runtime.block_on(run_encoder(EncoderCommand::parse_from(std::env::args_os().skip(1))))
+        } else {
+            runtime.block_on(run(Args::parse()))
         };
         // A thread that hangs while it closes a store must not keep the process alive.
         runtime.shutdown_background();
         outcome
     });
+
     match outcome {
         Ok(()) => std::process::ExitCode::SUCCESS,
         Err(error) => {
@@ -69,10 +72,12 @@ async fn run(args: Args) -> Result<(), Box<dyn std::error::Error>> {
     let shutdown = Shutdown::on_signals();
     let probes = Probes::default();
     let _admin = Admin::serve(&args.admin_listen, vec![probes.clone()]).await?;
+
     let listener = tokio::net::TcpListener::bind(&args.shard.listen)
         .await
-        .map_err(|e| format!("cannot listen on {}: {e}", args.shard.listen))?;
+        .map_err(|error| format!("cannot listen on {}: {error}", args.shard.listen))?;
     tracing::info!(address = %listener.local_addr()?, "listening");
+
     let config = omma_shard::ShardConfig {
         probes,
         ..args.shard.config()

@@ -8,11 +8,16 @@ pub(crate) fn cores() -> usize {
     std::thread::available_parallelism().map_or(2, usize::from)
 }
 
-/// A runtime with one worker for every two cores. Its tasks only pass messages: decoding, inference, searches, graphs and
-/// logs have threads of their own. More workers would wake each other for tasks that are already taken.
+/// Builds a runtime with one worker for every two cores.
+///
+/// Async tasks only pass messages: decoding, inference, searches, indexing and the log run on dedicated threads. More
+/// workers would only cause needless wakeups.
+///
+/// # Errors
+/// Fails if the operating system cannot provide the runtime's resources.
 pub fn runtime() -> io::Result<Runtime> {
     let mut builder = Builder::new_multi_thread();
-    // tokio's own variable takes precedence.
+    // Tokio's environment variable takes precedence.
     if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
         builder.worker_threads(cores().div_ceil(2));
     }
@@ -28,4 +33,16 @@ pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
         Err(error) if error.is_cancelled() => std::future::pending().await,
         Err(error) => std::panic::resume_unwind(error.into_panic()),
     }
+}
+
+/// Like [`blocking`], but holds `permit` until `work` finishes, even if the caller is cancelled.
+pub(crate) async fn blocking_with_permit<T: Send + 'static>(
+    permit: impl Send + 'static,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> T {
+    blocking(move || {
+        let _permit = permit;
+        work()
+    })
+    .await
 }

@@ -1,5 +1,5 @@
-//! The binary's command line. That this folder has a test also makes `cargo test --workspace` build the binary, which
-//! the integration tests start.
+//! Tests the command line of the binary. Having a test in this folder also makes `cargo test --workspace` build the
+//! binary, which the integration tests need.
 
 #![allow(clippy::unwrap_used)]
 
@@ -15,8 +15,8 @@ fn run(arguments: &[&str]) -> Output {
 #[test]
 fn help_names_the_flags() {
     let output = run(&["--help"]);
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(output.status.success(), "{said}");
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert!(output.status.success(), "{stdout}");
     for flag in [
         "--listen",
         "--advertise",
@@ -27,20 +27,23 @@ fn help_names_the_flags() {
         "--onnxruntime",
         "--device",
     ] {
-        assert!(said.contains(flag), "no {flag}: {said}");
+        assert!(stdout.contains(flag), "no {flag}: {stdout}");
     }
 }
 
 #[test]
 fn an_unknown_flag_is_refused_with_a_hint() {
     let output = run(&["--no-such-flag"]);
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert_eq!(output.status.code(), Some(2), "{said}");
-    assert!(said.contains("--no-such-flag") && said.contains("--help"), "{said}");
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert_eq!(output.status.code(), Some(2), "{stderr}");
+    assert!(
+        stderr.contains("--no-such-flag") && stderr.contains("--help"),
+        "{stderr}"
+    );
 }
 
 #[test]
-fn a_port_for_other_machines_is_not_opened_without_tls() {
+fn a_public_address_requires_tls() {
     let output = run(&[
         "--data",
         "/nonexistent/omma",
@@ -49,9 +52,9 @@ fn a_port_for_other_machines_is_not_opened_without_tls() {
         "--listen",
         "0.0.0.0:0",
     ]);
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert_eq!(output.status.code(), Some(1), "{said}");
-    for part in ["0.0.0.0", "-tls-cert", "-tls-key", "--insecure-plaintext"] {
-        assert!(said.contains(part), "no {part}: {said}");
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert_eq!(output.status.code(), Some(1), "{stderr}");
+    for fragment in ["0.0.0.0", "-tls-cert", "-tls-key", "--insecure-plaintext"] {
+        assert!(stderr.contains(fragment), "no {fragment}: {stderr}");
     }
 }

@@ -6,7 +6,7 @@ use omma_common::schema::{source, stored};
 use omma_proto::internal::v1::{GroupRequestHeader, StoredSchema};
 use omma_proto::v1::{Field, FieldKind, VectorSpace};
 
-/// Callers supply its embeddings.
+/// The ID of the vector field, whose embeddings the client supplies.
 pub(crate) const FIELD: FieldId = LAST_RESERVED + 1;
 
 pub(crate) fn one_vector(dimension: usize) -> StoredSchema {

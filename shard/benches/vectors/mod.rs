@@ -1,9 +1,9 @@
-//! What the benches share: embeddings out of a seed.
+//! Generates reproducible embeddings for the benchmarks.
 
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
-/// `count` unit vectors around a hundred centers.
+/// Returns `count` unit vectors that are clustered around 100 random centers.
 pub(crate) fn clustered(seed: u64, count: usize, dimension: usize) -> Vec<Vec<f32>> {
     const CLUSTERS: usize = 100;
     let mut rng = SmallRng::seed_from_u64(seed);
@@ -12,9 +12,9 @@ pub(crate) fn clustered(seed: u64, count: usize, dimension: usize) -> Vec<Vec<f3
         .map(|_| (0..dimension).map(|_| normal()).collect())
         .collect();
     let point = |i: usize| {
-        let mut v: Vec<f32> = centers[i % CLUSTERS].iter().map(|x| x + 0.5 * normal()).collect();
-        omma_common::vector::normalise(&mut v, dimension).expect("a direction");
-        v
+        let mut vector: Vec<f32> = centers[i % CLUSTERS].iter().map(|x| x + 0.5 * normal()).collect();
+        omma_common::vector::normalise(&mut vector, dimension).expect("a nonzero vector");
+        vector
     };
     (0..count).map(point).collect()
 }

@@ -17,18 +17,18 @@ use parking_lot::Mutex;
 
 use crate::metadata::MetadataStateMachine;
 use crate::metadata::subscriptions::has_uid;
-use crate::metrics::REFUSED;
+use crate::metrics::REJECTED;
 
 /// How long a node's report stays valid. Reports expire because the node may have failed.
 const REPORT_LIFETIME: Duration = Duration::from_secs(15);
 
 /// The tenants that have reached a storage limit on a node, by name.
-pub(crate) type Overdrafts = BTreeMap<String, QuotaViolation>;
+pub(crate) type QuotaViolations = BTreeMap<String, QuotaViolation>;
 
 /// A node's list of the tenants that have reached a storage limit.
 struct Report {
     received_at: Instant,
-    overdrafts: Overdrafts,
+    violations: QuotaViolations,
 }
 
 /// Maps collections to their tenants, and tracks which tenants have reached a storage limit on which node.
@@ -55,33 +55,33 @@ impl Accounts {
             .map(read)
     }
 
-    /// Returns the client id under which work on a collection waits in fair queues: the id of its tenant, or `uid` if the
-    /// collection is unknown.
+    /// Returns the client id under which work on a collection waits in fair queues: the id of its tenant, or `uid` if
+    /// the collection is unknown.
     pub(crate) fn client_of(&self, uid: u64) -> u64 {
         self.with_collection(uid, |entry| tenant::id(tenant::of(entry)))
             .unwrap_or(uid)
     }
 
     /// Replaces the report of `node`, and removes all expired reports.
-    pub(crate) fn report(&self, node: NodeId, overdrafts: Overdrafts) {
+    pub(crate) fn report(&self, node: NodeId, violations: QuotaViolations) {
         let mut reports = self.reports.lock();
         let received_at = Instant::now();
         reports.insert(
             node,
             Report {
                 received_at,
-                overdrafts,
+                violations,
             },
         );
-        reports.retain(|_, report| !report.overdrafts.is_empty() && report.received_at.elapsed() < REPORT_LIFETIME);
+        reports.retain(|_, report| !report.violations.is_empty() && report.received_at.elapsed() < REPORT_LIFETIME);
     }
 
     /// Returns the tenants that have reached a storage limit on `node`, according to its latest report.
-    pub(crate) fn overdrafts_on(&self, node: NodeId) -> Overdrafts {
+    pub(crate) fn violations_on(&self, node: NodeId) -> QuotaViolations {
         self.reports
             .lock()
             .get(&node)
-            .map(|report| report.overdrafts.clone())
+            .map(|report| report.violations.clone())
             .unwrap_or_default()
     }
 
@@ -93,13 +93,13 @@ impl Accounts {
         let reports = self.reports.lock();
         for (node, report) in reports.iter() {
             let over_limit = self.with_collection(uid, |entry| {
-                report.overdrafts.get_key_value(&entry.collection.as_ref()?.tenant)
+                report.violations.get_key_value(&entry.collection.as_ref()?.tenant)
             });
-            if let Some((tenant, overdraft)) = over_limit.flatten()
+            if let Some((tenant, violation)) = over_limit.flatten()
                 && is_affected(*node)
             {
-                REFUSED.with(&["tenant"]).inc();
-                return Err(storage::limit_error(tenant, overdraft));
+                REJECTED.with(&["tenant"]).inc();
+                return Err(storage::limit_error(tenant, violation));
             }
         }
         Ok(())

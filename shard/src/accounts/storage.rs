@@ -1,7 +1,7 @@
 //! Decides which tenants have reached a limit on the memory or the disk of a node.
 //!
-//! There are two limits: an optional fixed quota for each tenant, and a reserve of free space that large tenants must leave
-//! to small ones.
+//! There are two limits: an optional fixed quota for each tenant, and a reserve of free space that large tenants must
+//! leave to small ones.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,11 @@ use omma_common::error::{ApiError, Reason};
 use omma_proto::internal::v1::QuotaViolation;
 use omma_proto::internal::v1::quota_violation::Limit;
 
-use super::Overdrafts;
+use super::QuotaViolations;
 
 const MIB: u64 = 1 << 20;
-/// Once only the reserve is left, a tenant's limit is the free space divided by this, so the largest tenants stop first.
+/// Once only the reserve is left, a tenant's limit is the free space divided by this, so the largest tenants stop
+/// first.
 const RESERVE_DIVISOR: u64 = 4;
 /// The reserve never limits a tenant that uses at most this much.
 const SMALL_TENANT_BYTES: u64 = MIB;
@@ -37,12 +38,12 @@ impl Space {
         self.free < capacity / 100 * self.reserve_percent
     }
 
-    /// Returns the tenants that have reached a limit. `measure` returns the bytes that each tenant uses, and is called only
-    /// if a limit can apply. The empty name stands for collections without a tenant, which are never limited.
-    pub(crate) fn overdrafts<'a>(self, measure: impl FnOnce() -> BTreeMap<&'a str, u64>) -> Overdrafts {
-        let mut overdrafts = Overdrafts::new();
+    /// Returns the tenants that have reached a limit. `measure` returns the bytes that each tenant uses, and is called
+    /// only if a limit can apply. The empty name stands for collections without a tenant, which are never limited.
+    pub(crate) fn violations<'a>(self, measure: impl FnOnce() -> BTreeMap<&'a str, u64>) -> QuotaViolations {
+        let mut violations = QuotaViolations::new();
         if self.quota_mib.is_none() && !self.is_within_reserve() {
-            return overdrafts;
+            return violations;
         }
 
         let usage_by_tenant = measure();
@@ -59,25 +60,25 @@ impl Space {
                 }
                 _ => continue,
             };
-            let overdraft = QuotaViolation {
+            let violation = QuotaViolation {
                 is_memory: self.is_memory,
                 used_bytes,
                 limit: Some(limit),
             };
-            overdrafts.insert(tenant.to_owned(), overdraft);
+            violations.insert(tenant.to_owned(), violation);
         }
-        overdrafts
+        violations
     }
 }
 
 /// Returns the error for a write by a tenant that has reached a limit.
-pub(super) fn limit_error(tenant: &str, overdraft: &QuotaViolation) -> ApiError {
-    let (resource, full_reason, quota_flag) = if overdraft.is_memory {
+pub(super) fn limit_error(tenant: &str, violation: &QuotaViolation) -> ApiError {
+    let (resource, full_reason, quota_flag) = if violation.is_memory {
         ("memory", Reason::MemoryFull, "max-tenant-memory-mib")
     } else {
         ("disk", Reason::DiskFull, "max-tenant-disk-mib")
     };
-    let used_mib = overdraft.used_bytes / MIB;
+    let used_mib = violation.used_bytes / MIB;
     let error = |reason: Reason, explanation: &str, flag: &'static str, value: u64| {
         let message = format!(
             "the tenant {tenant:?} takes {used_mib} MiB of a node's {resource}, and {explanation} (--{flag} is {value}): \
@@ -86,7 +87,7 @@ pub(super) fn limit_error(tenant: &str, overdraft: &QuotaViolation) -> ApiError 
         ApiError::new(reason, message).with_limit(flag, value)
     };
 
-    match overdraft.limit.unwrap_or(Limit::QuotaMib(0)) {
+    match violation.limit.unwrap_or(Limit::QuotaMib(0)) {
         Limit::QuotaMib(mib) => error(Reason::QuotaExceeded, "may take no more", quota_flag, mib),
         Limit::ReservePercent(percent) => error(
             full_reason,
@@ -111,7 +112,7 @@ mod tests {
             reserve_percent: 15,
         };
         space
-            .overdrafts(|| tenants.iter().map(|(name, mib)| (*name, mib << 20)).collect())
+            .violations(|| tenants.iter().map(|(name, mib)| (*name, mib << 20)).collect())
             .into_keys()
             .collect()
     }

@@ -1,14 +1,14 @@
 //! Estimates how expensive a command is for the replicas that apply it.
 //!
-//! A group applies its commands sequentially, so a tenant may only have commands up to a [`BUDGET`] in flight in each group.
-//! Its other commands wait outside the log, where they do not delay other tenants. One unit of cost is a KiB of data or one
-//! key in the store.
+//! A group applies its commands sequentially, so a tenant may only have commands up to a [`BUDGET`] in flight in each
+//! group. Its other commands wait outside the log, where they do not delay other tenants. One unit of cost is a KiB of
+//! data or one key in the store.
 
 use omma_proto::internal::v1::UpsertRecord;
 use omma_proto::internal::v1::image_command::Command;
 
-/// The total cost that a tenant may have in flight in one group. It fits a few batches of embeddings, so that one can be
-/// written while another is applied. A command that costs more runs alone.
+/// The total cost that a tenant may have in flight in one group. It fits a few batches of embeddings, so that one can
+/// be written while another is applied. A command that costs more runs alone.
 pub(crate) const BUDGET: u32 = 8192;
 /// The base cost of every command. It limits a tenant to a quarter of the proposal queue.
 const COMMAND_COST: usize = 32;
@@ -20,8 +20,8 @@ const KIB: usize = 1024;
 
 /// Returns the cost of a command whose encoded size is `command_bytes`.
 ///
-/// The last argument holds two averages per image: the `attribute_bytes` that an update rewrites, and the `image_bytes` that
-/// a deletion reads.
+/// The last argument holds two averages per image: the `attribute_bytes` that an update rewrites, and the `image_bytes`
+/// that a deletion reads.
 pub(crate) fn estimate(
     command: Option<&Command>,
     command_bytes: usize,
@@ -32,7 +32,7 @@ pub(crate) fn estimate(
         IMAGE_COST + EVENT_COST * record.matches.len() + rewritten_bytes / KIB
     };
     let store_cost = match command {
-        Some(Command::Upsert(put)) => put.records.iter().map(record_cost).sum(),
+        Some(Command::Upsert(upsert)) => upsert.records.iter().map(record_cost).sum(),
         Some(Command::Delete(delete)) => (IMAGE_COST + image_bytes / KIB) * delete.ids.len(),
         Some(Command::ForgetEvents(forget)) => EVENT_COST * (forget.expired.len() + forget.orphaned.len()),
         _ => 0,

@@ -1,4 +1,4 @@
-//! Which peers may call which methods on a shard node's port, in one table. Methods without a row are denied.
+//! Authorizes the RPCs on a shard node's port by the kind of the peer's certificate. Unlisted RPCs are denied.
 
 use std::convert::Infallible;
 
@@ -11,105 +11,113 @@ use tonic::codegen::http::{Request, Response};
 use tonic::service::Routes;
 use tower::ServiceExt;
 
-/// Limits the log lines about refused calls.
-static REJECTIONS: LogLimit = LogLimit::new();
+/// Rate-limits the log messages about rejected requests.
+static REJECTION_LOG_LIMIT: LogLimit = LogLimit::new();
 
-const NODES: &[PeerKind] = &[Shard];
-const ALL: &[PeerKind] = &[Shard, Coordinator];
-/// Encoder nodes are not among [`ALL`]: they run on machines that must not reach the data.
-const HELPERS: &[PeerKind] = &[Shard, Encoder];
+const SHARDS: &[PeerKind] = &[Shard];
+/// Encoder nodes are excluded, because they may run on machines that must not have access to the data.
+const SHARDS_AND_COORDINATORS: &[PeerKind] = &[Shard, Coordinator];
+const SHARDS_AND_ENCODERS: &[PeerKind] = &[Shard, Encoder];
 
-/// A service, the kinds of certificates, and the methods that they may call.
-const TABLE: &[(&str, &[PeerKind], &[&str])] = &[
+/// Each rule lists a service, the kinds of peers that it allows, and the methods that it applies to.
+const ACCESS_RULES: &[(&str, &[PeerKind], &[&str])] = &[
     (
         "omma.internal.v1.RaftService",
-        NODES,
+        SHARDS,
         &["Vote", "Append", "StreamAppend", "InstallSnapshot", "TransferLeader"],
     ),
     (
         "omma.internal.v1.PlacementService",
-        NODES,
+        SHARDS,
         &["ObserveNode", "ChangeMembers"],
     ),
     (
         "omma.internal.v1.PlacementService",
-        NODES,
+        SHARDS,
         &["StepSlots", "ExportSlots", "ImportSlots", "PurgeSlots"],
     ),
     (
         "omma.internal.v1.PlacementService",
-        NODES,
+        SHARDS,
         &["ExportEvents", "ImportEvents"],
     ),
-    ("omma.internal.v1.MetadataService", NODES, &["Discover", "Join"]),
+    ("omma.internal.v1.MetadataService", SHARDS, &["Discover", "Join"]),
     (
         "omma.internal.v1.MetadataService",
-        ALL,
+        SHARDS_AND_COORDINATORS,
         &["GetMetadata", "ProposeMetadata"],
     ),
     (
         "omma.internal.v1.ShardService",
-        ALL,
+        SHARDS_AND_COORDINATORS,
         &["UpsertImages", "ReplayUpsert", "DeleteImages", "DropCollection"],
     ),
     (
         "omma.internal.v1.ShardService",
-        ALL,
+        SHARDS_AND_COORDINATORS,
         &["GetImages", "ListGroup", "CountGroup", "MatchImages"],
     ),
-    ("omma.internal.v1.ShardService", ALL, &["SearchGroup", "SearchGroups"]),
     (
         "omma.internal.v1.ShardService",
-        ALL,
+        SHARDS_AND_COORDINATORS,
+        &["SearchGroup", "SearchGroups"],
+    ),
+    (
+        "omma.internal.v1.ShardService",
+        SHARDS_AND_COORDINATORS,
         &["EncodeImage", "EncodeText", "GetNodeStatus", "GetDigests"],
     ),
     (
         "omma.internal.v1.ShardService",
-        ALL,
+        SHARDS_AND_COORDINATORS,
         &["BeginGroupBackup", "ReadGroupBackup", "ImportRecords"],
     ),
     (
         "omma.internal.v1.ShardService",
-        ALL,
+        SHARDS_AND_COORDINATORS,
         &["LocateImage", "StoreModelFile", "PrepareModel"],
     ),
     (
         "omma.internal.v1.ShardService",
-        ALL,
+        SHARDS_AND_COORDINATORS,
         &["ProjectEmbedding", "ReadProjection"],
     ),
     (
         "omma.internal.v1.ShardService",
-        ALL,
+        SHARDS_AND_COORDINATORS,
         &["GetKeptCopies", "ChangeDuplicates"],
     ),
     (
         "omma.internal.v1.ShardService",
-        ALL,
+        SHARDS_AND_COORDINATORS,
         &["Announce", "ListGroupEvents", "PollEvents"],
     ),
-    ("omma.internal.v1.ShardService", HELPERS, &["ReadModelFile"]),
+    ("omma.internal.v1.ShardService", SHARDS_AND_ENCODERS, &["ReadModelFile"]),
     (
         "omma.internal.v1.OffloadService",
-        HELPERS,
+        SHARDS_AND_ENCODERS,
         &["GetEncoderConfig", "Help"],
     ),
-    ("grpc.health.v1.Health", ALL, &["Check", "Watch"]),
-    ("grpc.reflection.v1.ServerReflection", ALL, &["ServerReflectionInfo"]),
+    ("grpc.health.v1.Health", SHARDS_AND_COORDINATORS, &["Check", "Watch"]),
+    (
+        "grpc.reflection.v1.ServerReflection",
+        SHARDS_AND_COORDINATORS,
+        &["ServerReflectionInfo"],
+    ),
 ];
 
 /// Whether a peer of this `kind` may call `path` (`/package.Service/Method`).
 fn is_allowed(kind: PeerKind, path: &str) -> bool {
-    let Some((service, method)) = path.strip_prefix('/').and_then(|p| p.split_once('/')) else {
+    let Some((service, method)) = path.strip_prefix('/').and_then(|path| path.split_once('/')) else {
         return false;
     };
-    TABLE
+    ACCESS_RULES
         .iter()
-        .any(|(s, kinds, methods)| *s == service && kinds.contains(&kind) && methods.contains(&method))
+        .any(|(name, kinds, methods)| *name == service && kinds.contains(&kind) && methods.contains(&method))
 }
 
-/// Answers a call that the caller's certificate allows. At a plaintext port, callers have no certificates to check.
-pub(super) async fn answer(
+/// Serves a request if the peer's certificate allows it. A plaintext port has no certificates to check.
+pub(super) async fn authorize_and_serve(
     routes: Routes,
     request: Request<Body>,
     check_certificates: bool,
@@ -120,15 +128,16 @@ pub(super) async fn answer(
     if !check_certificates || kind.is_some_and(|kind| is_allowed(kind, path)) {
         return routes.oneshot(request).await;
     }
+
     let address = info.map(|info| info.address);
-    let holder = kind.map_or("no peer's", PeerKind::uri);
-    if let Some(LogPermit { skipped }) = REJECTIONS.try_acquire() {
+    let holder = kind.map_or("not a peer certificate", PeerKind::uri);
+    if let Some(LogPermit { skipped }) = REJECTION_LOG_LIMIT.try_acquire() {
         tracing::warn!(
             ?address,
             holder,
             path,
             skipped,
-            "refused a call that the caller's certificate does not allow"
+            "rejected a request that the caller's certificate does not allow"
         );
     }
     let message = format!("the caller's certificate ({holder}) does not allow {path}");
@@ -142,7 +151,7 @@ mod tests {
 
     use super::*;
 
-    /// Each method of the services of this port, as (service, method).
+    /// Returns every RPC that is served on this port, as `(service, method)`.
     fn served_methods() -> Vec<(String, String)> {
         let sets = [
             omma_proto::DESCRIPTORS,
@@ -153,10 +162,15 @@ mod tests {
             .iter()
             .flat_map(|set| FileDescriptorSet::decode(*set).unwrap().file);
         let mut methods = Vec::new();
-        for file in files.filter(|f| f.package() != "omma.v1") {
+        for file in files.filter(|file| file.package() != "omma.v1") {
             for service in &file.service {
                 let name = format!("{}.{}", file.package(), service.name());
-                methods.extend(service.method.iter().map(|m| (name.clone(), m.name().to_owned())));
+                methods.extend(
+                    service
+                        .method
+                        .iter()
+                        .map(|method| (name.clone(), method.name().to_owned())),
+                );
             }
         }
         methods
@@ -165,27 +179,27 @@ mod tests {
     #[test]
     fn every_method_has_a_row_and_every_row_a_method() {
         let mut methods = served_methods();
-        let rows = TABLE
+        let listed_methods = ACCESS_RULES
             .iter()
             .flat_map(|(service, _, methods)| methods.iter().map(move |method| (service, method)));
-        let mut rows: Vec<_> = rows
+        let mut listed_methods: Vec<_> = listed_methods
             .map(|(service, method)| ((*service).to_owned(), (*method).to_owned()))
             .collect();
         methods.sort();
-        rows.sort();
-        assert_eq!(rows, methods);
+        listed_methods.sort();
+        assert_eq!(listed_methods, methods);
     }
 
     #[test]
     fn coordinators_may_not_call_raft_methods() {
         for (service, method) in served_methods() {
-            let of_groups = ["RaftService", "PlacementService", "OffloadService"]
+            let is_node_service = ["RaftService", "PlacementService", "OffloadService"]
                 .iter()
-                .any(|s| service.ends_with(s));
-            let member = of_groups || ["Discover", "Join", "ReadModelFile"].contains(&method.as_str());
+                .any(|name| service.ends_with(name));
+            let is_for_nodes_only = is_node_service || ["Discover", "Join", "ReadModelFile"].contains(&method.as_str());
             assert_eq!(
                 is_allowed(Coordinator, &format!("/{service}/{method}")),
-                !member,
+                !is_for_nodes_only,
                 "{service}/{method}"
             );
         }
@@ -196,7 +210,7 @@ mod tests {
         let allowed = served_methods()
             .into_iter()
             .filter(|(service, method)| is_allowed(Encoder, &format!("/{service}/{method}")));
-        let mut methods = Vec::from_iter(allowed.map(|(_, method)| method));
+        let mut methods: Vec<_> = allowed.map(|(_, method)| method).collect();
         methods.sort();
         assert_eq!(methods, ["GetEncoderConfig", "Help", "ReadModelFile"]);
     }

@@ -1,4 +1,4 @@
-//! Backup snapshots, and writing records back from backups.
+//! Creates and reads backup snapshots, and restores records from backups.
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
@@ -11,56 +11,62 @@ use omma_proto::internal::v1::{
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
 use crate::group::Barrier;
 use crate::images::command::RECORDS_PER_COMMAND;
-use crate::node::propose::{command_for, put_of};
-use crate::node::{blocking, split};
+use crate::replicas::propose::{command_for, upsert_records};
+use crate::replicas::split;
+use crate::runtime::blocking;
 
-/// Approximate bytes of records in one answer: far below the largest message, so that even one large record fits.
+/// The approximate size of the records in one response. It is far below the message limit, so a large record still
+/// fits.
 const PAGE_BYTES: usize = 4 << 20;
 
 impl ShardApi {
-    /// The client that is charged with the backup of a collection.
-    fn owner(&self, header: Option<&GroupRequestHeader>) -> u64 {
-        header.map_or(0, |header| self.node.accounts.client_of(header.collection_uid))
+    /// Returns the client that a backup is charged to: the tenant of its collection.
+    fn backup_client(&self, header: Option<&GroupRequestHeader>) -> u64 {
+        header.map_or(0, |header| {
+            self.node.admission.accounts.client_of(header.collection_uid)
+        })
     }
 
-    /// Takes the snapshot on the leader, whose replica has all acknowledged writes.
+    /// Takes a snapshot on the leader, whose replica contains all acknowledged writes.
     pub(super) async fn begin_group_backup(
         &self,
         request: BeginGroupBackupRequest,
         deadline: Deadline,
     ) -> ApiResult<BeginGroupBackupResponse> {
-        let client = self.owner(request.header.as_ref());
+        let client = self.backup_client(request.header.as_ref());
         let read = self
             .begin_read(request.header, Some(Barrier::Linearizable), client, deadline)
             .await?;
-        let taken = blocking(move || {
+
+        let snapshot = blocking(move || {
             read.state
                 .backup_snapshot(&read.header, client)
-                .map_err(|e| read.error(e))
+                .map_err(|error| read.error(error))
         });
         Ok(BeginGroupBackupResponse {
-            node_id: self.node.node_id,
-            ..taken.await?
+            node_id: self.node.cluster.node_id,
+            ..snapshot.await?
         })
     }
 
-    /// This replica need not lead any more: the snapshot does not change.
+    /// Reads one page of a snapshot. This replica need not be the leader anymore, because snapshots are immutable.
     pub(super) async fn read_group_backup(
         &self,
         request: ReadGroupBackupRequest,
         deadline: Deadline,
     ) -> BudgetedResult<ReadGroupBackupResponse> {
-        let client = self.owner(request.header.as_ref());
+        let client = self.backup_client(request.header.as_ref());
         let read = self.begin_read(request.header, None, client, deadline).await?;
-        let backup = request.backup_id;
+
+        let backup_id = request.backup_id;
         let uid = read.header.collection_uid;
         let after = request.after_doc;
         blocking(move || {
             let page = read
                 .state
-                .read_group_backup(backup, uid, after, PAGE_BYTES)
-                .map_err(|e| read.error(e))?;
-            read.answer(client, page)
+                .read_group_backup(backup_id, uid, after, PAGE_BYTES)
+                .map_err(|error| read.error(error))?;
+            read.respond(client, page)
         })
         .await
     }
@@ -73,10 +79,12 @@ impl ShardApi {
         let (shard, header) = self.local_replica(request.header)?;
         if request.ignore_tenant_limits {
             self.node
-                .check_has_room(&shard, header.collection_uid, deadline)
+                .admission
+                .check_capacity(&shard, header.collection_uid, deadline)
                 .await?;
         } else {
             self.node
+                .admission
                 .check_can_store(&shard, header.collection_uid, deadline)
                 .await?;
         }
@@ -86,23 +94,23 @@ impl ShardApi {
                 format!("must have at most {RECORDS_PER_COMMAND} entries"),
             ));
         }
-        let restored = |record| UpsertRecord {
+
+        let with_restore_mode = |record| UpsertRecord {
             mode: UpsertMode::Restore.into(),
             ..record
         };
-        let mut rest = Vec::from_iter(request.records.into_iter().map(restored));
-        let empty = put_of(&header, Vec::new());
+        let mut remaining: Vec<_> = request.records.into_iter().map(with_restore_mode).collect();
+        let template = upsert_records(&header, Vec::new());
+
         let mut applied_index = 0;
-        for length in shard
-            .command_lengths(header.collection_uid, split::images_of(&empty, &rest))
-            .await?
-        {
-            let put = UpsertRecords {
-                records: rest.drain(..length).collect(),
-                is_partial: !rest.is_empty(),
-                ..empty.clone()
+        let costs = split::record_costs(&template, &remaining);
+        for length in shard.command_lengths(header.collection_uid, costs).await? {
+            let upsert = UpsertRecords {
+                records: remaining.drain(..length).collect(),
+                is_partial: !remaining.is_empty(),
+                ..template.clone()
             };
-            let command = command_for(&header, &request.request_id, Command::Upsert(put));
+            let command = command_for(&header, &request.request_id, Command::Upsert(upsert));
             (_, applied_index) = if request.ignore_tenant_limits {
                 shard.propose_ignoring_tenant_limits(command, deadline).await?
             } else {

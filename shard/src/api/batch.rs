@@ -1,4 +1,4 @@
-//! Prepares as many images of a put as its time allows.
+//! Converts the images of an upsert into records, as many as the deadline allows.
 
 use futures::StreamExt;
 use omma_common::error::{ApiError, Reason};
@@ -6,57 +6,60 @@ use omma_proto::internal::v1::UpsertRecord;
 use omma_proto::v1::{DuplicatesOfImage, NewImage};
 use tonic::Code;
 
-use super::duplicates::duplicates_of;
 use super::shard_api::ApiResult;
 use crate::features::on_write::RecordBuilder;
 
-/// Most images whose copies are looked for together. If the time ends meanwhile, none of them is done.
-const AT_ONCE: usize = 16;
+/// The maximum number of images in one duplicate search. If the search times out, all of its images fail.
+const MAX_CHUNK_IMAGES: usize = 16;
 
-/// An entry for each image of a put.
+/// The prepared images of an upsert. Both vectors have one entry for each image.
 #[derive(Default)]
 pub(super) struct Batch {
     pub(super) records: Vec<ApiResult<UpsertRecord>>,
-    /// They are found before the write, so that two copies never name each other.
+    /// Duplicates are searched before the write, so two images of the same batch never report each other.
     pub(super) duplicates: Vec<DuplicatesOfImage>,
 }
 
 impl Batch {
-    /// An image that is unusable, or for which time, room or a decoder is lacking, gets an error. Any other error fails the whole call, so
-    /// that it is retried; so does a lack if no image is done.
+    /// Prepares a record for each image. An image gets its own error if it is invalid, or if it hits a transient error:
+    /// a timeout, an overloaded encoder or a killed decoder.
+    ///
+    /// # Errors
+    /// Any other error fails the whole request, so that it is retried. So does a transient error if no image succeeded.
     pub(super) async fn prepare(builder: &RecordBuilder<'_>, images: Vec<NewImage>) -> ApiResult<Self> {
-        let asks = Vec::from_iter(images.iter().map(|image| image.find_duplicates));
+        let wants_duplicates: Vec<_> = images.iter().map(|image| image.find_duplicates).collect();
         let mut batch = Self::default();
         let count = images.len();
-        let mut chunks = builder.records(images).ready_chunks(AT_ONCE).boxed();
+
+        let mut chunks = builder.records(images).ready_chunks(MAX_CHUNK_IMAGES).boxed();
         while let Some(mut records) = chunks.next().await {
             for (position, record) in (batch.records.len()..).zip(&records) {
-                if let Some(error) = record.as_ref().err().filter(|error| fails_call(error.reason, position)) {
+                if let Err(error) = record
+                    && fails_request(error.reason, position)
+                {
                     return Err(error.clone());
                 }
             }
-            let asks = &asks[batch.records.len()..][..records.len()];
-            match builder
-                .deadline
-                .run("finding its copies", duplicates_of(builder, &records, asks))
-                .await
-                .flatten()
-            {
+
+            let wants_duplicates = &wants_duplicates[batch.records.len()..][..records.len()];
+            let search = find_duplicates(builder, &records, wants_duplicates);
+            match builder.deadline.run("searching for duplicates", search).await.flatten() {
                 Ok(duplicates) => batch.duplicates.extend(duplicates),
-                Err(error) if is_lack(error.reason) || builder.deadline.passed() => {
-                    let lack = if is_lack(error.reason) {
+                Err(error) if is_transient(error.reason) || builder.deadline.passed() => {
+                    let error = if is_transient(error.reason) {
                         error
                     } else {
                         ApiError::new(Reason::DeadlineExceeded, error.message)
                     };
-                    let asking = records
-                        .iter_mut()
-                        .zip(asks)
-                        .filter(|(record, asks)| **asks && record.is_ok());
-                    asking.for_each(|(record, _)| *record = Err(lack.clone()));
+                    for (record, is_requested) in records.iter_mut().zip(wants_duplicates) {
+                        if *is_requested && record.is_ok() {
+                            *record = Err(error.clone());
+                        }
+                    }
                 }
                 Err(error) => return Err(error),
             }
+
             batch.records.extend(
                 records
                     .into_iter()
@@ -65,37 +68,40 @@ impl Batch {
             batch
                 .duplicates
                 .resize(batch.records.len(), DuplicatesOfImage::default());
-            // Raft runs on the same threads.
+
+            // Yield between chunks, because Raft runs on the same worker threads.
             if batch.records.len() < count {
                 tokio::task::yield_now().await;
             }
         }
-        match batch.unfinished() {
+
+        match batch.first_transient_error() {
             Some(error) if batch.records.iter().all(Result::is_err) => Err(error.clone()),
             _ => Ok(batch),
         }
     }
 
-    /// The error of the first image that a retry may store.
-    pub(super) fn unfinished(&self) -> Option<&ApiError> {
+    /// Returns the error of the first image that could succeed if it is retried.
+    pub(super) fn first_transient_error(&self) -> Option<&ApiError> {
         self.records
             .iter()
             .filter_map(|record| record.as_ref().err())
-            .find(|error| is_lack(error.reason))
+            .find(|error| is_transient(error.reason))
     }
 }
 
-fn is_lack(reason: Reason) -> bool {
+fn is_transient(reason: Reason) -> bool {
     matches!(
         reason,
         Reason::Overloaded | Reason::DeadlineExceeded | Reason::WorkerKilled
     )
 }
 
-/// Whether the error of the image at `position` ends the put at once. A full encoder refuses a put before it has any work.
-fn fails_call(reason: Reason, position: usize) -> bool {
+/// Returns whether the error of the image at `position` fails the whole request. An overloaded encoder does so only for
+/// the first image, when no work has been done yet.
+fn fails_request(reason: Reason, position: usize) -> bool {
     match reason {
         Reason::Overloaded => position == 0,
-        _ => !is_lack(reason) && !matches!(reason.code(), Code::InvalidArgument | Code::FailedPrecondition),
+        _ => !is_transient(reason) && !matches!(reason.code(), Code::InvalidArgument | Code::FailedPrecondition),
     }
 }

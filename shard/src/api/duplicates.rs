@@ -1,5 +1,4 @@
-//! Finds the copies of a query's picture, of images of any collection, and of the pictures of a put. Stores what is known of them,
-//! and looks up the kept copies of hidden images. Also locates a query's picture in its hits.
+//! Handles the RPCs for duplicate detection and geometric verification.
 
 use bytes::Bytes;
 use omma_common::deadline::Deadline;
@@ -14,14 +13,15 @@ use omma_proto::v1::DuplicatesOfImage;
 
 use super::read::barrier;
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
+use crate::cluster::remote_collection::Purpose;
 use crate::features::duplicates::{Finder, Subject, changes, kept_copies};
 use crate::features::on_write::RecordBuilder;
 use crate::group::GroupError;
-use crate::node::blocking;
-use crate::node::encode::count_rejection;
-use crate::node::remote::Purpose;
+use crate::inference::count_rejection;
+use crate::runtime::blocking;
 
 impl ShardApi {
+    /// Finds the duplicates of the request's images, which may belong to any collection, and of its image file.
     pub(super) async fn match_images(
         &self,
         request: MatchImagesRequest,
@@ -29,55 +29,55 @@ impl ShardApi {
     ) -> ApiResult<MatchImagesResponse> {
         let MatchImagesRequest {
             header,
-            content: picture,
+            content,
             images,
             are_stored,
             client,
         } = request;
         let node = &*self.node;
-        let finder = Finder::new(
-            node,
-            self.local_replica(header)?.1,
-            Purpose::Request { client },
-            deadline,
-        )?;
-        let mut subjects: Vec<_> = images.iter().map(|image| Subject::of(image, finder.field())).collect();
-        subjects
-            .iter_mut()
-            .filter(|_| !are_stored)
-            .for_each(|subject| subject.id.clear());
-        if !picture.is_empty() {
-            // Without the model, another node encodes the thumbnail.
+        let (_, header) = self.local_replica(header)?;
+        let finder = Finder::new(node, header, Purpose::Request { client }, deadline)?;
+
+        let mut subjects: Vec<_> = images
+            .iter()
+            .map(|image| Subject::from_image(image, finder.field()))
+            .collect();
+        if !are_stored {
+            for subject in &mut subjects {
+                subject.id.clear();
+            }
+        }
+
+        if !content.is_empty() {
+            // If this node has not loaded the model, the finder has another node embed the thumbnail.
             let model = finder.model_space().and_then(|space| node.models.get(space));
             let flow = Flow { client, urgent: true };
-            let digest = blake3::hash(&picture);
+            let digest = blake3::hash(&content);
             let encoded = node
+                .inference
                 .encoder
-                .encode(picture, model.as_slice(), flow, deadline, true)
+                .encode(content, model.as_slice(), flow, deadline, true)
                 .await
                 .inspect_err(count_rejection)?;
+
             let mut values = Values::from([
                 (THUMBNAIL, encoded.thumbnail),
                 (FILE, values::of_attributes(encoded.file_attributes, Bytes::new())),
             ]);
-            values.extend(
-                encoded
-                    .embeddings
-                    .first()
-                    .map(|embeddings| (finder.field(), embeddings.to_value())),
-            );
+            if let Some(embeddings) = encoded.embeddings.first() {
+                values.insert(finder.field(), embeddings.to_value());
+            }
             subjects.push(Subject::new("", digest.as_bytes(), &values, finder.field()));
         }
-        let found = finder
-            .copies(subjects)
-            .await?
-            .into_iter()
-            .zip(images.into_iter().map(|image| image.id).chain([String::new()]));
+
+        let ids = images.into_iter().map(|image| image.id).chain([String::new()]);
+        let results = finder.find_duplicates(subjects).await?.into_iter().zip(ids);
         Ok(MatchImagesResponse {
-            found: found.map(|(result, id)| DuplicatesOfImage { id, ..result }).collect(),
+            found: results.map(|(result, id)| DuplicatesOfImage { id, ..result }).collect(),
         })
     }
 
+    /// Applies changes to the duplicate state of images in one shard group.
     pub(super) async fn change_duplicates(
         &self,
         request: ChangeDuplicatesRequest,
@@ -86,6 +86,7 @@ impl ShardApi {
         let (shard, header) = self.local_replica(request.header)?;
         shard.replica.check_leader()?;
         self.node.config.disk_space.check_for_log().map_err(GroupError::from)?;
+
         let applied_index = changes::store(
             &self.node,
             &shard,
@@ -98,6 +99,7 @@ impl ShardApi {
         Ok(ChangeDuplicatesResponse { applied_index })
     }
 
+    /// Looks up which hidden images have a kept copy in this shard group.
     pub(super) async fn kept_copies(
         &self,
         mut request: GetKeptCopiesRequest,
@@ -108,12 +110,13 @@ impl ShardApi {
             .begin_read(request.header.take(), Some(barrier), request.client, deadline)
             .await?;
         blocking(move || {
-            let response = kept_copies::find(&read.state, &read.header, &request).map_err(|e| read.error(e))?;
-            read.answer(request.client, response)
+            let response = kept_copies::find(&read.state, &read.header, &request).map_err(|error| read.error(error))?;
+            read.respond(request.client, response)
         })
         .await
     }
 
+    /// Locates a query image within each of the given thumbnails.
     pub(super) async fn locate(
         &self,
         request: LocateImageRequest,
@@ -124,40 +127,50 @@ impl ShardApi {
             thumbnails,
             client,
         } = request;
-        let found = self.node.comparer.locate(part, thumbnails, client, deadline).await?;
+        let locations = self
+            .node
+            .inference
+            .comparer
+            .locate(part, thumbnails, client, deadline)
+            .await?;
         Ok(LocateImageResponse {
             boxes: (0..)
-                .zip(found)
-                .filter_map(|(position, at)| Some((position, at?)))
+                .zip(locations)
+                .filter_map(|(position, location)| Some((position, location?)))
                 .collect(),
         })
     }
 }
 
-/// The stored copies of each record that `asks` for them.
-pub(super) async fn duplicates_of(
-    put: &RecordBuilder<'_>,
+/// Returns the stored duplicates of each record whose entry in `wants_duplicates` is true.
+pub(super) async fn find_duplicates(
+    builder: &RecordBuilder<'_>,
     records: &[ApiResult<UpsertRecord>],
-    asks: &[bool],
+    wants_duplicates: &[bool],
 ) -> ApiResult<Vec<DuplicatesOfImage>> {
-    if !asks.contains(&true) {
+    if !wants_duplicates.contains(&true) {
         return Ok(vec![DuplicatesOfImage::default(); records.len()]);
     }
+
     let finder = Finder::new(
-        put.node,
-        put.header.clone(),
+        builder.node,
+        builder.header.clone(),
         Purpose::Request {
-            client: put.flow.client,
+            client: builder.flow.client,
         },
-        put.deadline,
+        builder.deadline,
     )?;
-    let subject = |(record, asks): (&ApiResult<UpsertRecord>, &bool)| match record {
-        Ok(record) if *asks => Subject::new(&record.id, &record.content_digest, &record.values, finder.field()),
+    let subject = |(record, wants_duplicates): (&ApiResult<UpsertRecord>, &bool)| match record {
+        Ok(record) if *wants_duplicates => {
+            Subject::new(&record.id, &record.content_digest, &record.values, finder.field())
+        }
         _ => Subject::default(),
     };
-    let mut results = finder.copies(records.iter().zip(asks).map(subject).collect()).await?;
+    let mut results = finder
+        .find_duplicates(records.iter().zip(wants_duplicates).map(subject).collect())
+        .await?;
 
-    for (result, is_requested) in results.iter_mut().zip(asks) {
+    for (result, is_requested) in results.iter_mut().zip(wants_duplicates) {
         result.incomplete &= *is_requested;
     }
     Ok(results)

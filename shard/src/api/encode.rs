@@ -1,4 +1,4 @@
-//! Embeds the pictures and texts of queries.
+//! Embeds the images and texts of queries.
 
 use omma_common::deadline::Deadline;
 use omma_common::vector;
@@ -10,18 +10,18 @@ use omma_proto::internal::v1::{
 
 use super::shard_api::{ApiResult, ShardApi};
 use crate::features;
-use crate::node::encode::{count_rejection, not_loaded};
+use crate::inference::count_rejection;
 
 impl ShardApi {
-    pub(super) async fn encode_one_picture(
+    pub(super) async fn encode_image(
         &self,
         request: EncodeImageRequest,
         deadline: Deadline,
     ) -> ApiResult<EncodeImageResponse> {
-        self.node.encode_image(request, deadline).await
+        self.node.inference.encode_image(request, deadline).await
     }
 
-    /// The model limits how many texts wait.
+    /// Embeds a text query. It needs no read permit, because the model bounds its own queue.
     pub(super) async fn encode_text(
         &self,
         request: EncodeTextRequest,
@@ -32,7 +32,7 @@ impl ShardApi {
             .node
             .models
             .get(space_id)
-            .ok_or_else(|| not_loaded(&self.node, space_id))?;
+            .ok_or_else(|| self.node.inference.model_not_loaded(space_id))?;
         let TextEmbedding {
             embedding,
             unknown,
@@ -41,6 +41,7 @@ impl ShardApi {
             .embed_text(&request.text, request.client, deadline)
             .await
             .inspect_err(count_rejection)?;
+
         let boost = features::colors::filter(&colors);
         let common_words = omma_encoder::common_words(&request.text);
         let subject = match embedding {

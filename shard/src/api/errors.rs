@@ -1,4 +1,4 @@
-//! Maps this crate's errors to API errors, in one table. Groups map their own; the encoder's are API errors already.
+//! Converts state machine errors into API errors, and defines the errors that several handlers share.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
@@ -10,7 +10,7 @@ use crate::store::StoreError;
 impl From<StateError> for ApiError {
     fn from(error: StateError) -> Self {
         let reason = match &error {
-            StateError::TooLarge => return answer_too_large(),
+            StateError::TooLarge => return response_too_large(),
             StateError::Damaged { .. } | StateError::Store(StoreError::Damaged { .. }) => Reason::DataLoss,
             StateError::Index(_) => Reason::Internal,
             StateError::BackupExpired => Reason::BackupExpired,
@@ -27,7 +27,7 @@ impl From<StateError> for ApiError {
     }
 }
 
-/// This node has no replica of the group.
+/// Returns the error for a request to a group that has no replica on this node.
 pub(super) fn unknown_group(group: GroupId) -> ApiError {
     ApiError::new(
         Reason::UnknownGroup,
@@ -36,21 +36,21 @@ pub(super) fn unknown_group(group: GroupId) -> ApiError {
     .with("group_id", group)
 }
 
-/// A required part of a request between nodes is missing.
+/// Returns the error for an internal request that lacks a required field.
 pub(super) fn missing(field: &str) -> ApiError {
     ApiError::field(field, "is missing")
 }
 
-/// The answer does not fit into a message.
-pub(super) fn answer_too_large() -> ApiError {
+/// Returns the error for a response that exceeds the maximum message size.
+pub(super) fn response_too_large() -> ApiError {
     let limit = MAX_MESSAGE_BYTES;
-    let message = format!("the answer would have more than {limit} bytes: ask for less at a time");
+    let message = format!("the response would have more than {limit} bytes: request less data at a time");
     ApiError::new(Reason::MessageTooLarge, message).with_limit("message bytes", limit)
 }
 
 pub(super) fn cluster_forming() -> ApiError {
     ApiError::new(
         Reason::ClusterForming,
-        "the cluster is not formed yet: it waits for all nodes of the peer list",
+        "the cluster is not formed yet: it is waiting for all nodes in the peer list",
     )
 }

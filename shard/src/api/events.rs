@@ -1,4 +1,4 @@
-//! Tells a group of a new subscription, and returns its events.
+//! Handles the RPCs for subscriptions and their events.
 
 use omma_common::deadline::Deadline;
 use omma_proto::internal::v1::image_command::Command;
@@ -8,34 +8,45 @@ use omma_proto::internal::v1::{
 };
 
 use super::errors;
-use super::read::ResponseBudget;
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
 use crate::group::Barrier;
-use crate::node::blocking;
-use crate::node::propose::put_of;
+use crate::replicas::propose::upsert_records;
+use crate::runtime::blocking;
 
 impl ShardApi {
+    /// Tells a group about a new subscription, so that it rejects upserts that were not matched against it.
     pub(super) async fn announce(&self, request: AnnounceRequest, deadline: Deadline) -> ApiResult<AnnounceResponse> {
         let (shard, header) = self.local_replica(request.header)?;
         let uid = header.collection_uid;
-        // A group that knows of more than the metadata would refuse all puts.
-        let watchlist = self.node.watchlist(uid, request.subscription_id, deadline).await?;
-        let put = UpsertRecords {
-            last_subscription_id: Some(watchlist.last_id),
-            ..put_of(&header, Vec::new())
+
+        // Wait for the metadata first. A group that is ahead of the metadata would reject all upserts.
+        let subscriptions = self
+            .node
+            .upserter
+            .subscriptions
+            .get(uid, request.subscription_id, deadline)
+            .await?;
+        let upsert = UpsertRecords {
+            last_subscription_id: Some(subscriptions.last_id),
+            ..upsert_records(&header, Vec::new())
         };
-        shard.propose("", uid, Command::Upsert(put), deadline).await?;
+        shard.propose("", uid, Command::Upsert(upsert), deadline).await?;
         Ok(AnnounceResponse {})
     }
 
-    /// Takes no turn among the reads: it reads nothing from the store, and serves all clients of a coordinator.
-    pub(super) async fn poll(&self, request: PollEventsRequest, deadline: Deadline) -> ApiResult<PollEventsResponse> {
+    /// Checks for new events. This needs no read permit: it does not access the store, and one poll serves all clients
+    /// of a coordinator.
+    pub(super) async fn poll_events(
+        &self,
+        request: PollEventsRequest,
+        deadline: Deadline,
+    ) -> ApiResult<PollEventsResponse> {
         let (shard, _) = self.local_replica(request.header)?;
         shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
         Ok(shard.state.poll_events(request.after_index))
     }
 
-    pub(super) async fn events(
+    pub(super) async fn list_events(
         &self,
         request: ListGroupEventsRequest,
         deadline: Deadline,
@@ -51,10 +62,8 @@ impl ShardApi {
             .begin_read(header, Some(Barrier::Linearizable), client, deadline)
             .await?;
         blocking(move || {
-            let found = read.state.events(&after, count as usize)?;
-            let mut budget = ResponseBudget::new(&read.node, client);
-            budget.take(&found)?;
-            Ok(budget.attach_to(found))
+            let events = read.state.events(&after, count as usize)?;
+            read.respond(client, events)
         })
         .await
     }

@@ -1,5 +1,5 @@
-//! Delays the proposals of streamed pictures to common times. Pictures that the encoder finishes one by one then share
-//! one flush of the log.
+//! Group commit for bulk uploads: aligns proposals to a shared tick, so that images that leave the encoder one by one
+//! share an fsync of the log.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -7,13 +7,13 @@ use std::time::Duration;
 use omma_common::deadline::Deadline;
 use tokio::time::{Instant, sleep_until};
 
-/// Time between two proposals: ten flushes a second instead of one for each picture.
+/// The time between two ticks, which results in ten fsyncs per second instead of one per image.
 const COMMIT_INTERVAL: Duration = Duration::from_millis(100);
-/// All groups use the same times, because they share the log's writer.
+/// The origin of the ticks. All groups use the same ticks, because they share one write-ahead log.
 static CLOCK_START: LazyLock<Instant> = LazyLock::new(Instant::now);
 
-/// Waits for the next common time, unless that delays the client. `backlog` is how long the encoder is busy with other
-/// pictures of the same client; a client that waits for this one picture has none.
+/// Waits for the next tick, unless that would slow the client down. `backlog` is the time that the encoder needs for
+/// the client's other images. It is zero for a client that sends one image at a time.
 pub(super) async fn delay(backlog: Duration, deadline: Deadline) {
     let wait = commit_delay(CLOCK_START.elapsed(), backlog.min(deadline.left()));
     if !wait.is_zero() {
@@ -21,11 +21,11 @@ pub(super) async fn delay(backlog: Duration, deadline: Deadline) {
     }
 }
 
-/// Time until the next common time, but at most half of `spare`: the client's next pictures must arrive before the encoder
-/// is idle.
-fn commit_delay(now: Duration, spare: Duration) -> Duration {
-    let since = Duration::from_nanos((now.as_nanos() % COMMIT_INTERVAL.as_nanos()) as u64);
-    (COMMIT_INTERVAL - since).min(spare / 2)
+/// Returns the time until the next tick, but at most half of `slack`, so that the client's next images arrive before
+/// the encoder goes idle.
+fn commit_delay(now: Duration, slack: Duration) -> Duration {
+    let since_last_tick = Duration::from_nanos((now.as_nanos() % COMMIT_INTERVAL.as_nanos()) as u64);
+    (COMMIT_INTERVAL - since_last_tick).min(slack / 2)
 }
 
 #[cfg(test)]

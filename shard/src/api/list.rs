@@ -1,4 +1,4 @@
-//! Returns images of one group by id. Lists and counts those that match a filter.
+//! Gets, lists and counts the images of one shard group.
 
 use omma_common::deadline::Deadline;
 use omma_common::filter::{all_of, not};
@@ -12,7 +12,7 @@ use super::shard_api::{BudgetedResult, ShardApi};
 use crate::api::read::barrier;
 use crate::images::slots::slot_set;
 use crate::images::{Expiry, ListOptions};
-use crate::node::blocking;
+use crate::runtime::blocking;
 
 impl ShardApi {
     pub(super) async fn get(
@@ -56,22 +56,24 @@ impl GroupRead {
     fn get(&self, request: GetImagesRequest) -> BudgetedResult<GetImagesResponse> {
         let snapshot = self.state.snapshot_of(self.header.collection_uid)?;
         let expiry = Expiry::from_header(&self.header);
+
         let mut images = Vec::new();
-        let mut budget = ResponseBudget::new(&self.node, request.client);
+        let mut budget = ResponseBudget::new(&self.node.admission.limiters, request.client);
         for id in &request.ids {
             self.check_deadline()?;
             if let Some(image) = snapshot
                 .get(id, &request.field_ids, expiry.as_ref())
-                .map_err(|e| self.error(e))?
+                .map_err(|error| self.error(error))?
             {
-                budget.take(&image)?;
+                budget.reserve(&image)?;
                 images.push(image);
             }
         }
         Ok(budget.attach_to(GetImagesResponse { images }))
     }
 
-    /// `filter` without the expired images. Usually there are none. Then `filter` stays as it is, because that is faster.
+    /// Extends `filter` to exclude expired images. In the common case that there are none, returns it unchanged, which
+    /// is faster to evaluate.
     fn without_expired(&self, filter: Option<Filter>) -> Option<Filter> {
         match Expiry::from_header(&self.header)
             .filter(|expiry| self.state.has_expired(self.header.collection_uid, expiry))
@@ -93,6 +95,7 @@ impl GroupRead {
             fields: &request.field_ids,
             slots: Some(&slots),
         };
+
         let missing_counts = self.missing_counts();
         let page = match &request.skipped_by {
             Some(job) => {
@@ -104,15 +107,16 @@ impl GroupRead {
         };
         let page = ListGroupResponse {
             missing_counts,
-            ..page.map_err(|e| self.error(e))?
+            ..page.map_err(|error| self.error(error))?
         };
-        self.answer(request.client, page)
+        self.respond(request.client, page)
     }
 
     fn count(&self, request: CountGroupRequest) -> BudgetedResult<CountGroupResponse> {
         let period = request.period();
         let filter = self.without_expired(request.filter);
         let slots = slot_set(&request.slots);
+
         let missing_counts = self.missing_counts();
         let counts = self.state.count_by(
             self.header.collection_uid,
@@ -123,8 +127,8 @@ impl GroupRead {
         );
         let counts = CountGroupResponse {
             missing_counts,
-            ..counts.map_err(|e| self.error(e))?
+            ..counts.map_err(|error| self.error(error))?
         };
-        self.answer(request.client, counts)
+        self.respond(request.client, counts)
     }
 }

@@ -15,40 +15,44 @@ use tonic::{Request, Response};
 
 use super::errors::{self, cluster_forming};
 use super::shard_api::{ApiResult, RpcResult};
+use crate::cluster::peers;
 use crate::features;
 use crate::group::Barrier;
-use crate::metadata::answers;
-use crate::node::{Node, peers};
+use crate::metadata::saved_responses;
+use crate::node::Node;
 
 #[tonic::async_trait]
 impl MetadataService for Node {
     async fn get_metadata(&self, request: Request<GetMetadataRequest>) -> RpcResult<GetMetadataResponse> {
-        let deadline = Deadline::of(request.metadata());
+        let deadline = Deadline::error_reason(request.metadata());
         let request = request.into_inner();
         if request.linearizable {
-            self.metadata_replica
+            self.replicas
+                .metadata
                 .read_barrier(Barrier::Linearizable, deadline)
                 .await?;
         }
-        let metadata = self.metadata.current();
+
+        let metadata = self.cluster.metadata.current();
         if metadata.cluster_id.is_empty() {
             return Err(cluster_forming().into());
         }
-        let other = !request.known_cluster_id.is_empty() && request.known_cluster_id != metadata.cluster_id;
-        let newer = other || metadata.version > request.known_version;
+
+        let is_other_cluster = !request.known_cluster_id.is_empty() && request.known_cluster_id != metadata.cluster_id;
+        let has_changed = is_other_cluster || metadata.version > request.known_version;
         Ok(Response::new(GetMetadataResponse {
-            metadata: newer.then(|| for_coordinators(&metadata, request.backup_of)),
-            sources: if newer { features::addable() } else { Vec::new() },
+            metadata: has_changed.then(|| for_coordinators(&metadata, request.backup_of)),
+            sources: if has_changed { features::addable() } else { Vec::new() },
             answer: request
                 .saved_response_for
-                .and_then(|request| answers::find(&metadata, &request)),
+                .and_then(|request| saved_responses::find(&metadata, &request)),
             leaders: self.leader_hints(),
             traits: self.models.traits(),
         }))
     }
 
     async fn propose_metadata(&self, request: Request<ProposeMetadataRequest>) -> RpcResult<ProposeMetadataResponse> {
-        let deadline = Deadline::of(request.metadata());
+        let deadline = Deadline::error_reason(request.metadata());
         let ProposeMetadataRequest {
             command,
             quotas,
@@ -57,68 +61,74 @@ impl MetadataService for Node {
         } = request.into_inner();
         let command = command.ok_or_else(|| errors::missing("command"))?;
         check_command(&command)?;
+
         let outcome = match quotas {
             Some(quotas) => {
-                self.propose_for_client(client, command, quotas, dry_run, deadline)
+                self.admission
+                    .propose_for_client(client, command, quotas, dry_run, deadline)
                     .await?
             }
-            None => self.propose(command, deadline).await?,
+            None => self.cluster.propose(command, deadline).await?,
         };
         Ok(Response::new(ProposeMetadataResponse { outcome: Some(outcome) }))
     }
 
     async fn discover(&self, _: Request<DiscoverRequest>) -> RpcResult<DiscoverResponse> {
-        Ok(Response::new(self.discovery().await))
+        Ok(Response::new(self.cluster.discovery().await))
     }
 
     async fn join(&self, request: Request<JoinRequest>) -> RpcResult<JoinResponse> {
-        let deadline = Deadline::of(request.metadata());
+        let deadline = Deadline::error_reason(request.metadata());
         let request = request.into_inner();
-        let metadata = self.metadata.current();
+        let metadata = self.cluster.metadata.current();
         check_join(&metadata, &request)?;
         let node = request.node.ok_or_else(|| errors::missing("node"))?;
-        check_address(&self.dialer, &metadata, &node).await?;
-        // The metadata leader sees the new node and makes it a learner.
-        let put = MetadataCommand {
+        check_address(&self.cluster.dialer, &metadata, &node).await?;
+
+        // The placement controller later adds the new node to the metadata group as a learner.
+        let command = MetadataCommand {
             command: Some(Command::PutNode(PutNode { node: Some(node) })),
             request: None,
         };
-        let Some(Outcome::Rejection(why)) = self.propose(put, deadline).await?.outcome else {
+        let Some(Outcome::Rejection(rejection)) = self.cluster.propose(command, deadline).await?.outcome else {
             return Ok(Response::new(JoinResponse {
                 cluster_id: metadata.cluster_id.clone(),
             }));
         };
-        let (reason, text) = match MetadataRejection::try_from(why).unwrap_or_default() {
+
+        let (reason, message) = match MetadataRejection::try_from(rejection).unwrap_or_default() {
             MetadataRejection::NodeRemoved => {
-                let text = "this node was removed from the cluster, or another has taken its place: to use it again, stop \
-                            it, empty its data folder and start it as a new node";
-                (Reason::NodeRemoved, text.to_owned())
+                let message = "this node was removed from the cluster or replaced: to use it again, stop it, empty its \
+                               data folder and start it as a new node";
+                (Reason::NodeRemoved, message.to_owned())
             }
-            why => (
+            rejection => (
                 Reason::InvalidArgument,
-                format!("the metadata leader refused the node: {why:?}"),
+                format!("the metadata leader rejected the node: {rejection:?}"),
             ),
         };
-        Err(ApiError::new(reason, text).into())
+        Err(ApiError::new(reason, message).into())
     }
 }
 
-/// The metadata without their large parts, which only shard nodes need, and the backup of the collection `backup_of`.
-fn for_coordinators(metadata: &Metadata, backup_of: u64) -> Metadata {
+/// Returns the metadata without the large parts that only shard nodes need. The subscription embeddings of the
+/// collection `backup_uid` are kept, because its backup includes them.
+fn for_coordinators(metadata: &Metadata, backup_uid: u64) -> Metadata {
     let mut metadata = Metadata {
         requests: Vec::new(),
         saved_responses: Vec::new(),
         ..metadata.clone()
     };
-    metadata
-        .subscriptions
-        .iter_mut()
-        .filter(|entry| entry.collection_uid != backup_of)
-        .for_each(|entry| entry.embedding.clear());
+    for entry in &mut metadata.subscriptions {
+        if entry.collection_uid != backup_uid {
+            entry.embedding.clear();
+        }
+    }
     metadata
 }
 
-/// Only the metadata leader may raise the feature level: too high a level would stop every replica.
+/// Rejects commands that only the metadata leader itself may propose. For example, a feature level that is too high
+/// would stop every replica.
 fn check_command(command: &MetadataCommand) -> ApiResult<()> {
     match command.command {
         Some(Command::RaiseFeatureLevel(_) | Command::FormCluster(_)) => {
@@ -128,53 +138,58 @@ fn check_command(command: &MetadataCommand) -> ApiResult<()> {
     }
 }
 
-/// A new node at a known address replaces the node that the cluster knows there. It must be the node that answers at this
-/// address now.
+/// A new node at a known address replaces the node that was registered there. Before that happens, this checks that the
+/// new node is really the one listening at the address.
 async fn check_address(dialer: &Dialer, metadata: &Metadata, node: &proto::Node) -> ApiResult<()> {
     if !metadata
         .nodes
         .iter()
-        .any(|n| n.address == node.address && n.node_id != node.node_id)
+        .any(|member| member.address == node.address && member.node_id != node.node_id)
     {
         return Ok(());
     }
-    let (reason, text) = match peers::discover(dialer, &node.address, DiscoverRequest {}).await {
-        Ok(there) if there.node_id == node.node_id => return Ok(()),
-        Ok(there) => {
-            let here = there.node_id;
+
+    let (reason, message) = match peers::discover(dialer, &node.address, DiscoverRequest {}).await {
+        Ok(peer) if peer.node_id == node.node_id => return Ok(()),
+        Ok(peer) => {
+            let actual_id = peer.node_id;
             let address = &node.address;
-            let new = node.node_id;
-            let text = format!("node {here} answers at {address}, not node {new}: give each node its own --advertise");
-            (Reason::AddressInUse, text)
+            let new_id = node.node_id;
+            let message = format!(
+                "node {actual_id} is listening at {address}, not node {new_id}: give each node its own --advertise"
+            );
+            (Reason::AddressInUse, message)
         }
         Err(status) => {
-            let text = format!("cannot check who is at {}: {}", node.address, status.message());
-            (Reason::NodeUnreachable, text)
+            let message = format!("cannot check which node is at {}: {}", node.address, status.message());
+            (Reason::NodeUnreachable, message)
         }
     };
-    Err(ApiError::new(reason, text))
+    Err(ApiError::new(reason, message))
 }
 
-/// Refuses a node of another cluster, of too old a version, or with another encoder.
+/// Rejects a node that belongs to another cluster, runs an outdated version, or uses a different default model.
 fn check_join(metadata: &Metadata, request: &JoinRequest) -> ApiResult<()> {
-    let ours = &metadata.cluster_id;
-    let theirs = &request.cluster_id;
-    if ours.is_empty() {
+    let cluster_id = &metadata.cluster_id;
+    let requested_id = &request.cluster_id;
+    if cluster_id.is_empty() {
         return Err(cluster_forming());
     }
-    if !theirs.is_empty() && theirs != ours {
-        let text = format!("this is cluster {ours}, not {theirs}: check the peer list");
-        return Err(ApiError::new(Reason::WrongCluster, text));
+    if !requested_id.is_empty() && requested_id != cluster_id {
+        let message = format!("this is cluster {cluster_id}, not {requested_id}: check the peer list");
+        return Err(ApiError::new(Reason::WrongCluster, message));
     }
     if request.feature_level < metadata.feature_level {
-        let text = "the node's version is too old for this cluster: run the same version as the other nodes";
-        return Err(ApiError::new(Reason::WrongCluster, text));
+        let message = "the node's version is too old for this cluster: run the same version as the other nodes";
+        return Err(ApiError::new(Reason::WrongCluster, message));
     }
     if request.encoder_space != metadata.encoder_space {
-        let [ours, theirs] =
-            [&metadata.encoder_space, &request.encoder_space].map(|space| space.clone().unwrap_or_default().id);
-        let text = format!("the cluster's encoder is {ours:?}, the node's {theirs:?}: start it with the same --model");
-        return Err(ApiError::new(Reason::VectorSpaceMismatch, text));
+        let expected = metadata.encoder_space.clone().unwrap_or_default().id;
+        let actual = request.encoder_space.clone().unwrap_or_default().id;
+        let message = format!(
+            "the cluster's encoder is {expected:?}, but the node's is {actual:?}: start it with the same --model"
+        );
+        return Err(ApiError::new(Reason::VectorSpaceMismatch, message));
     }
     Ok(())
 }
@@ -188,19 +203,22 @@ mod tests {
 
     #[test]
     fn only_nodes_raise_the_feature_level() {
-        let of = |command| {
+        let error_reason = |command| {
             check_command(&MetadataCommand {
                 command: Some(command),
                 request: None,
             })
             .err()
-            .map(|e| e.reason)
+            .map(|error| error.reason)
         };
         assert_eq!(
-            of(Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level: 1 })),
+            error_reason(Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level: 1 })),
             Some(Reason::InvalidArgument)
         );
-        assert_eq!(of(Command::SetMovesPaused(SetMovesPaused { paused: true })), None);
+        assert_eq!(
+            error_reason(Command::SetMovesPaused(SetMovesPaused { paused: true })),
+            None
+        );
     }
 
     #[test]
@@ -214,14 +232,14 @@ mod tests {
             encoder_space: space.clone(),
             ..Metadata::default()
         };
-        let reason = |m: &Metadata, id: &str, space: &Option<VectorSpace>| {
+        let reason = |metadata: &Metadata, id: &str, space: &Option<VectorSpace>| {
             let request = JoinRequest {
                 cluster_id: id.into(),
                 encoder_space: space.clone(),
                 node: None,
                 feature_level: 0,
             };
-            check_join(m, &request).err().map(|e| e.reason)
+            check_join(metadata, &request).err().map(|error| error.reason)
         };
         assert_eq!(reason(&cluster, "", &space), None);
         assert_eq!(reason(&cluster, "c", &space), None);

@@ -14,7 +14,7 @@ mod models;
 mod offload;
 mod placement;
 mod read;
-mod recall;
+mod replay;
 mod search;
 mod search_groups;
 mod shard_api;
@@ -59,20 +59,24 @@ use tower::layer::{Layer, layer_fn};
 use tower::util::MapResponseLayer;
 use tower::{BoxError, service_fn};
 
-use self::offload::{MAX_HELPER_BYTES, OffloadApi};
+use self::offload::{MAX_ENCODER_MESSAGE_BYTES, OffloadApi};
 use self::shard_api::{ApiResult, RpcResult, ShardApi};
 use crate::group::RaftApi;
-use crate::node::{Node, blocking};
+use crate::node::Node;
+use crate::runtime::{blocking, blocking_with_permit};
 
-/// Most calls of one connection that its peer cancelled before this node has read them. With more, h2 closes the connection
-/// and all its calls. A node that was stopped for a second finds many. h2's default, 20, protects servers from hostile
-/// clients (CVE-2023-44487).
+/// The maximum number of streams per connection that the peer has reset before this node accepted them. Above this
+/// limit, h2 closes the connection, which fails all its requests.
+///
+/// A node that was paused for a second finds many such streams. h2's default of 20 is meant to protect public servers
+/// from hostile clients (CVE-2023-44487).
 const MAX_PENDING_RESETS: usize = 4096;
 
-/// Most concurrent calls on one connection. A coordinator has its own limit of requests.
-const MAX_CONCURRENT_CALLS: u32 = 1 << 16;
+/// The maximum number of concurrent requests on one connection. It is high because coordinators enforce their own
+/// limit.
+const MAX_CONCURRENT_STREAMS: u32 = 1 << 16;
 
-/// Serves `node` until the shutdown begins and the running calls are answered.
+/// Serves the gRPC API of `node` until the shutdown begins and all requests in flight have finished.
 pub(crate) async fn serve(
     listener: TcpListener,
     security: Security,
@@ -84,12 +88,14 @@ pub(crate) async fn serve(
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(omma_proto::DESCRIPTORS)
         .build_v1()?;
+
     let check_certificates = !matches!(security, Security::Plain);
-    let checked = layer_fn(move |routes: Routes| {
-        service_fn(move |request| access::answer(routes.clone(), request, check_certificates))
+    let authorization = layer_fn(move |routes: Routes| {
+        service_fn(move |request| access::authorize_and_serve(routes.clone(), request, check_certificates))
     });
     let connections = node.config.flags.connections;
-    macro_rules! limited {
+
+    macro_rules! with_message_limits {
         ($service:expr) => {
             $service
                 .max_decoding_message_size(MAX_MESSAGE_BYTES)
@@ -98,29 +104,35 @@ pub(crate) async fn serve(
     }
     let offload = OffloadServiceServer::new(OffloadApi::new(node.clone(), shutdown.clone()));
     let routes = Routes::new(health_service)
-        .add_service(offload.max_decoding_message_size(MAX_HELPER_BYTES))
+        .add_service(offload.max_decoding_message_size(MAX_ENCODER_MESSAGE_BYTES))
         .add_service(reflection)
-        .add_service(limited!(ShardServiceServer::new(ShardApi { node: node.clone() })))
-        .add_service(limited!(MetadataServiceServer::from_arc(node.clone())))
-        .add_service(limited!(PlacementServiceServer::from_arc(node.clone())))
-        .add_service(limited!(RaftServiceServer::new(RaftApi(node.host.clone()))))
+        .add_service(with_message_limits!(ShardServiceServer::new(ShardApi {
+            node: node.clone()
+        })))
+        .add_service(with_message_limits!(MetadataServiceServer::from_arc(node.clone())))
+        .add_service(with_message_limits!(PlacementServiceServer::from_arc(node.clone())))
+        .add_service(with_message_limits!(RaftServiceServer::new(RaftApi(
+            node.replicas.storage.host.clone()
+        ))))
         .prepare();
+
     // Traces begin at the coordinators, never here.
-    let calls = RpcLayer::new(Traces::Continue);
+    let rpc_layer = RpcLayer::new(Traces::Continue);
     if let Some(in_process) = &node.config.in_process {
-        in_process.open(calls.layer(routes.clone()));
+        in_process.open(rpc_layer.layer(routes.clone()));
     }
+
     let mut server = Server::builder()
-        // Pictures fill windows quickly; the defaults are for small messages.
+        // The default flow control windows are too small for image files.
         .initial_stream_window_size(4 << 20)
         .initial_connection_window_size(32 << 20)
         .http2_keepalive_interval(Some(std::time::Duration::from_secs(10)))
         .http2_max_pending_accept_reset_streams(Some(MAX_PENDING_RESETS))
-        .max_concurrent_streams(MAX_CONCURRENT_CALLS)
+        .max_concurrent_streams(MAX_CONCURRENT_STREAMS)
         .max_connection_age(connections.age())
-        .layer(MapResponseLayer::new(keep_memory))
-        .layer(calls)
-        .layer(checked);
+        .layer(MapResponseLayer::new(hold_memory_until_sent))
+        .layer(rpc_layer)
+        .layer(authorization);
     let incoming = listen(listener, security, connections);
     server
         .add_routes(routes)
@@ -129,15 +141,16 @@ pub(crate) async fn serve(
     Ok(())
 }
 
-/// Keeps an answer's memory reserved until the answer is sent.
-fn keep_memory(mut answer: http::Response<Body>) -> http::Response<Body> {
-    match answer.extensions_mut().remove::<Arc<QuotaGuard>>() {
-        Some(memory) => hold_until_sent(answer, memory),
-        None => answer,
+/// Keeps the memory quota of a response reserved until the response has been sent.
+fn hold_memory_until_sent(mut response: http::Response<Body>) -> http::Response<Body> {
+    match response.extensions_mut().remove::<Arc<QuotaGuard>>() {
+        Some(memory) => hold_until_sent(response, memory),
+        None => response,
     }
 }
 
-/// Implements the service from a table: each RPC, and the method that serves it within the caller's deadline.
+/// Implements [`ShardService`] from a table that maps each RPC to its handler. Handlers run under the request's
+/// deadline.
 macro_rules! shard_service {
     ($($rpc:ident($request:ty) -> $response:ty = $method:ident;)*) => {
         #[tonic::async_trait]
@@ -151,17 +164,17 @@ macro_rules! shard_service {
 }
 
 shard_service! {
-    upsert_images(UpsertImagesRequest) -> UpsertImagesResponse = put_once;
-    replay_upsert(ReplayUpsertRequest) -> ReplayUpsertResponse = recall;
+    upsert_images(UpsertImagesRequest) -> UpsertImagesResponse = upsert_idempotently;
+    replay_upsert(ReplayUpsertRequest) -> ReplayUpsertResponse = replay;
     delete_images(DeleteImagesRequest) -> DeleteImagesResponse = delete;
     get_images(GetImagesRequest) -> GetImagesResponse = get;
     search_group(SearchGroupRequest) -> SearchGroupResponse = search;
-    search_groups(SearchGroupsRequest) -> SearchGroupsResponse = search_together;
+    search_groups(SearchGroupsRequest) -> SearchGroupsResponse = search_groups;
     match_images(MatchImagesRequest) -> MatchImagesResponse = match_images;
     change_duplicates(ChangeDuplicatesRequest) -> ChangeDuplicatesResponse = change_duplicates;
     get_kept_copies(GetKeptCopiesRequest) -> GetKeptCopiesResponse = kept_copies;
     locate_image(LocateImageRequest) -> LocateImageResponse = locate;
-    encode_image(EncodeImageRequest) -> EncodeImageResponse = encode_one_picture;
+    encode_image(EncodeImageRequest) -> EncodeImageResponse = encode_image;
     encode_text(EncodeTextRequest) -> EncodeTextResponse = encode_text;
     list_group(ListGroupRequest) -> ListGroupResponse = list;
     count_group(CountGroupRequest) -> CountGroupResponse = count;
@@ -175,8 +188,8 @@ shard_service! {
     project_embedding(ProjectEmbeddingRequest) -> ProjectEmbeddingResponse = project;
     read_projection(ReadProjectionRequest) -> ReadProjectionResponse = projection;
     announce(AnnounceRequest) -> AnnounceResponse = announce;
-    list_group_events(ListGroupEventsRequest) -> ListGroupEventsResponse = events;
-    poll_events(PollEventsRequest) -> PollEventsResponse = poll;
+    list_group_events(ListGroupEventsRequest) -> ListGroupEventsResponse = list_events;
+    poll_events(PollEventsRequest) -> PollEventsResponse = poll_events;
     get_node_status(GetNodeStatusRequest) -> GetNodeStatusResponse = status;
     get_digests(GetDigestsRequest) -> GetDigestsResponse = digest_history;
 }
@@ -185,24 +198,27 @@ impl ShardApi {
     async fn status(&self, request: GetNodeStatusRequest, _: Deadline) -> ApiResult<GetNodeStatusResponse> {
         let node = self.node.clone();
         if let Some(uid) = request.collection_uid {
-            let turn = self.node.descriptions.acquire(node.accounts.client_of(uid), 1).await;
-            return Ok(blocking(move || (node.status_of_collection(uid), turn)).await.0);
+            let client = node.admission.accounts.client_of(uid);
+            let permit = self.node.admission.limiters.collection_stats.acquire(client, 1).await;
+            return Ok(blocking_with_permit(permit, move || node.collection_status(uid)).await);
         }
-        // On a blocking thread, because it takes many locks. Replicas hold them only briefly while they apply commands.
+
+        // Use a blocking thread, because this takes many locks that replicas hold briefly while they apply commands.
         Ok(blocking(move || node.status()).await)
     }
 
     async fn digest_history(&self, request: GetDigestsRequest, _: Deadline) -> ApiResult<GetDigestsResponse> {
-        let marks = self.node.digest_history(request.group_id).await;
+        let marks = self.node.cluster.digest_history(request.group_id).await;
         let marks = marks.ok_or_else(|| errors::unknown_group(request.group_id))?;
+
         let disk_nearly_full = self.node.config.disk_space.check_for_images().is_err();
         let memory_nearly_full = self.node.config.images.memory.check_for_images().is_err();
-        let overdrafts = self.node.accounts.overdrafts_on(self.node.node_id);
+        let quota_violations = self.node.admission.accounts.violations_on(self.node.cluster.node_id);
         Ok(GetDigestsResponse {
             marks,
             disk_nearly_full,
             memory_nearly_full,
-            quota_violations: overdrafts,
+            quota_violations,
         })
     }
 }

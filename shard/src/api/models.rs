@@ -1,4 +1,4 @@
-//! Receives, serves and prepares the files of models, and applies projections.
+//! Handles the RPCs that upload, download and load model files, and that apply projections.
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
@@ -12,7 +12,7 @@ use omma_proto::internal::v1::{
 use super::errors;
 use super::shard_api::{ApiResult, ShardApi};
 use crate::features::projection::project;
-use crate::node::blocking;
+use crate::runtime::blocking;
 
 impl ShardApi {
     pub(super) async fn store_model_part(

@@ -1,5 +1,5 @@
-//! The placement service: the metadata leader calls it to move replicas and slots. Slots move in steps that the leaders of the
-//! source and the target group take, and every step is in the group's log.
+//! The placement service, through which the metadata leader moves replicas and slots. The leaders of the source and
+//! target groups execute a slot move in steps, each of which is replicated through the group's log.
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
@@ -12,16 +12,18 @@ use tonic::{Request, Response};
 
 use super::{ApiResult, RpcResult, errors};
 use crate::group::Barrier;
-use crate::node::{LocalReplica, Node, blocking};
+use crate::node::Node;
+use crate::replicas::LocalReplica;
+use crate::runtime::blocking;
 
 fn local_replica(node: &Node, group: GroupId) -> ApiResult<LocalReplica> {
-    node.local_replica(group).ok_or_else(|| errors::unknown_group(group))
+    node.replicas.get(group).ok_or_else(|| errors::unknown_group(group))
 }
 
 #[tonic::async_trait]
 impl PlacementService for Node {
     async fn observe_node(&self, _: Request<ObserveNodeRequest>) -> RpcResult<ObserveNodeResponse> {
-        Ok(Response::new(self.observe().await))
+        Ok(Response::new(self.cluster.observe().await))
     }
 
     async fn change_members(&self, request: Request<ChangeMembersRequest>) -> RpcResult<ChangeMembersResponse> {
@@ -31,11 +33,17 @@ impl PlacementService for Node {
             members_index,
             change,
         } = request.into_inner();
-        let replica = self.host.get(group_id).ok_or_else(|| errors::unknown_group(group_id))?;
+        let replica = self
+            .replicas
+            .storage
+            .host
+            .get(group_id)
+            .ok_or_else(|| errors::unknown_group(group_id))?;
         let change = change.ok_or_else(|| errors::missing("change"))?;
         if matches!(&change, Change::SetVoters(set) if set.node_ids.is_empty()) {
             return Err(errors::missing("set_voters").into());
         }
+
         replica.change_members(members_index, change, deadline).await?;
         Ok(Response::new(ChangeMembersResponse {}))
     }
@@ -45,18 +53,21 @@ impl PlacementService for Node {
         let StepSlotsRequest { group_id, step } = request.into_inner();
         let shard = local_replica(self, group_id)?;
         let step = step.unwrap_or_default();
+
         if step.action() == SlotAction::Unspecified {
             shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
         } else {
             match shard.propose("", 0, Command::StepSlots(step), deadline).await {
-                // The step is not the next one. The response tells the caller the current state.
+                // The step is out of order. The response tells the caller the current state.
                 Err(error) if error.reason == Reason::MembersChanged => {}
-                proposed => drop(proposed?),
+                Err(error) => return Err(error.into()),
+                Ok(_) => {}
             }
         }
-        let (current, last_move_id) = shard.state.slot_move();
+
+        let (slot_move, last_move_id) = shard.state.slot_move();
         Ok(Response::new(StepSlotsResponse {
-            r#move: current,
+            r#move: slot_move,
             last_move_id,
         }))
     }
@@ -70,8 +81,8 @@ impl PlacementService for Node {
         } = request.into_inner();
         let shard = local_replica(self, group_id)?;
         shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
-        let read = blocking(move || shard.state.export(move_id, cursor.unwrap_or_default())).await;
-        Ok(Response::new(read.map_err(ApiError::from)?))
+        let export = blocking(move || shard.state.export(move_id, cursor.unwrap_or_default())).await;
+        Ok(Response::new(export.map_err(ApiError::from)?))
     }
 
     async fn import_slots(&self, request: Request<ImportSlotsRequest>) -> RpcResult<ImportSlotsResponse> {
@@ -83,11 +94,12 @@ impl PlacementService for Node {
         } = request.into_inner();
         let shard = local_replica(self, group_id)?;
         let batch = batch.ok_or_else(|| errors::missing("batch"))?;
-        self.check_has_room(&shard, collection_uid, deadline).await?;
+
+        self.admission.check_capacity(&shard, collection_uid, deadline).await?;
         shard
             .propose("", collection_uid, Command::Import(batch), deadline)
             .await?;
-        let cursor = shard.state.slot_move().0.and_then(|m| m.cursor);
+        let cursor = shard.state.slot_move().0.and_then(|slot_move| slot_move.cursor);
         Ok(Response::new(ImportSlotsResponse { cursor }))
     }
 
@@ -101,20 +113,22 @@ impl PlacementService for Node {
         } = request.into_inner();
         let shard = local_replica(self, group_id)?;
         shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
+
         let state = shard.state.clone();
-        let found = blocking(move || state.next_purge(move_id, collection_uid, key)).await;
-        let Some(found) = found.map_err(ApiError::from)? else {
+        let purge = blocking(move || state.next_purge(move_id, collection_uid, key)).await;
+        let Some(purge) = purge.map_err(ApiError::from)? else {
             return Ok(Response::new(PurgeSlotsResponse {
                 done: true,
                 ..PurgeSlotsResponse::default()
             }));
         };
-        if !found.ids.is_empty() {
+
+        if !purge.ids.is_empty() {
             shard
-                .propose("", found.uid, Command::Purge(PurgeRecords { ids: found.ids }), deadline)
+                .propose("", purge.uid, Command::Purge(PurgeRecords { ids: purge.ids }), deadline)
                 .await?;
         }
-        let (collection_uid, key) = found.next;
+        let (collection_uid, key) = purge.next;
         Ok(Response::new(PurgeSlotsResponse {
             done: false,
             collection_uid,
@@ -131,8 +145,8 @@ impl PlacementService for Node {
         } = request.into_inner();
         let shard = local_replica(self, group_id)?;
         shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
-        let found = blocking(move || shard.state.export_events((collection_uid, after.unwrap_or_default()))).await;
-        let (collection_uid, batch) = found.map_err(ApiError::from)?.unzip();
+        let export = blocking(move || shard.state.export_events((collection_uid, after.unwrap_or_default()))).await;
+        let (collection_uid, batch) = export.map_err(ApiError::from)?.unzip();
         Ok(Response::new(ExportEventsResponse {
             collection_uid: collection_uid.unwrap_or(0),
             batch,

@@ -1,4 +1,4 @@
-//! The permits, limits and freshness checks of all reads.
+//! Consistency barriers, admission control and response size limits, which all reads share.
 
 use std::sync::Arc;
 
@@ -17,31 +17,33 @@ use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
 use crate::group::Barrier;
 use crate::group::state_machine::StateError;
 use crate::images::ImageState;
-use crate::metrics::REFUSED;
-use crate::node::{LocalReplica, Node};
+use crate::limiters::NodeLimiters;
+use crate::metrics::REJECTED;
+use crate::node::Node;
+use crate::replicas::LocalReplica;
 use crate::store::StoreError;
 
-/// A read of one group that may run: the replica is fresh enough, and it is the client's turn. Its methods block.
+/// An admitted read of one group: the replica has passed the read barrier, and the read holds a permit. Its methods
+/// block.
 pub(super) struct GroupRead {
     pub(super) node: Arc<Node>,
     pub(super) state: ImageState,
     pub(super) header: GroupRequestHeader,
     pub(super) deadline: Deadline,
     pub(super) applied_index: u64,
-    /// Held until the work ends, even if the caller has given up before.
+    /// Held until the work ends, even if the request is cancelled earlier.
     _permit: Arc<Permits>,
 }
 
-/// A replica that is fresh enough for a read.
-pub(super) struct Fresh {
+/// A replica that has passed the barrier of a read.
+pub(super) struct ReadyReplica {
     pub(super) state: ImageState,
     pub(super) header: GroupRequestHeader,
     applied_index: u64,
 }
 
 impl ShardApi {
-    /// Waits until the replica passes `barrier` and has the slot changes in the sender's cluster map, then until it is
-    /// `client`'s turn among the concurrent reads. Without a barrier, any state of the replica will do.
+    /// Waits until the replica passes `barrier`, and then for a read permit for `client`.
     pub(super) async fn begin_read(
         &self,
         header: Option<GroupRequestHeader>,
@@ -49,18 +51,21 @@ impl ShardApi {
         client: u64,
         deadline: Deadline,
     ) -> ApiResult<GroupRead> {
-        let fresh = self.fresh(header, barrier, deadline).await?;
-        Ok(self.read(fresh, Arc::new(self.node.admit_read(client, deadline).await?), deadline))
+        let replica = self.wait_for_barrier(header, barrier, deadline).await?;
+        let permit = self.node.admission.admit_read(client, deadline).await?;
+        Ok(self.read_with_permit(replica, Arc::new(permit), deadline))
     }
 
-    /// The first half of [`ShardApi::begin_read`].
-    pub(super) async fn fresh(
+    /// Waits until the replica passes `barrier`, and checks that it has applied the slot changes in the sender's
+    /// cluster map. Without a barrier, any state of the replica is acceptable.
+    pub(super) async fn wait_for_barrier(
         &self,
         header: Option<GroupRequestHeader>,
         barrier: Option<Barrier>,
         deadline: Deadline,
-    ) -> ApiResult<Fresh> {
+    ) -> ApiResult<ReadyReplica> {
         let (LocalReplica { replica, state, .. }, header) = self.local_replica(header)?;
+
         let mut applied_index = 0;
         if let Some(mut barrier) = barrier {
             if let Barrier::AtLeast(index) = &mut barrier {
@@ -72,20 +77,26 @@ impl ShardApi {
                 return Err(StateError::SlotsMoved.into());
             }
         }
-        Ok(Fresh {
+
+        Ok(ReadyReplica {
             state,
             header,
             applied_index,
         })
     }
 
-    /// The second half. Reads that run one after the other may share a `permit`.
-    pub(super) fn read(&self, fresh: Fresh, permit: Arc<Permits>, deadline: Deadline) -> GroupRead {
-        let Fresh {
+    /// Creates a read with a permit that the caller has acquired. Sequential reads may share one permit.
+    pub(super) fn read_with_permit(
+        &self,
+        replica: ReadyReplica,
+        permit: Arc<Permits>,
+        deadline: Deadline,
+    ) -> GroupRead {
+        let ReadyReplica {
             state,
             header,
             applied_index,
-        } = fresh;
+        } = replica;
         GroupRead {
             node: self.node.clone(),
             state,
@@ -97,7 +108,8 @@ impl ShardApi {
     }
 }
 
-/// With this, a closure that uses one field takes the whole read to its thread, and with it the permit.
+/// Implementing `Drop` makes a `move` closure capture the whole read, including its permit, even if it uses only one
+/// field.
 impl Drop for GroupRead {
     fn drop(&mut self) {}
 }
@@ -105,69 +117,79 @@ impl Drop for GroupRead {
 impl GroupRead {
     /// Fails if the deadline has passed, so that abandoned work ends.
     pub(super) fn check_deadline(&self) -> ApiResult<()> {
-        let late = || ApiError::new(Reason::DeadlineExceeded, "the deadline passed before the read was done");
-        if self.deadline.passed() { Err(late()) } else { Ok(()) }
+        if self.deadline.passed() {
+            return Err(ApiError::new(
+                Reason::DeadlineExceeded,
+                "the deadline passed before the read was done",
+            ));
+        }
+        Ok(())
     }
 
-    /// Charges `client` with an answer until it is sent. One without a bound of its own needs a [`ResponseBudget`] while it grows.
-    pub(super) fn answer<T: Message>(&self, client: u64, answer: T) -> BudgetedResult<T> {
-        let mut budget = ResponseBudget::new(&self.node, client);
-        budget.take(&answer).map(|()| budget.attach_to(answer))
+    /// Charges the memory of a finished response to `client` until it is sent. A response of unbounded size must
+    /// instead use a [`ResponseBudget`] while it is built.
+    pub(super) fn respond<T: Message>(&self, client: u64, message: T) -> BudgetedResult<T> {
+        let mut budget = ResponseBudget::new(&self.node.admission.limiters, client);
+        budget.reserve(&message)?;
+        Ok(budget.attach_to(message))
     }
 
-    /// The error of a failed read. If this replica is damaged, another one may answer, and this one is rebuilt from it.
+    /// Converts the error of a failed read. If this replica is damaged and others exist, it is scheduled for a rebuild,
+    /// and the error makes the coordinator retry on another replica.
     pub(super) fn error(&self, error: StateError) -> ApiError {
         let is_damage = matches!(
             error,
             StateError::Damaged { .. } | StateError::Store(StoreError::Damaged { .. })
         );
-        if is_damage && self.node.note_read_damage(self.header.group_id, &error) {
+        if is_damage && self.node.record_read_damage(self.header.group_id, &error) {
             return ApiError::new(Reason::GroupUnavailable, format!("this replica is damaged: {error}"));
         }
         error.into()
     }
 }
 
-/// Limits the size and the memory of an answer while it is built.
+/// Limits the size and the memory of a response while it is built.
 pub(super) struct ResponseBudget {
     /// Bytes that still fit into the message.
-    left: usize,
+    remaining_bytes: usize,
     memory: QuotaGuard,
 }
 
 impl ResponseBudget {
-    /// A budget for an answer to `client`.
-    pub(super) fn new(node: &Node, client: u64) -> Self {
-        // 64 KiB are reserved for the fields around the parts.
+    pub(super) fn new(limiters: &NodeLimiters, client: u64) -> Self {
+        // Leave 64 KiB for the fields of the enclosing message.
         Self {
-            left: MAX_MESSAGE_BYTES - (64 << 10),
-            memory: node.response_memory.guard(client),
+            remaining_bytes: MAX_MESSAGE_BYTES - (64 << 10),
+            memory: limiters.response_memory.guard(client),
         }
     }
 
-    /// Reserves space for a part, its length and its tag.
-    pub(super) fn take(&mut self, part: &impl Message) -> ApiResult<()> {
+    /// Reserves space for one part of the response, including its protobuf tag and length.
+    pub(super) fn reserve(&mut self, part: &impl Message) -> ApiResult<()> {
         let bytes = part.encoded_len() + 8;
-        self.left = self.left.checked_sub(bytes).ok_or_else(errors::answer_too_large)?;
+        self.remaining_bytes = self
+            .remaining_bytes
+            .checked_sub(bytes)
+            .ok_or_else(errors::response_too_large)?;
         if !self.memory.grow(bytes) {
-            REFUSED.with(&["answers"]).inc();
+            REJECTED.with(&["answers"]).inc();
             return Err(ApiError::new(
                 Reason::Overloaded,
-                "the memory for answers is in use (--memory-limit-mib): try again later",
+                "the memory for responses is in use (--memory-limit-mib): try again later",
             ));
         }
         Ok(())
     }
 
-    /// The server's outermost layer keeps the memory reserved until the response is sent.
-    pub(super) fn attach_to<T>(self, answer: T) -> tonic::Response<T> {
-        let mut response = tonic::Response::new(answer);
+    /// Attaches the memory reservation to a response. The server's outermost layer holds it until the response is sent.
+    pub(super) fn attach_to<T>(self, message: T) -> tonic::Response<T> {
+        let mut response = tonic::Response::new(message);
         response.extensions_mut().insert(Arc::new(self.memory));
         response
     }
 }
 
-/// What a read with this consistency level waits for.
+/// Returns the read barrier for a consistency level.
 pub(super) fn barrier(consistency: i32, min_applied_index: u64) -> Barrier {
     match Consistency::try_from(consistency) {
         Ok(Consistency::Any) => Barrier::Any,

@@ -1,4 +1,4 @@
-//! Searches one group.
+//! Handles a search of one shard group.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -18,12 +18,12 @@ use omma_proto::v1::Field;
 use super::read::{GroupRead, ResponseBudget, barrier};
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
 use crate::group::state_machine::StateError;
-use crate::images::recall::AnsweredQuery;
+use crate::images::recall::RecallSample;
 use crate::images::slots::slot_set;
 use crate::images::{Expiry, image_count_of};
 use crate::metrics::SEARCH_SECONDS;
-use crate::node::blocking;
-use crate::search::{self, Reading};
+use crate::runtime::blocking;
+use crate::search::{self, SearchOptions};
 
 impl ShardApi {
     pub(super) async fn search(
@@ -36,22 +36,23 @@ impl ShardApi {
             .begin_read(request.header.take(), Some(barrier), request.client, deadline)
             .await?;
         blocking(move || {
-            let mut budget = ResponseBudget::new(&read.node, request.client);
-            read.check_all(&mut request.queries)?;
-            let answer = read.search(&request, &request.slots, &[], |hits| budget.take(hits))?;
-            Ok(budget.attach_to(answer))
+            let mut budget = ResponseBudget::new(&read.node.admission.limiters, request.client);
+            read.validate_queries(&mut request.queries)?;
+            let response = read.search(&request, &request.slots, &[], |hits| budget.reserve(hits))?;
+            Ok(budget.attach_to(response))
         })
         .await
     }
 }
 
 impl GroupRead {
-    /// Answers the checked queries of `request` for some `slots`. Each may have one of the `floors`: see [`Reading::floor`].
+    /// Runs the validated queries of `request` on the images in `slots`. `min_scores` has an optional lower bound for
+    /// each query (see [`SearchOptions::min_score`]). `reserve` is called with the hits of each query.
     pub(super) fn search(
         &self,
         request: &SearchGroupRequest,
         slots: &[SlotRange],
-        floors: &[Option<f32>],
+        min_scores: &[Option<f32>],
         mut reserve: impl FnMut(&GroupHits) -> ApiResult<()>,
     ) -> ApiResult<SearchGroupResponse> {
         let _span = telemetry::child(|| tracing::debug_span!("search", group = self.header.group_id)).entered();
@@ -59,25 +60,28 @@ impl GroupRead {
         let expiry = Expiry::from_header(&self.header);
         let uid = self.header.collection_uid;
         let fields = &request.field_ids;
+
         let mut hits = Vec::new();
         let missing_counts = self.missing_counts();
-        for (at, query) in request.queries.iter().enumerate() {
+        for (position, query) in request.queries.iter().enumerate() {
             self.check_deadline()?;
-            let begun = Instant::now();
-            let floor = floors.get(at).copied().flatten();
-            let reading = Reading {
+            let started_at = Instant::now();
+            let min_score = min_scores.get(position).copied().flatten();
+            let options = SearchOptions {
                 uid,
                 slots: slots.as_ref(),
                 expiry: expiry.as_ref(),
                 fields,
-                floor,
+                min_score,
             };
-            let found = search::answer(&self.state, reading, query).map_err(|e| self.error(e))?;
-            SEARCH_SECONDS.observe_duration(begun.elapsed());
-            self.offer_for_recall(query, &found.hits, reading);
-            reserve(&found)?;
-            hits.push(found);
+            let result = search::execute(&self.state, options, query).map_err(|error| self.error(error))?;
+            SEARCH_SECONDS.observe_duration(started_at.elapsed());
+
+            self.sample_recall(query, &result.hits, options);
+            reserve(&result)?;
+            hits.push(result);
         }
+
         Ok(SearchGroupResponse {
             hits,
             applied_index: self.applied_index,
@@ -85,30 +89,31 @@ impl GroupRead {
         })
     }
 
-    pub(super) fn check_all(&self, queries: &mut [GroupQuery]) -> ApiResult<()> {
-        queries
-            .iter_mut()
-            .flat_map(|query| &mut query.retrievers)
-            .try_for_each(|retriever| self.check(retriever))
+    pub(super) fn validate_queries(&self, queries: &mut [GroupQuery]) -> ApiResult<()> {
+        for retriever in queries.iter_mut().flat_map(|query| &mut query.retrievers) {
+            self.validate_retriever(retriever)?;
+        }
+        Ok(())
     }
 
-    /// Checks the embedding of a retriever, and scales it to unit length.
-    fn check(&self, retriever: &mut Retriever) -> ApiResult<()> {
+    /// Validates the embedding of a retriever, and normalizes it to unit length.
+    fn validate_retriever(&self, retriever: &mut Retriever) -> ApiResult<()> {
         let Some(Kind::Knn(knn)) = &mut retriever.kind else {
             return Ok(());
         };
         let field = Schema::from(&self.header)
             .get(knn.field_id)
             .ok_or(StateError::FieldDropped)?;
-        let mut embedding = vector::from_bytes(&knn.embedding).map_err(|e| ApiError::field("queries", e))?;
+
+        let mut embedding = vector::from_bytes(&knn.embedding).map_err(|error| ApiError::field("queries", error))?;
         vector::normalise(&mut embedding, field.dimension())
-            .map_err(|e| ApiError::bad_field(Reason::InvalidEmbedding, "queries", e))?;
+            .map_err(|error| ApiError::bad_field(Reason::InvalidEmbedding, "queries", error))?;
         knn.embedding = vector::to_bytes(&embedding);
         Ok(())
     }
 
-    /// Counts the images that lack each added field, omitting zeros. Call this before the read itself, so that a job that finishes
-    /// in between cannot make an incomplete result look complete.
+    /// Counts the images that lack each added field, omitting zeros. Call this before the read itself, so that a job
+    /// that finishes in between cannot make an incomplete result look complete.
     pub(super) fn missing_counts(&self) -> BTreeMap<FieldId, u64> {
         let stored = self.state.collection(self.header.collection_uid).unwrap_or_default();
         let missing = |field: &Field| {
@@ -125,8 +130,8 @@ impl GroupRead {
             .collect()
     }
 
-    /// Lets the recall of a query be measured, if that is a plain search of all images.
-    fn offer_for_recall(&self, query: &GroupQuery, hits: &[GroupHit], reading: Reading) {
+    /// Passes a query to the recall sampler, if it is an unfiltered vector search.
+    fn sample_recall(&self, query: &GroupQuery, hits: &[GroupHit], options: SearchOptions) {
         let [
             Retriever {
                 kind: Some(Kind::Knn(knn)),
@@ -137,29 +142,35 @@ impl GroupRead {
         else {
             return;
         };
-        let is_words = |other: &Retriever| matches!(other.kind, Some(Kind::Words(_)));
-        if reading.floor.is_some() || !others.iter().all(is_words) || hits.iter().any(|hit| !hit.matches.is_empty()) {
+        let is_keyword_retriever = |other: &Retriever| matches!(other.kind, Some(Kind::Words(_)));
+        if options.min_score.is_some()
+            || !others.iter().all(is_keyword_retriever)
+            || hits.iter().any(|hit| !hit.matches.is_empty())
+        {
             return;
         }
+
         let uid = self.header.collection_uid;
-        self.node.recall.offer(&self.state, || {
+        self.node.recall_sampler.maybe_measure(&self.state, || {
             let has_excluded =
-                query.excluded.is_some() || reading.expiry.is_some_and(|expiry| self.state.has_expired(uid, expiry));
-            let is_plain = query.filter.is_none()
+                query.excluded.is_some() || options.expiry.is_some_and(|expiry| self.state.has_expired(uid, expiry));
+            let is_unfiltered = query.filter.is_none()
                 && query.collapse.is_none()
                 && query.excluded_ids.is_empty()
                 && query.shown.is_none()
                 && !has_excluded;
-            // While slots move, the exact search would include images of other groups.
-            let embedding = vector::from_bytes(&knn.embedding)
-                .ok()
-                .filter(|_| is_plain && self.state.slot_move().0.is_none())?;
-            // The index only takes pains over the hits that are likely to be among those of all groups.
+            // While slots are moving, the exact search would include images of other groups.
+            if !is_unfiltered || self.state.slot_move().0.is_some() {
+                return None;
+            }
+            let embedding = vector::from_bytes(&knn.embedding).ok()?;
+
+            // The index meets its recall target only for this group's expected share of the global top hits.
             let k =
-                (query.limit as usize * reading.slots.map_or(SLOTS as usize, SlotSet::len)).div_ceil(SLOTS as usize);
+                (query.limit as usize * options.slots.map_or(SLOTS as usize, SlotSet::len)).div_ceil(SLOTS as usize);
             let hits = hits.iter().take(k).cloned().collect();
             let applied = self.applied_index;
-            Some(AnsweredQuery {
+            Some(RecallSample {
                 uid,
                 field: knn.field_id,
                 query: embedding,

@@ -1,5 +1,5 @@
-//! Searches several groups of this node in one call. Each group only looks for hits that beat those of the groups before it, so that
-//! all of them together read little more than one would.
+//! Searches several groups on this node in one request. Each group looks only for hits that beat those of the groups
+//! searched before it, so the total work is little more than that of a single group.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,26 +13,25 @@ use omma_proto::internal::v1::{
 };
 use parking_lot::Mutex;
 
-use super::read::{Fresh, GroupRead, ResponseBudget, barrier};
+use super::read::{GroupRead, ResponseBudget, barrier};
 use super::shard_api::{BudgetedResult, ShardApi};
-use crate::node::blocking;
-use crate::runtime::cores;
+use crate::runtime::{blocking, cores};
 
-/// A group that is not fresh enough by then is left out, so that it does not hold the others up.
-const MAX_WAIT: Duration = Duration::from_millis(50);
-/// So many images take about as long to search as another thread takes to begin.
+/// A group that has not passed its read barrier within this time is omitted, so that it does not delay the others.
+const BARRIER_TIMEOUT: Duration = Duration::from_millis(50);
+/// Searching this many images takes about as long as handing work to another thread.
 const IMAGES_PER_THREAD: u64 = 100_000;
 
-/// What the threads of one call share.
-struct Joint {
-    answers: BTreeMap<u32, SearchGroupResponse>,
-    /// For each query the best scores in these, the highest first.
-    best: Vec<Vec<f32>>,
+/// The results that the threads of one request share.
+struct SharedResults {
+    responses: BTreeMap<u32, SearchGroupResponse>,
+    /// The top scores in `responses` for each query, in descending order.
+    top_scores: Vec<Vec<f32>>,
     budget: ResponseBudget,
 }
 
 impl ShardApi {
-    pub(super) async fn search_together(
+    pub(super) async fn search_groups(
         &self,
         request: SearchGroupsRequest,
         deadline: Deadline,
@@ -45,44 +44,40 @@ impl ShardApi {
             client,
             groups,
         } = request;
-        let fresh = groups.into_iter().map(
-            async |RequestedGroup {
-                       group_id,
-                       slots_index,
-                       slots,
-                       min_applied_index,
-                   }| {
-                let header = header.clone().map(|header| GroupRequestHeader {
-                    group_id,
-                    slots_index,
-                    ..header
-                });
-                let fresh = self.fresh(
-                    header,
-                    Some(barrier(consistency, min_applied_index)),
-                    deadline.within(MAX_WAIT),
-                );
-                Some((fresh.await.ok()?, slots))
-            },
-        );
-        let mut groups = Vec::from_iter(join_all(fresh).await.into_iter().flatten());
-        let images = |(Fresh { state, header, .. }, _): &_| {
-            state.collection(header.collection_uid).map_or(0, |own| own.image_count)
-        };
-        let work = groups
+
+        let barriers = groups.into_iter().map(async |group: RequestedGroup| {
+            let header = header.clone().map(|header| GroupRequestHeader {
+                group_id: group.group_id,
+                slots_index: group.slots_index,
+                ..header
+            });
+            let barrier = barrier(consistency, group.min_applied_index);
+            let replica = self
+                .wait_for_barrier(header, Some(barrier), deadline.within(BARRIER_TIMEOUT))
+                .await
+                .ok()?;
+            Some((replica, group.slots))
+        });
+        let mut groups: Vec<_> = join_all(barriers).await.into_iter().flatten().collect();
+
+        let image_count: u64 = groups
             .iter()
-            .map(images)
-            .sum::<u64>()
-            .saturating_mul(queries.len() as u64);
-        let per_thread = groups
-            .len()
-            .div_ceil(((work / IMAGES_PER_THREAD) as usize).clamp(1, cores()))
-            .max(1);
-        let best = vec![Vec::new(); queries.len()];
-        let budget = ResponseBudget::new(&self.node, client);
-        let joint = Arc::new(Mutex::new(Joint {
-            answers: BTreeMap::new(),
-            best,
+            .filter_map(|(replica, _)| replica.state.collection(replica.header.collection_uid))
+            .map(|collection| collection.image_count)
+            .sum();
+        let work = image_count.saturating_mul(queries.len() as u64);
+        let thread_count = ((work / IMAGES_PER_THREAD) as usize).clamp(1, cores());
+        let groups_per_thread = groups.len().div_ceil(thread_count).max(1);
+        let mut batches = Vec::new();
+        while !groups.is_empty() {
+            batches.push(groups.split_off(groups.len().saturating_sub(groups_per_thread)));
+        }
+
+        let top_scores = vec![Vec::new(); queries.len()];
+        let budget = ResponseBudget::new(&self.node.admission.limiters, client);
+        let results = Arc::new(Mutex::new(SharedResults {
+            responses: BTreeMap::new(),
+            top_scores,
             budget,
         }));
         let request = SearchGroupRequest {
@@ -90,64 +85,70 @@ impl ShardApi {
             field_ids,
             ..SearchGroupRequest::default()
         };
-        let parts = std::iter::from_fn(|| {
-            Some(groups.split_off(groups.len().saturating_sub(per_thread))).filter(|part| !part.is_empty())
-        });
-        let threads = parts.map(async |part| {
-            let Ok(permit) = self.node.admit_read(client, deadline).await.map(Arc::new) else {
+        let searches = batches.into_iter().map(async |batch| {
+            let Ok(permit) = self.node.admission.admit_read(client, deadline).await.map(Arc::new) else {
                 return;
             };
-            let reads = Vec::from_iter(
-                part.into_iter()
-                    .map(|(fresh, slots)| (self.read(fresh, permit.clone(), deadline), slots)),
-            );
+            let reads: Vec<_> = batch
+                .into_iter()
+                .map(|(replica, slots)| (self.read_with_permit(replica, permit.clone(), deadline), slots))
+                .collect();
             let request = request.clone();
-            let joint = joint.clone();
-            blocking(move || search(&reads, request, &joint)).await;
+            let results = results.clone();
+            blocking(move || search(&reads, request, &results)).await;
         });
-        // A slow group must leave time to ask for those behind it.
-        let in_time = deadline.within(deadline.left() * 4 / 5);
-        drop(tokio::time::timeout_at(in_time.instant(), join_all(Vec::from_iter(threads))).await);
-        let mut joint = joint.lock();
-        let budget = std::mem::replace(&mut joint.budget, ResponseBudget::new(&self.node, client));
-        let answers = std::mem::take(&mut joint.answers);
-        Ok(budget.attach_to(SearchGroupsResponse { responses: answers }))
+
+        // If a group is slow, respond early enough for the coordinator to query the remaining groups separately.
+        let search_deadline = deadline.within(deadline.left() * 4 / 5);
+        let _ = tokio::time::timeout_at(search_deadline.instant(), join_all(searches)).await;
+
+        let mut results = results.lock();
+        let budget = std::mem::replace(
+            &mut results.budget,
+            ResponseBudget::new(&self.node.admission.limiters, client),
+        );
+        let responses = std::mem::take(&mut results.responses);
+        Ok(budget.attach_to(SearchGroupsResponse { responses }))
     }
 }
 
-/// Searches one group after the other. One that fails is left out: the coordinator asks for it again, and then gets its error.
-fn search(reads: &[(GroupRead, Vec<SlotRange>)], mut request: SearchGroupRequest, joint: &Mutex<Joint>) {
+/// Searches the groups sequentially. A group that fails is omitted: the coordinator then queries it separately, and
+/// gets the error.
+fn search(reads: &[(GroupRead, Vec<SlotRange>)], mut request: SearchGroupRequest, results: &Mutex<SharedResults>) {
     if reads
         .first()
-        .is_none_or(|(first, _)| first.check_all(&mut request.queries).is_err())
+        .is_none_or(|(first, _)| first.validate_queries(&mut request.queries).is_err())
     {
         return;
     }
+
     for (read, slots) in reads {
-        let floors = joint.lock().floors(&request.queries);
-        if let Ok(answer) = read.search(&request, slots, &floors, |hits| joint.lock().budget.take(hits)) {
-            joint.lock().add(read.header.group_id, answer, &request.queries);
+        let min_scores = results.lock().min_scores(&request.queries);
+        if let Ok(response) = read.search(&request, slots, &min_scores, |hits| results.lock().budget.reserve(hits)) {
+            results.lock().add(read.header.group_id, response, &request.queries);
         }
     }
 }
 
-impl Joint {
-    fn add(&mut self, group: u32, answer: SearchGroupResponse, queries: &[GroupQuery]) {
-        for ((best, found), query) in self.best.iter_mut().zip(&answer.hits).zip(queries) {
-            best.extend(found.hits.iter().map(|hit| hit.score));
-            best.sort_by(|a, b| b.total_cmp(a));
-            best.truncate(query.limit as usize);
+impl SharedResults {
+    fn add(&mut self, group: u32, response: SearchGroupResponse, queries: &[GroupQuery]) {
+        for ((top_scores, result), query) in self.top_scores.iter_mut().zip(&response.hits).zip(queries) {
+            top_scores.extend(result.hits.iter().map(|hit| hit.score));
+            top_scores.sort_by(|a, b| b.total_cmp(a));
+            top_scores.truncate(query.limit as usize);
         }
-        self.answers.insert(group, answer);
+        self.responses.insert(group, response);
     }
 
-    /// The score that a hit of each query needs by now. Hits that are collapsed may yet be refused, and so set none.
-    fn floors(&self, queries: &[GroupQuery]) -> Vec<Option<f32>> {
-        let floor = |(best, query): (&Vec<f32>, &GroupQuery)| {
-            best.last()
+    /// Returns the score that a new hit must reach for each query. A query that collapses its hits has no such bound,
+    /// because the coordinator may still drop some of the hits found so far.
+    fn min_scores(&self, queries: &[GroupQuery]) -> Vec<Option<f32>> {
+        let min_score = |(top_scores, query): (&Vec<f32>, &GroupQuery)| {
+            top_scores
+                .last()
                 .copied()
-                .filter(|_| best.len() == query.limit as usize && query.collapse.is_none())
+                .filter(|_| top_scores.len() == query.limit as usize && query.collapse.is_none())
         };
-        self.best.iter().zip(queries).map(floor).collect()
+        self.top_scores.iter().zip(queries).map(min_score).collect()
     }
 }

@@ -1,4 +1,4 @@
-//! What the handlers of the shard service share.
+//! The types and checks that all handlers of the shard service share.
 
 use std::sync::Arc;
 
@@ -8,7 +8,8 @@ use tonic::{Response, Status};
 
 use super::errors::{self, cluster_forming};
 use crate::group::GroupError;
-use crate::node::{LocalReplica, Node};
+use crate::node::Node;
+use crate::replicas::LocalReplica;
 
 /// The shard service: writes and reads of this node's replicas.
 pub(super) struct ShardApi {
@@ -17,46 +18,51 @@ pub(super) struct ShardApi {
 
 pub(super) type ApiResult<T> = Result<T, ApiError>;
 
-/// A large answer, whose memory stays reserved until it is sent.
+/// The result of a handler whose response holds a memory reservation until it is sent.
 pub(super) type BudgetedResult<T> = ApiResult<Response<T>>;
 
 pub(super) type RpcResult<T> = Result<Response<T>, Status>;
 
 impl ShardApi {
-    /// This node's replica of the group that a request is for.
+    /// Validates a request header, and returns it with this node's replica of the requested group.
     pub(super) fn local_replica(
         &self,
         header: Option<GroupRequestHeader>,
     ) -> ApiResult<(LocalReplica, GroupRequestHeader)> {
         let header = header.ok_or_else(|| errors::missing("header"))?;
-        check_cluster(&header.cluster_id, &self.node.metadata.current().cluster_id)?;
+        check_cluster(&header.cluster_id, &self.node.cluster.metadata.current().cluster_id)?;
+
         let shard = self
             .node
-            .local_replica(header.group_id)
+            .replicas
+            .get(header.group_id)
             .ok_or_else(|| errors::unknown_group(header.group_id))?;
-        if self.node.host.is_damaged(header.group_id) {
-            let why = "this replica is damaged and about to be built again";
-            return Err(GroupError::unavailable(header.group_id, why).into());
+        if self.node.replicas.storage.host.is_damaged(header.group_id) {
+            let reason = "this replica is damaged and about to be rebuilt";
+            return Err(GroupError::unavailable(header.group_id, reason).into());
         }
         Ok((shard, header))
     }
 }
 
-/// Refuses requests for another cluster. A coordinator sends them if a new cluster has replaced the one that it knows, and
-/// both use the same ids for groups and collections. A node that lost its data is in no cluster until it has joined again;
-/// the coordinator should then ask another node.
-fn check_cluster(requested: &str, own: &str) -> ApiResult<()> {
-    if requested.is_empty() || requested == own {
+/// Rejects requests that are meant for another cluster. A coordinator sends them if a new cluster has replaced the one
+/// that it knows, and both clusters use the same IDs for groups and collections.
+///
+/// A node that has lost its data belongs to no cluster until it has rejoined. It returns an error that makes the
+/// coordinator try another node.
+fn check_cluster(requested: &str, actual: &str) -> ApiResult<()> {
+    if requested.is_empty() || requested == actual {
         return Ok(());
     }
-    if own.is_empty() {
+    if actual.is_empty() {
         return Err(cluster_forming());
     }
-    let text = format!(
-        "the request is for cluster {requested:?}, but the shard nodes at its addresses belong to cluster {own:?} now: \
-         the coordinator switches to that one within seconds"
+
+    let message = format!(
+        "the request is for cluster {requested:?}, but the shard nodes now belong to cluster {actual:?}: \
+         the coordinator will switch to that cluster within seconds"
     );
-    Err(ApiError::new(Reason::WrongCluster, text))
+    Err(ApiError::new(Reason::WrongCluster, message))
 }
 
 #[cfg(test)]
@@ -64,10 +70,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_node_of_another_cluster_ends_a_call() {
-        let reason = |requested, own| check_cluster(requested, own).err().map(|e| e.reason);
+    fn only_a_node_of_another_cluster_returns_a_final_error() {
+        let reason = |requested, actual| check_cluster(requested, actual).err().map(|error| error.reason);
         assert_eq!(reason("ours", "ours"), None);
         assert_eq!(reason("ours", "theirs"), Some(Reason::WrongCluster));
-        assert_eq!(reason("ours", ""), Some(Reason::ClusterForming), "others may answer");
+        assert_eq!(
+            reason("ours", ""),
+            Some(Reason::ClusterForming),
+            "another node may serve it"
+        );
     }
 }

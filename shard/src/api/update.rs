@@ -1,4 +1,5 @@
-//! Updates of attributes. They are records of a put, so retries, moves and events treat both alike.
+//! Handles attribute updates. They are replicated as upsert records, so retries, slot moves and events work the same
+//! way for both.
 
 use bytes::Bytes;
 use omma_common::deadline::Deadline;
@@ -8,12 +9,12 @@ use omma_proto::v1::AttributeUpdate;
 use prost::Message;
 
 use super::shard_api::{ApiResult, ShardApi};
-use super::write_result::{failure, result};
-use crate::node::propose::put_of;
-use crate::node::put::Put;
+use super::write_result;
+use crate::replicas::propose::upsert_records;
+use crate::upsert::Upsert;
 
-/// Takes the updates out of a request.
-pub(super) fn records(request: &mut UpsertImagesRequest) -> Vec<UpsertRecord> {
+/// Removes the updates from a request, and converts them into records.
+pub(super) fn take_records(request: &mut UpsertImagesRequest) -> Vec<UpsertRecord> {
     let keep_gps = request.header.as_ref().is_some_and(|header| header.keep_gps);
     let record = |mut update: AttributeUpdate| {
         let intent = Bytes::copy_from_slice(&blake3::hash(&update.encode_to_vec()).as_bytes()[..16]);
@@ -32,19 +33,12 @@ pub(super) fn records(request: &mut UpsertImagesRequest) -> Vec<UpsertRecord> {
     request.updates.drain(..).map(record).collect()
 }
 
-/// As much of a record as it takes to recognise a retry, and to answer it.
-pub(super) fn outline(
+/// Returns a copy of `record` with only the fields that are needed to recognize a retry and to build its result.
+pub(super) fn retry_key(record: &UpsertRecord) -> UpsertRecord {
     UpsertRecord {
-        id,
-        intent,
-        expected_etag,
-        ..
-    }: &UpsertRecord,
-) -> UpsertRecord {
-    UpsertRecord {
-        id: id.clone(),
-        intent: intent.clone(),
-        expected_etag: expected_etag.clone(),
+        id: record.id.clone(),
+        intent: record.intent.clone(),
+        expected_etag: record.expected_etag.clone(),
         ..UpsertRecord::default()
     }
 }
@@ -57,25 +51,27 @@ impl ShardApi {
         deadline: Deadline,
     ) -> ApiResult<UpsertImagesResponse> {
         let (shard, header) = self.local_replica(request.header)?;
-        self.node.check_has_space(&shard)?;
-        let outlines = Vec::from_iter(records.iter().map(outline));
+        self.node.admission.check_disk_and_memory(&shard)?;
+
+        let keys: Vec<_> = records.iter().map(retry_key).collect();
         let command = UpsertRecords {
             limits: request.limits,
-            ..put_of(&header, records)
+            ..upsert_records(&header, records)
         };
-        let put = Put {
+        let upsert = Upsert {
             header: &header,
             request_id: &request.request_id,
             command,
             condition: None,
         };
-        let (outcome, applied_index) = self.node.propose_upsert(&shard, put, deadline).await?;
-        let results = outlines
+        let (outcome, applied_index) = self.node.upserter.propose(&shard, upsert, deadline).await?;
+
+        let results = keys
             .into_iter()
             .enumerate()
-            .map(|(at, record)| match outcome.effects.get(at) {
-                Some(effect) => result(&header, &record, *effect, &outcome),
-                None => failure(record.id, &self.node.too_many_events()),
+            .map(|(position, record)| match outcome.effects.get(position) {
+                Some(effect) => write_result::from_effect(&header, &record, *effect, &outcome),
+                None => write_result::from_error(record.id, &self.node.upserter.event_limit_error()),
             });
         Ok(UpsertImagesResponse {
             results: results.collect(),

@@ -1,5 +1,5 @@
-//! Writes. The images of a put become records, and the records become one command in the Raft log. Only the leader has
-//! the pictures encoded, so that all replicas store the same values.
+//! Handles upserts and deletions. The images of an upsert are converted into records, which are replicated through the
+//! Raft log. Only the leader computes field values, so that all replicas store identical data.
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
@@ -19,17 +19,18 @@ use crate::group::GroupError;
 use crate::group::state_machine::StateError;
 use crate::images::command::RECORDS_PER_COMMAND;
 use crate::images::schema_of;
-use crate::node::propose::{command_for, put_of, rejection};
-use crate::node::put::Put;
+use crate::replicas::propose::{command_for, rejection_error, upsert_records};
+use crate::upsert::Upsert;
 
 impl ShardApi {
-    pub(super) async fn put(
+    pub(super) async fn upsert(
         &self,
         request: UpsertImagesRequest,
         deadline: Deadline,
     ) -> ApiResult<UpsertImagesResponse> {
         let (shard, header) = self.local_replica(request.header)?;
         self.node
+            .admission
             .check_can_store(&shard, header.collection_uid, deadline)
             .await?;
         if request.images.len() > RECORDS_PER_COMMAND {
@@ -38,23 +39,28 @@ impl ShardApi {
                 format!("must have at most {RECORDS_PER_COMMAND} entries"),
             ));
         }
-        let ids: Vec<String> = request.images.iter().map(|i| i.id.clone()).collect();
+
+        let ids: Vec<String> = request.images.iter().map(|image| image.id.clone()).collect();
         if !shard.state.may_write(&ids) {
             return Err(StateError::SlotsMoved.into());
         }
-        // The command would be refused, too, but only after its pictures are encoded.
+        // The state machine would reject a stale schema too, but only after the images have been encoded.
         if shard
             .state
             .collection(header.collection_uid)
-            .is_some_and(|c| schema_of(&c).last_id > header.last_field_id)
+            .is_some_and(|collection| schema_of(&collection).last_id > header.last_field_id)
         {
-            return Err(rejection(ImageRejection::StaleSchema, header.collection_uid));
+            return Err(rejection_error(ImageRejection::StaleSchema, header.collection_uid));
         }
+
         let flow = Flow {
             client: request.client,
             urgent: false,
         };
-        let encodes = request.images.iter().any(|i| matches!(i.data, Some(Data::Content(_))));
+        let has_image_files = request
+            .images
+            .iter()
+            .any(|image| matches!(image.data, Some(Data::Content(_))));
         let builder = RecordBuilder {
             node: &self.node,
             state: &shard.state,
@@ -63,47 +69,52 @@ impl ShardApi {
             deadline: deadline.for_parts(),
         };
         let batch = Batch::prepare(&builder, request.images).await?;
-        let is_partial = batch.unfinished().is_some();
+        let is_partial = batch.first_transient_error().is_some();
         let Batch {
-            records: prepared,
+            records: prepared_records,
             duplicates,
         } = batch;
-        if encodes {
-            group_commit::delay(self.node.encoder.backlog(flow), builder.deadline).await;
+        if has_image_files {
+            group_commit::delay(self.node.inference.encoder.backlog(flow), builder.deadline).await;
         }
+
         let mut intents = request.intents.into_iter();
-        let records = Vec::from_iter(prepared.iter().zip(duplicates).filter_map(|(record, found)| {
+        let mut records = Vec::new();
+        for (record, duplicates) in prepared_records.iter().zip(duplicates) {
             let intent = intents.next().unwrap_or_default();
-            Some(UpsertRecord {
-                intent,
-                duplicates: found.duplicates,
-                duplicates_incomplete: found.incomplete,
-                ..record.as_ref().ok()?.clone()
-            })
-        }));
-        let (outcome, applied_index) = match records.is_empty() {
-            true => (ImageOutcome::default(), shard.replica.status().applied),
-            false => {
-                let command = UpsertRecords {
-                    is_partial,
-                    ..put_of(&header, records)
-                };
-                let put = Put {
-                    header: &header,
-                    request_id: &request.request_id,
-                    command,
-                    condition: None,
-                };
-                self.node.propose_upsert(&shard, put, deadline).await?
+            if let Ok(record) = record {
+                records.push(UpsertRecord {
+                    intent,
+                    duplicates: duplicates.duplicates,
+                    duplicates_incomplete: duplicates.incomplete,
+                    ..record.clone()
+                });
             }
+        }
+
+        let (outcome, applied_index) = if records.is_empty() {
+            (ImageOutcome::default(), shard.replica.status().applied)
+        } else {
+            let command = UpsertRecords {
+                is_partial,
+                ..upsert_records(&header, records)
+            };
+            let upsert = Upsert {
+                header: &header,
+                request_id: &request.request_id,
+                command,
+                condition: None,
+            };
+            self.node.upserter.propose(&shard, upsert, deadline).await?
         };
+
         let mut effects = outcome.effects.iter().copied();
-        let with_effect = prepared
-            .into_iter()
-            .map(|record| ApiResult::Ok((record?, effects.next().ok_or_else(|| self.node.too_many_events())?)));
-        let results = ids.into_iter().zip(with_effect).map(|(id, prepared)| match prepared {
-            Ok((record, effect)) => write_result::result(&header, &record, effect, &outcome),
-            Err(error) => write_result::failure(id, &error),
+        let results = ids.into_iter().zip(prepared_records).map(|(id, record)| match record {
+            Ok(record) => match effects.next() {
+                Some(effect) => write_result::from_effect(&header, &record, effect, &outcome),
+                None => write_result::from_error(id, &self.node.upserter.event_limit_error()),
+            },
+            Err(error) => write_result::from_error(id, &error),
         });
         Ok(UpsertImagesResponse {
             results: results.collect(),
@@ -118,6 +129,7 @@ impl ShardApi {
     ) -> ApiResult<DeleteImagesResponse> {
         let (shard, header) = self.local_replica(request.header)?;
         self.node.config.disk_space.check_for_log().map_err(GroupError::from)?;
+
         let command = Command::Delete(DeleteRecords {
             ids: request.ids,
             expected_etags: request.if_match,

@@ -1,12 +1,12 @@
-//! What a caller is told of one record of a put. Pure.
+//! Builds the result that the client receives for each record of an upsert.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::schema::Schema;
 use omma_proto::internal::v1::{GroupRequestHeader, ImageOutcome, RecordProblem, UpsertRecord};
 use omma_proto::v1::WriteResult;
 
-/// The result of a record with this `effect`, which is part of `outcome`.
-pub(super) fn result(
+/// Returns the result of a record, given its `effect` in `outcome`. An effect of 0 means that the record was rejected.
+pub(super) fn from_effect(
     header: &GroupRequestHeader,
     record: &UpsertRecord,
     effect: i32,
@@ -15,15 +15,16 @@ pub(super) fn result(
     let id = record.id.clone();
     let remark = outcome.remarks.get(&record.id).cloned().unwrap_or_default();
     if effect == 0 {
-        return failure(id, &error(record, remark.problem()));
+        return from_error(id, &record_error(record, remark.problem()));
     }
-    let found = outcome
+
+    let matches = outcome
         .duplicates
         .iter()
-        .find(|found| found.id == id)
+        .find(|matches| matches.id == id)
         .cloned()
         .unwrap_or_default();
-    let dropped = remark
+    let dropped_fields = remark
         .dropped_field_ids
         .iter()
         .filter_map(|id| Schema::from(header).get(*id));
@@ -31,13 +32,13 @@ pub(super) fn result(
         id,
         effect,
         error: None,
-        duplicates: found.duplicates,
-        duplicates_incomplete: found.incomplete,
-        dropped_fields: dropped.map(|field| field.name.clone()).collect(),
+        duplicates: matches.duplicates,
+        duplicates_incomplete: matches.incomplete,
+        dropped_fields: dropped_fields.map(|field| field.name.clone()).collect(),
     }
 }
 
-pub(super) fn failure(id: String, error: &ApiError) -> WriteResult {
+pub(super) fn from_error(id: String, error: &ApiError) -> WriteResult {
     WriteResult {
         id,
         error: Some(error.to_rpc_status()),
@@ -45,9 +46,9 @@ pub(super) fn failure(id: String, error: &ApiError) -> WriteResult {
     }
 }
 
-fn error(record: &UpsertRecord, problem: RecordProblem) -> ApiError {
-    let too_many = |things: &str, flag: &str| {
-        let problem = format!("would give the image more {things} than --{flag} allows: remove some");
+fn record_error(record: &UpsertRecord, problem: RecordProblem) -> ApiError {
+    let too_many = |items: &str, flag: &str| {
+        let problem = format!("would give the image more {items} than --{flag} allows: remove some");
         ApiError::field("set", problem).with("limit_name", flag)
     };
     match problem {
@@ -64,10 +65,12 @@ fn error(record: &UpsertRecord, problem: RecordProblem) -> ApiError {
         }
         RecordProblem::HasContent => ApiError::new(
             Reason::ImageHasContent,
-            "the image was stored as a picture, and would lose its thumbnail and all else that came from that: change \
-             attributes with UpdateAttributes, and supplied embeddings with update_mask, or else set drop_content",
+            "the image was stored with an image file, and would lose its thumbnail and all other derived values: \
+             use UpdateAttributes to change attributes, use update_mask to change embeddings, or set drop_content",
         ),
-        RecordProblem::NoContent => ApiError::field("file_attributes", "need an image that was stored as a picture"),
+        RecordProblem::NoContent => {
+            ApiError::field("file_attributes", "require an image that was stored with an image file")
+        }
         RecordProblem::TooManyAttributes => too_many("attributes", "max-attributes"),
         RecordProblem::TooManyBytes => too_many("bytes of attributes", "max-attribute-bytes"),
         RecordProblem::TooManyStrings => too_many("strings in its lists", "max-list-strings"),

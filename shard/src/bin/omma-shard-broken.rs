@@ -1,13 +1,14 @@
-//! `omma-shard-broken`: a shard node with the fault that `OMMA_BROKEN` names. Only used to test the tests.
+//! `omma-shard-broken`: a shard node with the fault that `OMMA_BROKEN` selects. It is used to verify that tests detect
+//! faults.
 
 #![forbid(unsafe_code)]
 
-/// Everything else is the normal shard node.
+/// The entry point of the regular shard node.
 #[path = "../main.rs"]
 mod node;
 
 fn main() -> std::process::ExitCode {
-    let broken = std::env::var("OMMA_BROKEN").unwrap_or_default();
-    eprintln!("omma-shard-broken: this node breaks a promise on purpose: {broken:?}");
+    let fault = std::env::var("OMMA_BROKEN").unwrap_or_default();
+    eprintln!("omma-shard-broken: this node runs with a deliberate fault: {fault:?}");
     node::main()
 }

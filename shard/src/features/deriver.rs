@@ -1,4 +1,4 @@
-//! What a source of fields is, and what it gets of an image.
+//! The interface that field sources implement, and the image data that is available to them.
 
 use std::collections::BTreeMap;
 
@@ -18,26 +18,26 @@ use omma_proto::attributes::float;
 use omma_proto::internal::v1::{EncodeImageRequest, GroupHit, GroupRequestHeader, ImageParts};
 use omma_proto::v1::{AttributeValue, BoundingBox, FieldKind, Filter};
 
+use crate::cluster::remote_collection::{Purpose, RemoteCollection};
 use crate::node::Node;
-use crate::node::remote::{Purpose, RemoteCollection};
 
-/// A row of the registry.
+/// An entry in the registry of field sources.
 pub(crate) struct Source {
-    /// See `Field.source`.
+    /// The name by which `Field.source` refers to this source.
     pub(crate) name: &'static str,
-    /// The kind of its values and what they are, if it can be added to a collection by its name.
+    /// The kind and a description of the values, if users can add this source to a collection by name.
     pub(crate) addable: Option<(FieldKind, &'static str)>,
-    /// `None` if a job of its own sets its values.
+    /// Computes the values. `None` if a dedicated job sets them.
     pub(crate) deriver: Option<&'static dyn Deriver>,
-    /// For the kind `ATTRIBUTES`: their names, which follow that of the field and a dot.
+    /// For the kind `ATTRIBUTES`, the names of the attributes. They are stored as `<field>.<name>`.
     pub(crate) attributes: &'static [&'static str],
-    /// Whether it needs `Field.label_attribute`.
+    /// Whether the source requires a label attribute.
     pub(crate) has_labels: bool,
 }
 
 impl Source {
-    /// One whose values a job of its own sets.
-    pub(crate) const fn of_job(name: &'static str) -> Self {
+    /// Creates a source whose values are set by a dedicated job.
+    pub(crate) const fn without_deriver(name: &'static str) -> Self {
         Self {
             name,
             addable: None,
@@ -50,7 +50,7 @@ impl Source {
     pub(crate) const fn new(name: &'static str, deriver: &'static dyn Deriver) -> Self {
         Self {
             deriver: Some(deriver),
-            ..Self::of_job(name)
+            ..Self::without_deriver(name)
         }
     }
 
@@ -61,7 +61,7 @@ impl Source {
         }
     }
 
-    /// One of numbers, which needs no settings.
+    /// Creates a source of numbers that users can add by name, without any settings.
     pub(crate) const fn number(name: &'static str, description: &'static str, deriver: &'static dyn Deriver) -> Self {
         Self::new(name, deriver).addable(FieldKind::Number, description)
     }
@@ -70,170 +70,174 @@ impl Source {
 /// What the values of a field are computed from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Input {
-    /// [`Draft::decoded`], which only a write has.
+    /// The decoder's output, [`Draft::decoded`]. Available only during a write.
     Decoded,
-    /// [`Draft::picture`], which only a write has.
+    /// The original image file, [`Draft::content`]. Available only during a write.
     Original,
-    /// [`Draft::embed`]: the picture, or in a backfill its thumbnail.
-    Picture,
-    /// [`Draft::thumbnail`], or its [`Draft::pixels`].
+    /// The image file during a write, or the thumbnail during a backfill. See [`Draft::embed`].
+    OriginalOrThumbnail,
+    /// The thumbnail, either encoded ([`Draft::thumbnail`]) or decoded ([`Draft::pixels`]).
     Thumbnail,
-    /// The value of the field's input, in [`Draft::values`].
+    /// The value of another field, from [`Draft::values`].
     Field,
-    /// [`Draft::neighbors`], which only a job has. So the field is in the background.
+    /// The nearest images, [`Draft::neighbors`]. Available only in a job, so the field is computed in the background.
     Neighbors,
 }
 
-/// What [`Deriver::derive`] returns. Under the bounds of `async_trait`, the compiler would prove for each deriver again that the whole
-/// [`Node`] is `Sync`, which takes seconds.
+/// The result of [`Deriver::derive`]. With `async_trait` instead, the compiler would prove for each deriver that the
+/// whole [`Node`] is `Sync`, which takes seconds.
 pub(crate) type ValueFuture<'a> = BoxFuture<'a, Result<Bytes, ApiError>>;
 
 /// Computes the values of a field: on the leader before it proposes a write, and in the job that backfills the field.
 pub(crate) trait Deriver: Sync {
     fn input(&self) -> Input;
 
-    /// How the field's model is to see the picture. A write then decodes it once for all models.
+    /// Returns the parts of the image that the field's model embeds. This lets a write decode the image once for all
+    /// models.
     fn parts(&self) -> Option<ImageParts> {
         None
     }
 
-    /// Whether a put of the same picture makes the stored value outdated. `image` has the stored values.
+    /// Returns whether the stored value must be recomputed although the image file is unchanged. `image` holds the
+    /// stored values.
     fn is_outdated(&self, _image: &Draft<'_>) -> bool {
         false
     }
 
-    /// The value, in the form of the field's kind: see [`omma_common::schema::values`]. It must not block.
+    /// Computes the value, encoded for the field's kind (see [`omma_common::schema::values`]). Must not block.
     ///
     /// # Errors
-    /// With the code `INVALID_ARGUMENT` if the image is unusable. After others it is tried again.
+    /// An error with the code `INVALID_ARGUMENT` means that the image is unusable. Other errors are retried.
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a>;
 }
 
-/// Computes a finite number from the [`Draft::pixels`], on a thread that may block.
-pub(crate) struct OfPixels(pub(crate) fn(&RgbImage) -> f64);
+/// A deriver that computes a finite number from the thumbnail's pixels, on a blocking thread.
+pub(crate) struct PixelMetric(pub(crate) fn(&RgbImage) -> f64);
 
-impl Deriver for OfPixels {
+impl Deriver for PixelMetric {
     fn input(&self) -> Input {
         Input::Thumbnail
     }
 
     fn derive<'a>(&'a self, _: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
         Box::pin(async move {
-            let number = self.0;
+            let metric = self.0;
             let pixels = image.pixels().await?;
-            Ok(values::of_scalar(&float(
-                image.node.compute(image.flow.client, move || number(&pixels)).await,
-            )))
+            let value = image.node.compute(image.flow.client, move || metric(&pixels)).await;
+            Ok(values::of_scalar(&float(value)))
         })
     }
 }
 
-/// The value of a field of the kind `ATTRIBUTES`, from one value for each of [`Source::attributes`].
-pub(crate) fn attributes_of<const N: usize>(field: FieldView, each: [Option<AttributeValue>; N]) -> Bytes {
-    let named = field
+/// Encodes the value of an `ATTRIBUTES` field, given one optional value for each name in [`Source::attributes`].
+// RENAME: encode_attributes
+pub(crate) fn attributes_of<const N: usize>(field: FieldView, attribute_values: [Option<AttributeValue>; N]) -> Bytes {
+    let attributes = field
         .attributes
         .iter()
-        .zip(each)
+        .zip(attribute_values)
         .filter_map(|(name, value)| Some((name.clone(), value?)));
-    values::of_attributes(named.collect(), Bytes::new())
+    values::of_attributes(attributes.collect(), Bytes::new())
 }
 
-/// An image whose values are being computed.
+/// An image whose field values are being computed.
 pub(crate) struct Draft<'a> {
     pub(crate) node: &'a Node,
-    /// Its place in the encoder's queues.
+    /// The client and the priority for the encoder's queues.
     pub(crate) flow: Flow,
-    /// Its collection and its id, if it is that of a job. Jobs have queues of their own.
-    pub(crate) of_job: Option<(&'a GroupRequestHeader, &'a str)>,
+    /// The collection and the ID of the stored image, if a job is computing the values. Jobs use separate queues.
+    pub(crate) job_image: Option<(&'a GroupRequestHeader, &'a str)>,
     pub(crate) deadline: Deadline,
-    /// Those that are stored, sent, or computed so far.
+    /// The values that are stored, were sent by the client, or have been computed so far.
     pub(crate) values: Values,
-    /// Empty in a job.
-    pub(crate) picture: Bytes,
-    /// What its sender knows of its file.
+    /// The image file. Empty in a job.
+    pub(crate) content: Bytes,
+    /// The file attributes in the current request.
     pub(crate) sent_file_attributes: Attributes,
     /// File attributes that callers supplied earlier, if the image is being re-encoded or renamed.
     pub(crate) inherited_file_attributes: Attributes,
     /// See `Collection.keep_gps`.
     pub(crate) keep_gps: bool,
-    /// What the decoder has found; empty unless a field lacked it.
+    /// The decoder's output. Empty if no field needed it.
     pub(crate) decoded: Encoded,
-    /// What this node's models have made of the picture as it was decoded.
-    pub(crate) embedded: BTreeMap<FieldId, Embeddings>,
+    /// The embeddings that this node's models computed right after decoding, by field.
+    pub(crate) embeddings: BTreeMap<FieldId, Embeddings>,
 }
 
 impl<'a> Draft<'a> {
-    /// An image of which only these values are known.
+    /// Creates a draft that has only `values`.
     pub(crate) fn new(node: &'a Node, flow: Flow, deadline: Deadline, values: Values) -> Self {
         Self {
             node,
             flow,
-            of_job: None,
+            job_image: None,
             deadline,
             values,
-            picture: Bytes::new(),
+            content: Bytes::new(),
             sent_file_attributes: Attributes::new(),
             inherited_file_attributes: Attributes::new(),
             keep_gps: false,
             decoded: Encoded::default(),
-            embedded: BTreeMap::new(),
+            embeddings: BTreeMap::new(),
         }
     }
 
-    /// A small JPEG, with a shorter side of mostly 256 pixels. A write has it even if the collection keeps none.
+    /// Returns the thumbnail, a JPEG whose shorter side is usually 256 pixels. It is available during a write even if
+    /// the collection does not store thumbnails.
     pub(crate) fn thumbnail(&self) -> &Bytes {
         self.values.get(&THUMBNAIL).unwrap_or(&self.decoded.thumbnail)
     }
 
-    /// The thumbnail, decoded in the sandbox. It has at least one pixel.
+    /// Decodes the thumbnail in the sandbox. The result has at least one pixel.
     pub(crate) async fn pixels(&self) -> Result<RgbImage, ApiError> {
         self.node
+            .inference
             .encoder
             .pixels(
                 self.thumbnail().clone(),
                 self.flow,
-                self.of_job.is_some(),
+                self.job_image.is_some(),
                 self.deadline,
             )
             .await
     }
 
-    /// The embedding of the whole image in the input of `field`.
+    /// Returns the whole-image embedding from the field that `field` is computed from.
     pub(crate) fn input_embedding(&self, field: FieldView) -> Result<Vec<f32>, ApiError> {
-        let none = || {
+        let missing_input = || {
             ApiError::new(
                 Reason::Internal,
                 format!("an image lacks the input of the field {}", field.name),
             )
         };
-        values::whole_embedding(&self.values, field.base().id).ok_or_else(none)
+        values::whole_embedding(&self.values, field.base().id).ok_or_else(missing_input)
     }
 
-    /// The collection and the id of a job's image.
-    pub(crate) fn stored(&self) -> Result<(RemoteCollection<'a>, &'a str), ApiError> {
+    /// Returns a client for the image's collection, and the image's ID. Fails outside a job.
+    pub(crate) fn collection_and_id(&self) -> Result<(RemoteCollection<'a>, &'a str), ApiError> {
         let (header, id) = self
-            .of_job
+            .job_image
             .ok_or_else(|| ApiError::new(Reason::Internal, "a new image has no neighbors yet"))?;
         Ok((
-            RemoteCollection::new(self.node, header.clone(), Purpose::Job, self.deadline),
+            RemoteCollection::new(&self.node.cluster, header.clone(), Purpose::Job, self.deadline),
             id,
         ))
     }
 
-    /// The `k` nearest other images by the input of `field` that satisfy a filter, the nearest first.
+    /// Returns the `k` nearest other images that match `filter`, nearest first. Searches the input field of `field`.
     pub(crate) async fn neighbors(
         &self,
         field: FieldView<'_>,
         k: usize,
         filter: Option<&Filter>,
     ) -> Result<Vec<GroupHit>, ApiError> {
-        let (collection, id) = self.stored()?;
-        let own = [to_bytes(&self.input_embedding(field)?)];
-        let hits = collection.search(field.base().id, &own, k + 1, filter).await?;
+        let (collection, id) = self.collection_and_id()?;
+        let queries = [to_bytes(&self.input_embedding(field)?)];
+        let hits = collection.search(field.base().id, &queries, k + 1, filter).await?;
         Ok(hits.into_iter().flatten().filter(|hit| hit.id != id).take(k).collect())
     }
 
-    /// The boxes that a sender has named in the picture: now, or else earlier.
+    /// Returns the bounding boxes that the client supplied, in this request or otherwise in an earlier one.
     pub(crate) fn boxes(&self) -> Vec<BoundingBox> {
         [&self.sent_file_attributes, &self.inherited_file_attributes]
             .into_iter()
@@ -246,25 +250,31 @@ impl<'a> Draft<'a> {
         file_attributes::boxes(&values::attributes_value(&self.values, FILE).attributes)
     }
 
-    /// What the model of a field makes of these `parts` of the picture. Any node may compute it.
+    /// Embeds `parts` of the image with the model of `field`, and returns the encoded value. May run on any node.
     pub(crate) async fn embed(&self, field: FieldView<'_>, parts: ImageParts) -> Result<Bytes, ApiError> {
-        if let Some(embeddings) = self.embedded.get(&field.id) {
+        if let Some(embeddings) = self.embeddings.get(&field.id) {
             return Ok(embeddings.to_value());
         }
+
+        let content = if self.content.is_empty() {
+            self.thumbnail()
+        } else {
+            &self.content
+        };
         let request = EncodeImageRequest {
-            content: if self.picture.is_empty() {
-                self.thumbnail()
-            } else {
-                &self.picture
-            }
-            .clone(),
+            content: content.clone(),
             vector_space_id: field.space_id().to_owned(),
             parts: parts.into(),
             boxes: self.boxes(),
             client: self.flow.client,
-            background: self.of_job.is_some(),
+            background: self.job_image.is_some(),
             ..EncodeImageRequest::default()
         };
-        Ok(self.node.encode_anywhere(request, self.deadline).await?.to_value())
+        Ok(self
+            .node
+            .inference
+            .encode_anywhere(request, self.deadline)
+            .await?
+            .to_value())
     }
 }

@@ -1,5 +1,5 @@
-//! The sources of fields, each in a folder of its own with a row in [`SOURCES`]. `deriver` says what a source must do; `on_write`
-//! and the backfill job run it.
+//! The sources that compute field values. Each source has its own module and an entry in [`SOURCES`]. [`deriver`]
+//! defines their interface, and [`on_write`] and the backfill job run them.
 
 pub(crate) mod colors;
 mod darkness;
@@ -26,7 +26,7 @@ use omma_proto::internal::v1::FieldSource;
 
 use self::deriver::{Deriver, Input, Source};
 
-/// All sources that the nodes run.
+/// The registry of all field sources.
 const SOURCES: &[Source] = &[
     colors::SOURCE,
     darkness::SOURCE,
@@ -46,31 +46,28 @@ const SOURCES: &[Source] = &[
     thumbnail::SOURCE,
 ];
 
-/// Who computes the values of a field; `None` if callers or a job of its own give them.
+/// Returns the deriver of a field, or `None` if clients or a dedicated job supply its values.
 ///
 /// # Errors
-/// If this version does not have its source.
-pub(crate) fn deriver_of(field: FieldView) -> Result<Option<&'static dyn Deriver>, ApiError> {
-    let unknown = || {
+/// Fails if this version of Omma does not know the field's source.
+pub(crate) fn find_deriver(field: FieldView) -> Result<Option<&'static dyn Deriver>, ApiError> {
+    if !field.is_computed() {
+        return Ok(None);
+    }
+
+    let Some(source) = SOURCES.iter().find(|source| source.name == field.source) else {
         let problem = format!(
             "this node does not know the source {:?} of the field {:?}: upgrade it",
             field.source, field.name
         );
-        ApiError::new(Reason::Internal, problem)
+        return Err(ApiError::new(Reason::Internal, problem));
     };
-    match field.is_computed() {
-        true => Ok(SOURCES
-            .iter()
-            .find(|source| source.name == field.source)
-            .ok_or_else(unknown)?
-            .deriver),
-        false => Ok(None),
-    }
+    Ok(source.deriver)
 }
 
-/// The sources that can be added to a collection by their names.
+/// Describes the sources that users can add to a collection by name.
 pub(crate) fn addable() -> Vec<FieldSource> {
-    let described = |source: &Source| {
+    let describe = |source: &Source| {
         let (kind, description) = source.addable?;
         let input = source.deriver?.input();
         Some(FieldSource {
@@ -83,5 +80,5 @@ pub(crate) fn addable() -> Vec<FieldSource> {
             has_labels: source.has_labels,
         })
     };
-    SOURCES.iter().filter_map(described).collect()
+    SOURCES.iter().filter_map(describe).collect()
 }

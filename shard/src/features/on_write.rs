@@ -1,4 +1,5 @@
-//! Turns the images of a put into records. A picture is decoded once, for all fields.
+//! Converts the images of an upsert into records by computing their field values. Each image is decoded once for all
+//! fields.
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
@@ -20,16 +21,16 @@ use omma_proto::v1::{Embedding, NewImage};
 use prost::Message;
 
 use super::deriver::{Deriver, Draft, Input};
-use super::deriver_of;
+use super::find_deriver;
 use crate::group::state_machine::StateError;
 use crate::images::ImageState;
+use crate::inference::count_rejection;
 use crate::node::Node;
-use crate::node::encode::count_rejection;
 
-/// Most pictures of one request that wait for the encoder at once. The limit leaves room for other requests.
-const MAX_CONCURRENT_PICTURES: usize = 32;
+/// The maximum number of images that one request has in the encoder's queue. This leaves room for other requests.
+const MAX_CONCURRENT_IMAGES: usize = 32;
 
-/// Prepares the records of one put.
+/// Prepares the records of one upsert.
 pub(crate) struct RecordBuilder<'a> {
     pub(crate) node: &'a Node,
     pub(crate) state: &'a ImageState,
@@ -38,31 +39,42 @@ pub(crate) struct RecordBuilder<'a> {
     pub(crate) deadline: Deadline,
 }
 
-/// A field that a write computes.
+/// A field to compute, and its deriver.
 type Task<'a> = (FieldView<'a>, &'static dyn Deriver);
 
 impl<'a> RecordBuilder<'a> {
-    /// The record of each image, or why it has none.
+    /// Returns a stream with the record or the error for each image, in order.
     pub(crate) fn records(&self, images: Vec<NewImage>) -> impl Stream<Item = Result<UpsertRecord, ApiError>> {
         let records = images
             .into_iter()
             .enumerate()
-            .map(|(position, image)| self.record(position, image));
-        futures::stream::iter(records).buffered(MAX_CONCURRENT_PICTURES)
+            .map(|(position, image)| self.build_record(position, image));
+        futures::stream::iter(records).buffered(MAX_CONCURRENT_IMAGES)
     }
 
-    async fn record(&self, position: usize, mut image: NewImage) -> Result<UpsertRecord, ApiError> {
-        let mut draft = Draft::new(self.node, self.flow, self.deadline, self.sent_values(&mut image)?);
+    async fn build_record(&self, position: usize, mut image: NewImage) -> Result<UpsertRecord, ApiError> {
+        let mut draft = Draft::new(
+            self.node,
+            self.flow,
+            self.deadline,
+            self.take_supplied_values(&mut image)?,
+        );
         let mut content_digest = Bytes::new();
         let mut tasks = self.tasks(|_, deriver| deriver.input() == Input::Field)?;
-        if let Some(Data::Content(picture)) = image.data {
+
+        if let Some(Data::Content(content)) = image.data {
             image.file_attributes.extend(file_attributes::of_boxes(&image.boxes));
-            (draft.picture, draft.sent_file_attributes, draft.keep_gps) =
-                (picture, image.file_attributes, self.header.keep_gps);
-            content_digest = self.recognise(&image.id, image.reencode, &mut draft).await?;
-            self.rename_token(&image.rename_token, &content_digest, &mut draft);
-            tasks.splice(..0, self.decode(position, &mut draft).await?);
+            draft.content = content;
+            draft.sent_file_attributes = image.file_attributes;
+            draft.keep_gps = self.header.keep_gps;
+            content_digest = self.reuse_stored_values(&image.id, image.reencode, &mut draft).await?;
+            self.apply_rename_token(&image.rename_token, &content_digest, &mut draft);
+
+            // Fields that are computed from the image file come first, because the others depend on them.
+            let content_tasks = self.plan_and_decode(position, &mut draft).await?;
+            tasks.splice(..0, content_tasks);
         }
+
         for (field, deriver) in tasks {
             let has_input = |input: FieldView| draft.values.get(&input.id).is_some_and(|value| !value.is_empty());
             if field.computed_from().is_none_or(has_input) {
@@ -70,10 +82,13 @@ impl<'a> RecordBuilder<'a> {
                 draft.values.insert(field.id, value);
             }
         }
-        let mode = match (image.update_mask.is_empty(), image.reencode) {
-            (false, _) => UpsertMode::Update,
-            (true, true) => UpsertMode::Reencode,
-            (true, false) => UpsertMode::Unspecified,
+
+        let mode = if !image.update_mask.is_empty() {
+            UpsertMode::Update
+        } else if image.reencode {
+            UpsertMode::Reencode
+        } else {
+            UpsertMode::Unspecified
         };
         let expected_etag = (image.if_absent || !image.if_match.is_empty()).then_some(image.if_match);
         Ok(UpsertRecord {
@@ -87,27 +102,29 @@ impl<'a> RecordBuilder<'a> {
         })
     }
 
-    /// The computed fields that are `wanted`, each after its input.
-    fn tasks(&self, wanted: impl Fn(FieldView, &dyn Deriver) -> bool) -> Result<Vec<Task<'a>>, ApiError> {
+    /// Returns the computed fields that satisfy `predicate`, in dependency order.
+    fn tasks(&self, predicate: impl Fn(FieldView, &dyn Deriver) -> bool) -> Result<Vec<Task<'a>>, ApiError> {
         let mut tasks = Vec::new();
         for field in Schema::from(self.header).all() {
-            tasks.extend(
-                deriver_of(field)?
-                    .filter(|deriver| wanted(field, *deriver))
-                    .map(|deriver| (field, deriver)),
-            );
+            if let Some(deriver) = find_deriver(field)?
+                && predicate(field, deriver)
+            {
+                tasks.push((field, deriver));
+            }
         }
         Ok(tasks)
     }
 
-    /// Takes the attributes and embeddings out of an image. What an update removes gets an empty value.
-    fn sent_values(&self, image: &mut NewImage) -> Result<Values, ApiError> {
+    /// Takes the attributes and embeddings that the client supplied out of `image`. A field that the update removes
+    /// gets an empty value.
+    fn take_supplied_values(&self, image: &mut NewImage) -> Result<Values, ApiError> {
         let invalid = |problem: String| ApiError::bad_field(Reason::InvalidEmbedding, "embedding", problem);
         let schema = Schema::from(self.header);
-        let dropped = || invalid("is for a field that was dropped".to_owned());
+        let field_dropped = || invalid("is for a field that was dropped".to_owned());
+
         let mut values = Values::new();
         for name in &image.update_mask {
-            values.insert(schema.named(name).ok_or_else(dropped)?.id, Bytes::new());
+            values.insert(schema.named(name).ok_or_else(field_dropped)?.id, Bytes::new());
         }
         if image.update_mask.is_empty() {
             values.insert(
@@ -115,37 +132,38 @@ impl<'a> RecordBuilder<'a> {
                 values::of_attributes(std::mem::take(&mut image.attributes), Bytes::new()),
             );
         }
-        let mut sent = Vec::from_iter(
-            std::mem::take(&mut image.embeddings)
-                .into_iter()
-                .map(|(name, one)| (schema.named(&name), one)),
-        );
-        if let Some(Data::Embedding(unnamed)) = &mut image.data {
-            sent.push((schema.embedding_field(), std::mem::take(unnamed)));
+
+        let mut embeddings: Vec<_> = std::mem::take(&mut image.embeddings)
+            .into_iter()
+            .map(|(name, embedding)| (schema.named(&name), embedding))
+            .collect();
+        if let Some(Data::Embedding(embedding)) = &mut image.data {
+            embeddings.push((schema.embedding_field(), std::mem::take(embedding)));
         }
-        for (field, Embedding { values: mut numbers }) in sent {
-            let field = field.ok_or_else(dropped)?;
-            normalise(&mut numbers, field.dimension()).map_err(|problem| invalid(problem.to_string()))?;
-            values.insert(field.id, Embeddings::from(numbers).to_value());
+        for (field, Embedding { values: mut vector }) in embeddings {
+            let field = field.ok_or_else(field_dropped)?;
+            normalise(&mut vector, field.dimension()).map_err(|problem| invalid(problem.to_string()))?;
+            values.insert(field.id, Embeddings::from(vector).to_value());
         }
         Ok(values)
     }
 
-    /// Returns the digest of the draft's picture. If the image has that already, the draft gets what was computed from it. The
-    /// command has these values too, because the image may be gone before it is applied.
+    /// Returns the digest of the image file. If the stored image has the same digest, copies its derived values into
+    /// the draft, so that they are not recomputed. The command must include these values, because the stored image may
+    /// be deleted before the command is applied.
     ///
     /// With `reencode`, the draft gets only the file attributes that callers supplied.
-    async fn recognise(&self, id: &str, reencode: bool, draft: &mut Draft<'_>) -> Result<Bytes, ApiError> {
-        let computed = Schema::from(self.header)
+    async fn reuse_stored_values(&self, id: &str, reencode: bool, draft: &mut Draft<'_>) -> Result<Bytes, ApiError> {
+        let derived_fields = Schema::from(self.header)
             .all()
             .filter(|field| field.origin() == Origin::Content && (!reencode || field.id == FILE));
-        let fields = Vec::from_iter(computed.map(|field| field.id));
-        let picture = draft.picture.clone();
+        let fields: Vec<_> = derived_fields.map(|field| field.id).collect();
+        let content = draft.content.clone();
         let state = self.state.clone();
         let uid = self.header.collection_uid;
         let id = id.to_owned();
         let work = move || {
-            let digest = Bytes::copy_from_slice(blake3::hash(&picture).as_bytes());
+            let digest = Bytes::copy_from_slice(blake3::hash(&content).as_bytes());
             let stored = state
                 .snapshot_of(uid)?
                 .document(&id, fields)?
@@ -163,50 +181,57 @@ impl<'a> RecordBuilder<'a> {
         Ok(digest)
     }
 
-    /// Adds what a renamed image passes on, unless the put has a value of its own. The coordinator has checked it.
-    fn rename_token(&self, encoded: &[u8], content_digest: &[u8], draft: &mut Draft<'_>) {
-        let carried = RenameToken::decode(encoded)
+    /// Adds the values that a renamed image inherits, unless the upsert overrides them. The coordinator has validated
+    /// the token.
+    fn apply_rename_token(&self, encoded: &[u8], content_digest: &[u8], draft: &mut Draft<'_>) {
+        let token = RenameToken::decode(encoded)
             .ok()
-            .filter(|carried| carried.content_digest == content_digest);
-        let Some(carried) = carried else { return };
+            .filter(|token| token.content_digest == content_digest);
+        let Some(token) = token else { return };
 
-        let file_attributes = values::attributes_value(&carried.values, FILE).attributes;
+        let file_attributes = values::attributes_value(&token.values, FILE).attributes;
         draft.inherited_file_attributes.extend(file_attributes);
 
-        for (id, value) in carried.values {
+        for (id, value) in token.values {
             if Schema::from(self.header).get(id).is_some_and(is_carried_over) {
                 draft.values.entry(id).or_insert(value);
             }
         }
     }
 
-    /// Returns the fields that must be computed from the picture, and decodes it if they need that.
-    async fn decode(&self, position: usize, draft: &mut Draft<'_>) -> Result<Vec<Task<'a>>, ApiError> {
+    /// Returns the fields that must be computed from the image file. Decodes and embeds the file if any of them
+    /// requires it.
+    async fn plan_and_decode(&self, position: usize, draft: &mut Draft<'_>) -> Result<Vec<Task<'a>>, ApiError> {
         let is_stored = |field: FieldView| draft.values.contains_key(&field.id);
-        let tasks = self.tasks(|field, deriver| match is_stored(field) {
-            _ if deriver.input() == Input::Field => false,
-            true => deriver.is_outdated(draft),
-            false => !(field.background || (field.id == THUMBNAIL && self.header.without_thumbnails)),
+        let tasks = self.tasks(|field, deriver| {
+            if deriver.input() == Input::Field {
+                false
+            } else if is_stored(field) {
+                deriver.is_outdated(draft)
+            } else {
+                !(field.background || (field.id == THUMBNAIL && self.header.without_thumbnails))
+            }
         })?;
+
         let model = |(field, deriver): &Task| {
-            Some((
-                field.id,
-                self.node
-                    .models
-                    .for_parts(field.space_id(), deriver.parts()?, &draft.boxes())?,
-            ))
+            let model = self
+                .node
+                .models
+                .for_parts(field.space_id(), deriver.parts()?, &draft.boxes())?;
+            Some((field.id, model))
         };
-        let (embedded, models): (Vec<_>, Vec<_>) = tasks.iter().filter_map(model).unzip();
-        let lacks = |input| {
+        let (field_ids, models): (Vec<_>, Vec<_>) = tasks.iter().filter_map(model).unzip();
+
+        let needs_input = |input| {
             tasks
                 .iter()
                 .any(|(field, deriver)| deriver.input() == input && !is_stored(*field))
         };
-        let thumbnail =
-            (lacks(Input::Thumbnail) || tasks.iter().any(|(field, _)| field.gated)) && draft.thumbnail().is_empty();
-        if thumbnail || lacks(Input::Decoded) || !models.is_empty() {
-            draft.decoded = self.encode(position, &draft.picture, &models, thumbnail).await?;
-            draft.embedded = embedded
+        let needs_thumbnail = (needs_input(Input::Thumbnail) || tasks.iter().any(|(field, _)| field.gated))
+            && draft.thumbnail().is_empty();
+        if needs_thumbnail || needs_input(Input::Decoded) || !models.is_empty() {
+            draft.decoded = self.encode(position, &draft.content, &models, needs_thumbnail).await?;
+            draft.embeddings = field_ids
                 .into_iter()
                 .zip(std::mem::take(&mut draft.decoded.embeddings))
                 .collect();
@@ -217,22 +242,24 @@ impl<'a> RecordBuilder<'a> {
     async fn encode(
         &self,
         position: usize,
-        picture: &Bytes,
+        content: &Bytes,
         models: &[LoadedModel],
-        thumbnail: bool,
+        needs_thumbnail: bool,
     ) -> Result<Encoded, ApiError> {
         let mut backoff = Backoff::in_cluster();
         loop {
-            let encoded = self
+            let result = self
                 .node
+                .inference
                 .encoder
-                .encode(picture.clone(), models, self.flow, self.deadline, thumbnail)
+                .encode(content.clone(), models, self.flow, self.deadline, needs_thumbnail)
                 .await;
-            match encoded.inspect_err(count_rejection) {
-                // While the encoder is full, only a request's first picture is refused. Later ones wait: otherwise finished
-                // work would be lost, and two requests could make each other fail again and again.
-                Err(e) if e.reason == Reason::Overloaded && position > 0 && backoff.sleep(self.deadline).await => {}
-                encoded => return encoded,
+            match result.inspect_err(count_rejection) {
+                // An overloaded encoder rejects only the first image of a request. Later images wait, because otherwise
+                // finished work would be lost, and two requests could keep failing each other.
+                Err(error)
+                    if error.reason == Reason::Overloaded && position > 0 && backoff.sleep(self.deadline).await => {}
+                result => return result,
             }
         }
     }

@@ -8,7 +8,7 @@ use image::{ImageFormat, RgbImage};
 use omma_common::schema::built_in::{ATTRIBUTES, THUMBNAIL};
 use omma_index::LiveIndex;
 use omma_index::attributes::AttributeIndex;
-use omma_proto::internal::v1 as node;
+use omma_proto::internal::v1 as internal;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::raft_entry::Payload;
 use omma_proto::internal::v1::snapshot_item::Item;
@@ -22,10 +22,10 @@ use rustix::time::{ClockId, clock_gettime};
 use super::*;
 use crate::group::state_machine::StateMachine;
 use crate::images::tests::support::{FIRST, attributes_value, embedding_value, one_vector};
-use crate::random_attributes::attributes as some_attributes;
+use crate::random_attributes::attributes as random_attributes;
 use crate::store::Store;
 
-/// CPU time limit for one file. The slowest takes a hundredth of it; an attacker could keep threads busy with a slower one.
+/// The CPU time limit for one input. The slowest one takes 1% of it. Slower inputs would allow a denial of service.
 const CPU_TIME_LIMIT: Duration = Duration::from_secs(5);
 
 /// The CPU time that this thread has used. Unlike wall-clock time, it does not grow while other processes run.
@@ -33,7 +33,7 @@ fn thread_cpu_time() -> Duration {
     clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap()
 }
 
-/// Runs the fuzz target of that name on `bytes`.
+/// Runs the fuzz target with the given name on `bytes`.
 fn run(store: &Store, target: &str, bytes: &[u8]) {
     match target {
         "attributes" => attributes(bytes),
@@ -79,12 +79,12 @@ fn every_file_of_the_corpora_is_harmless() {
     }
 }
 
-/// A seed that is refused at once would leave most of its target untried.
+/// A seed that is rejected immediately would leave most of its target untested.
 #[test]
 fn the_seed_of_snapshots_is_valid() {
     let folder = tempfile::tempdir().unwrap();
     let state = crate::images::tests::open(&folder);
-    let bytes: Vec<u8> = a_snapshot()
+    let bytes: Vec<u8> = sample_snapshot()
         .iter()
         .flat_map(Message::encode_length_delimited_to_vec)
         .collect();
@@ -94,7 +94,7 @@ fn the_seed_of_snapshots_is_valid() {
     assert_eq!(state.stats().images, 1);
 }
 
-/// A new format makes the whole corpus useless. Then replace it by new seeds.
+/// A format change invalidates the whole corpus. If this test fails, replace the corpus with new seeds.
 #[test]
 fn the_corpus_of_graphs_has_the_present_format() {
     let seed = include_bytes!("../../../integration-tests/fuzz/corpus/graph/seed-0");
@@ -106,12 +106,12 @@ fn the_corpus_of_graphs_has_the_present_format() {
 fn every_seed_is_harmless() {
     let folder = tempfile::tempdir().unwrap();
     let store = store(folder.path());
-    let into = std::env::var_os("OMMA_FUZZ_SEEDS").map(PathBuf::from);
+    let output_dir = std::env::var_os("OMMA_FUZZ_SEEDS").map(PathBuf::from);
     for (n, (target, bytes)) in seeds().into_iter().enumerate() {
         run(&store, target, &bytes);
-        if let Some(into) = &into {
-            std::fs::create_dir_all(into.join(target)).unwrap();
-            std::fs::write(into.join(target).join(format!("seed-{n}")), bytes).unwrap();
+        if let Some(output_dir) = &output_dir {
+            std::fs::create_dir_all(output_dir.join(target)).unwrap();
+            std::fs::write(output_dir.join(target).join(format!("seed-{n}")), bytes).unwrap();
         }
     }
 }
@@ -119,33 +119,33 @@ fn every_seed_is_harmless() {
 fn seeds() -> Vec<(&'static str, Vec<u8>)> {
     let mut seeds = Vec::new();
     for precision in 0..3u8 {
-        seeds.push(("graph", [vec![precision], a_graph(precision)].concat()));
+        seeds.push(("graph", [vec![precision], sample_graph(precision)].concat()));
     }
-    seeds.extend(pictures().into_iter().map(|bytes| ("picture", bytes)));
-    seeds.push(("attributes", an_attribute_index()));
+    seeds.extend(sample_images().into_iter().map(|bytes| ("picture", bytes)));
+    seeds.push(("attributes", sample_attribute_index()));
     seeds.push((
         "metadata",
-        a_cluster()
+        sample_metadata_commands()
             .iter()
             .flat_map(Message::encode_length_delimited_to_vec)
             .collect(),
     ));
-    seeds.push(("segments", some_frames()));
+    seeds.push(("segments", sample_log_frames()));
     seeds.push((
         "snapshot",
-        a_snapshot()
+        sample_snapshot()
             .iter()
             .flat_map(Message::encode_length_delimited_to_vec)
             .collect(),
     ));
     seeds.extend(
-        messages()
+        sample_raft_messages()
             .into_iter()
             .zip(0u8..)
             .map(|(bytes, kind)| ("raft", [vec![kind], bytes].concat())),
     );
     seeds.extend(
-        records()
+        sample_stored_values()
             .into_iter()
             .zip(0u8..)
             .map(|(bytes, kind)| ("stored", [vec![kind], bytes].concat())),
@@ -153,8 +153,8 @@ fn seeds() -> Vec<(&'static str, Vec<u8>)> {
     seeds
 }
 
-/// One picture of each format. The corpus has better JPEGs and animations.
-fn pictures() -> Vec<Vec<u8>> {
+/// Returns one image file in each format. The corpus has more varied JPEGs and animations.
+fn sample_images() -> Vec<Vec<u8>> {
     use ImageFormat::{Bmp, Gif, Jpeg, Png, Tiff, WebP};
     let pixels = RgbImage::from_fn(9, 7, |x, y| image::Rgb([x as u8 * 20, y as u8 * 30, 90]));
     let encode = |format| {
@@ -165,7 +165,7 @@ fn pictures() -> Vec<Vec<u8>> {
     [Bmp, Gif, Jpeg, Png, Tiff, WebP].map(encode).into()
 }
 
-fn a_graph(precision: u8) -> Vec<u8> {
+fn sample_graph(precision: u8) -> Vec<u8> {
     let index = LiveIndex::new(omma_index::fuzzing::config(precision)).unwrap();
     for i in 1..=60u16 {
         let angle = f32::from(i);
@@ -177,21 +177,23 @@ fn a_graph(precision: u8) -> Vec<u8> {
     bytes
 }
 
-fn an_attribute_index() -> Vec<u8> {
+fn sample_attribute_index() -> Vec<u8> {
     let mut rng = StdRng::seed_from_u64(1);
     let mut index = AttributeIndex::default();
-    (1..20).for_each(|n| index.insert(n << 12, &some_attributes(&mut rng)));
+    for n in 1..20 {
+        index.insert(n << 12, &random_attributes(&mut rng));
+    }
     omma_index::attributes::fuzzing::exported(&RwLock::new(index))
 }
 
 /// Two frames: an entry of 9 bytes with index 3 and metadata of 2 bytes; then an entry, a truncation and a purge.
-fn some_frames() -> Vec<u8> {
-    let head = |tag: u8, number: u64, length: u32| {
+fn sample_log_frames() -> Vec<u8> {
+    let header = |tag: u8, number: u64, length: u32| {
         [&[tag, 1, 0, 0, 0][..], &number.to_le_bytes(), &length.to_le_bytes()].concat()
     };
-    let one = [head(1, 3, 9), head(2, 5, 2), vec![8, 9], vec![7; 9]].concat();
-    let other = [head(1, 4, 9), head(3, 4, 0), head(4, 3, 0), vec![7; 9]].concat();
-    [vec![50, 0, 6, 36, 9], one, vec![51, 9], other].concat()
+    let first_frame = [header(1, 3, 9), header(2, 5, 2), vec![8, 9], vec![7; 9]].concat();
+    let second_frame = [header(1, 4, 9), header(3, 4, 0), header(4, 3, 0), vec![7; 9]].concat();
+    [vec![50, 0, 6, 36, 9], first_frame, vec![51, 9], second_frame].concat()
 }
 
 fn space() -> Option<pb::VectorSpace> {
@@ -201,27 +203,28 @@ fn space() -> Option<pb::VectorSpace> {
     })
 }
 
-fn a_cluster() -> Vec<node::MetadataCommand> {
-    let one = |n: u64| node::Node {
+fn sample_metadata_commands() -> Vec<internal::MetadataCommand> {
+    let node = |n: u64| internal::Node {
         node_id: n,
         address: format!("n{n}:7701"),
         ..Default::default()
     };
-    let group = node::Group {
+    let group = internal::Group {
         group_id: 1,
-        slots: vec![node::SlotRange { first: 0, last: 4095 }],
+        slots: vec![internal::SlotRange { first: 0, last: 4095 }],
         replicas: vec![1, 2],
         ..Default::default()
     };
-    let nodes = vec![one(1), one(2)];
+    let nodes = vec![node(1), node(2)];
     let groups = vec![group];
-    let move_to = node::ReplicaMove {
+    let replica_move = internal::ReplicaMove {
         from_node_id: 1,
         to_node_id: 3,
         ..Default::default()
     };
+
     let commands = [
-        Command::FormCluster(node::FormCluster {
+        Command::FormCluster(internal::FormCluster {
             cluster_id: "c".into(),
             nodes,
             groups,
@@ -229,60 +232,60 @@ fn a_cluster() -> Vec<node::MetadataCommand> {
             feature_level: 0,
             default_model: "m".into(),
         }),
-        Command::PutNode(node::PutNode { node: Some(one(3)) }),
-        Command::CreateCollection(node::CreateCollection {
+        Command::PutNode(internal::PutNode { node: Some(node(3)) }),
+        Command::CreateCollection(internal::CreateCollection {
             collection: Some(crate::metadata::testing::collection("photos")),
         }),
-        Command::BeginMove(node::BeginMove {
+        Command::BeginMove(internal::BeginMove {
             group_id: 1,
-            r#move: Some(move_to),
+            r#move: Some(replica_move),
             epoch: 2,
         }),
-        Command::EndMove(node::EndMove {
+        Command::EndMove(internal::EndMove {
             group_id: 1,
             to_node_id: 3,
             done: true,
             epoch: 3,
         }),
-        Command::PreferLeader(node::PreferLeader {
+        Command::PreferLeader(internal::PreferLeader {
             group_id: 1,
             node_id: 2,
             epoch: 4,
         }),
-        Command::SetNodeState(node::SetNodeState { node_id: 1, state: 2 }),
-        Command::RemoveNode(node::RemoveNode { node_id: 1 }),
-        Command::SetMovesPaused(node::SetMovesPaused { paused: true }),
-        Command::MarkCollectionDeleting(node::MarkCollectionDeleting {
+        Command::SetNodeState(internal::SetNodeState { node_id: 1, state: 2 }),
+        Command::RemoveNode(internal::RemoveNode { node_id: 1 }),
+        Command::SetMovesPaused(internal::SetMovesPaused { paused: true }),
+        Command::MarkCollectionDeleting(internal::MarkCollectionDeleting {
             name: "photos".into(),
             time: None,
         }),
-        Command::RaiseFeatureLevel(node::RaiseFeatureLevel {
+        Command::RaiseFeatureLevel(internal::RaiseFeatureLevel {
             feature_level: crate::metadata::feature_level::NEWEST,
         }),
-        Command::RemoveCollection(node::RemoveCollection {
+        Command::RemoveCollection(internal::RemoveCollection {
             collection_uid: 1,
             last_group_id: 1,
         }),
     ];
     commands
         .into_iter()
-        .map(|c| node::MetadataCommand {
-            command: Some(c),
+        .map(|command| internal::MetadataCommand {
+            command: Some(command),
             request: None,
         })
         .collect()
 }
 
-fn a_record() -> node::StoredRecord {
-    node::StoredRecord {
+fn sample_record() -> internal::StoredRecord {
+    internal::StoredRecord {
         id: "cat.jpg".into(),
         content_digest: vec![1; 32].into(),
         create_micros: 1_700_000_000_000_000,
     }
 }
 
-fn an_outcome() -> node::StoredOutcome {
-    node::StoredOutcome {
+fn sample_outcome() -> internal::StoredOutcome {
+    internal::StoredOutcome {
         index: 3,
         collection_uid: 1,
         request_id: "r".into(),
@@ -290,18 +293,18 @@ fn an_outcome() -> node::StoredOutcome {
     }
 }
 
-fn a_collection() -> node::StoredCollection {
-    node::StoredCollection {
+fn sample_collection() -> internal::StoredCollection {
+    internal::StoredCollection {
         uid: 1,
         schema: one_vector(2),
         ..Default::default()
     }
 }
 
-fn a_snapshot() -> Vec<node::SnapshotItem> {
-    let start = node::SnapshotStart {
+fn sample_snapshot() -> Vec<internal::SnapshotItem> {
+    let start = internal::SnapshotStart {
         format: 5,
-        collections: vec![a_collection()],
+        collections: vec![sample_collection()],
         applied_index: 9,
         ..Default::default()
     };
@@ -315,56 +318,56 @@ fn a_snapshot() -> Vec<node::SnapshotItem> {
         .map(|(field, bytes)| {
             (
                 field,
-                node::StoredValue {
+                internal::StoredValue {
                     version: 6 << 12,
                     bytes,
                 },
             )
         })
         .into();
-    let record = node::SnapshotRecord {
+    let record = internal::SnapshotRecord {
         collection_uid: 1,
         doc: 5 << 12,
-        record: Some(a_record()),
+        record: Some(sample_record()),
         values,
     };
-    let end = node::SnapshotEnd { records: 1 };
+    let end = internal::SnapshotEnd { records: 1 };
     let items = [
         Item::Start(start),
-        Item::Outcome(an_outcome()),
+        Item::Outcome(sample_outcome()),
         Item::Record(record),
         Item::End(end),
     ];
     items
         .into_iter()
-        .map(|item| node::SnapshotItem { item: Some(item) })
+        .map(|item| internal::SnapshotItem { item: Some(item) })
         .collect()
 }
 
-/// One message of each kind, in the order of `raft`.
-fn messages() -> Vec<Vec<u8>> {
+/// Returns one Raft message of each kind, in the order that the `raft` target expects.
+fn sample_raft_messages() -> Vec<Vec<u8>> {
     let id = |index| {
-        Some(node::RaftLogId {
+        Some(internal::RaftLogId {
             term: 2,
             node_id: 1,
             index,
         })
     };
-    let vote = Some(node::RaftVote {
+    let vote = Some(internal::RaftVote {
         term: 2,
         node_id: 1,
         committed: true,
     });
-    let members = node::RaftMembership {
-        configs: vec![node::NodeSet { node_ids: vec![1, 2] }],
+    let members = internal::RaftMembership {
+        configs: vec![internal::NodeSet { node_ids: vec![1, 2] }],
         nodes: (1..4)
-            .map(|n| node::RaftNode {
+            .map(|n| internal::RaftNode {
                 node_id: n,
                 address: format!("n{n}:1"),
             })
             .collect(),
     };
-    let entry = |index, payload| node::RaftEntry {
+    let entry = |index, payload| internal::RaftEntry {
         log_id: id(index),
         payload: Some(payload),
     };
@@ -372,21 +375,21 @@ fn messages() -> Vec<Vec<u8>> {
         entry(8, Payload::Command(vec![1, 2, 3].into())),
         entry(9, Payload::Membership(members.clone())),
     ];
-    let applied = node::RaftApplied {
+    let applied = internal::RaftApplied {
         last_applied: id(7),
-        membership: Some(node::RaftStoredMembership {
+        membership: Some(internal::RaftStoredMembership {
             log_id: id(1),
             membership: Some(members.clone()),
         }),
     };
-    let ask = node::VoteRequest {
+    let vote_request = internal::VoteRequest {
         group_id: 1,
         vote,
         last_log_id: id(7),
         to: 2,
         ..Default::default()
     };
-    let append = node::AppendRequest {
+    let append = internal::AppendRequest {
         group_id: 1,
         vote,
         prev_log_id: id(7),
@@ -394,73 +397,74 @@ fn messages() -> Vec<Vec<u8>> {
         entries,
         to: 2,
     };
-    let header = node::SnapshotHeader {
+    let header = internal::SnapshotHeader {
         group_id: 1,
         vote,
         applied: Some(applied),
         to: 2,
     };
-    use node::append_response::Result as R;
-    let answer = |result| node::AppendResponse { result: Some(result) }.encode_to_vec();
-    let changed = node::TransferVoteChanged {
+    use internal::append_response::Result as AppendResult;
+    let append_response = |result| internal::AppendResponse { result: Some(result) }.encode_to_vec();
+    let vote_changed = internal::TransferVoteChanged {
         expected: vote,
         actual: vote,
     };
+
     vec![
-        ask.encode_to_vec(),
-        node::VoteResponse {
+        vote_request.encode_to_vec(),
+        internal::VoteResponse {
             vote,
             vote_granted: true,
             last_log_id: id(7),
         }
         .encode_to_vec(),
         append.encode_to_vec(),
-        answer(R::Conflict(node::RaftLogId::default())),
-        answer(R::Accepted(node::AppendAccepted { matching: id(7) })),
+        append_response(AppendResult::Conflict(internal::RaftLogId::default())),
+        append_response(AppendResult::Accepted(internal::AppendAccepted { matching: id(7) })),
         header.encode_to_vec(),
-        node::InstallSnapshotResponse { vote }.encode_to_vec(),
-        node::TransferLeaderRequest {
+        internal::InstallSnapshotResponse { vote }.encode_to_vec(),
+        internal::TransferLeaderRequest {
             group_id: 1,
             from: vote,
             to: 2,
             last_log_id: id(7),
         }
         .encode_to_vec(),
-        node::TransferLeaderResponse {
-            rejection: Some(node::transfer_leader_response::Rejection::VoteChanged(changed)),
+        internal::TransferLeaderResponse {
+            rejection: Some(internal::transfer_leader_response::Rejection::VoteChanged(vote_changed)),
         }
         .encode_to_vec(),
         entry(9, Payload::Membership(members)).encode_to_vec(),
-        node::InstallSnapshotRequest {
-            message: Some(node::install_snapshot_request::Message::Header(header)),
+        internal::InstallSnapshotRequest {
+            message: Some(internal::install_snapshot_request::Message::Header(header)),
         }
         .encode_to_vec(),
-        entry(8, Payload::Blank(node::RaftBlank {})).encode_to_vec(),
+        entry(8, Payload::Blank(internal::RaftBlank {})).encode_to_vec(),
     ]
 }
 
-/// One record of each kind, in the order of `stored`.
-fn records() -> Vec<Vec<u8>> {
-    let manifest = node::CheckpointManifest {
-        graphs: vec![node::CheckpointGraph {
+/// Returns one stored value of each kind, in the order that the `stored` target expects.
+fn sample_stored_values() -> Vec<Vec<u8>> {
+    let manifest = internal::CheckpointManifest {
+        graphs: vec![internal::CheckpointGraph {
             field_id: FIRST,
             watermark: 4096,
             count: 1,
         }],
         collection: None,
-        files: Some(node::CheckpointFiles {
+        files: Some(internal::CheckpointFiles {
             parts: 2,
             digest: vec![3; 32].into(),
-            small: vec![node::SmallFile {
+            small: vec![internal::SmallFile {
                 name: "a".into(),
                 content: vec![4; 32].into(),
             }],
         }),
     };
     vec![
-        a_record().encode_to_vec(),
-        a_collection().encode_to_vec(),
-        an_outcome().encode_to_vec(),
+        sample_record().encode_to_vec(),
+        sample_collection().encode_to_vec(),
+        sample_outcome().encode_to_vec(),
         [&[0][..], &embedding_value(&[0.6, 0.8])].concat(),
         vec![0, 0, 0, 0, 0, 0, 0, 7],
         manifest.encode_to_vec(),

@@ -20,14 +20,15 @@ use omma_common::telemetry;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardReason};
 use openraft::raft::{WriteOption, WriteResult};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError, mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, TryAcquireError, mpsc, oneshot};
 use tracing::Instrument;
 
 use super::error::GroupError;
 use super::proposal_trace::ProposalTrace;
 use super::replica::Replica;
 use super::types::{Command, Raft, TypeConfig};
-use crate::metrics::{PROPOSAL_SECONDS, PROPOSALS, PROPOSALS_OK, REFUSED};
+use crate::limiters::ProposalLimiters;
+use crate::metrics::{PROPOSAL_SECONDS, PROPOSALS, PROPOSALS_OK, REJECTED};
 
 /// Maximum number of pending proposals in one group, whether queued or submitted to Raft.
 const MAX_PENDING: usize = 1024;
@@ -95,7 +96,7 @@ impl Replica {
             Err(error) => {
                 PROPOSALS.with(&[error.reason().name()]).inc();
                 if error.reason() == Reason::Overloaded {
-                    REFUSED.with(&["proposals"]).inc();
+                    REJECTED.with(&["proposals"]).inc();
                 }
             }
         }
@@ -160,7 +161,7 @@ impl Replica {
     /// Returns the number of pending proposals, and its limit.
     pub fn queue_usage(&self) -> Usage {
         Usage {
-            length: MAX_PENDING - self.inner.proposals.count_permits.available_permits(),
+            length: MAX_PENDING - self.inner.proposals.limiters.count.available_permits(),
             limit: MAX_PENDING,
         }
     }
@@ -182,10 +183,7 @@ struct ProposalPermits {
 /// The bounded queue of one replica's proposals.
 pub(super) struct ProposalQueue {
     sender: mpsc::Sender<Proposal>,
-    /// Each pending proposal holds one permit.
-    count_permits: Arc<Semaphore>,
-    /// Each pending proposal holds one permit for each KiB of its command.
-    size_permits: Arc<Semaphore>,
+    limiters: ProposalLimiters,
     /// How long a proposal is retried while a newly elected leader has not yet heard from a quorum.
     new_leader_timeout: Duration,
 }
@@ -201,8 +199,7 @@ impl ProposalQueue {
 
         Self {
             sender,
-            count_permits: Arc::new(Semaphore::new(MAX_PENDING)),
-            size_permits: Arc::new(Semaphore::new(MAX_PENDING_KIB)),
+            limiters: ProposalLimiters::new(MAX_PENDING, MAX_PENDING_KIB),
             new_leader_timeout: max_wait,
         }
     }
@@ -218,8 +215,8 @@ impl ProposalQueue {
     ) -> Result<oneshot::Receiver<ProposalResult>, TryAcquireError> {
         let size_kib = command.bytes.len().div_ceil(1024) as u32;
         let permits = ProposalPermits {
-            _count: self.count_permits.clone().try_acquire_owned()?,
-            _size: self.size_permits.clone().try_acquire_many_owned(size_kib)?,
+            _count: self.limiters.count.clone().try_acquire_owned()?,
+            _size: self.limiters.size.clone().try_acquire_many_owned(size_kib)?,
             _caller: caller_permit,
         };
 

@@ -10,7 +10,7 @@ use super::replica::generations::state_table;
 use super::store::documents::{Images, open_embeddings, open_value};
 use super::store::{digest, keys};
 use super::transfer::snapshot;
-use crate::format::{open_message, open_u64, with_checksum};
+use crate::format::{read_message, read_u64, with_checksum};
 use crate::store::Store;
 
 const GROUP: u32 = 1;
@@ -21,12 +21,14 @@ const GROUP: u32 = 1;
 /// Panics if an accepted record cannot be read, or if the store fails.
 pub fn snapshot(store: &Store, bytes: &[u8]) {
     let chunks = [Ok(Bytes::copy_from_slice(bytes))];
-    let table = state_table(store, GROUP, 0).unwrap_or_else(|e| panic!("{e}"));
+    let table = state_table(store, GROUP, 0).unwrap_or_else(|error| panic!("{error}"));
     let installed = snapshot::write(&table, &Bytes::new(), Box::new(chunks.into_iter()), &AtomicU64::new(0));
 
     if installed.is_ok() {
         for uid in 0..4 {
-            let stored = table.get(keys::collection(uid)).unwrap_or_else(|e| panic!("{e}"));
+            let stored = table
+                .get(keys::collection(uid))
+                .unwrap_or_else(|error| panic!("{error}"));
             let collection: StoredCollection = stored.and_then(|stored| decode(&stored)).unwrap_or_default();
             let images = Images {
                 table: &*table,
@@ -41,7 +43,9 @@ pub fn snapshot(store: &Store, bytes: &[u8]) {
         }
     }
 
-    table.remove_prefix(&[], || ()).unwrap_or_else(|e| panic!("{e}"));
+    table
+        .remove_prefix(&[], || ())
+        .unwrap_or_else(|error| panic!("{error}"));
 }
 
 /// Decodes a stored value, whose type the first byte selects.
@@ -58,12 +62,12 @@ pub fn stored(bytes: &[u8]) {
             1 => drop(decode::<StoredCollection>(&value).map(|collection| digest::from_bytes(&collection.digest))),
             2 => drop(decode::<StoredOutcome>(&value)),
             3 => drop(open_value(1, &value).and_then(|value| open_embeddings(&value.bytes))),
-            4 => drop(open_u64("number", &value)),
+            4 => drop(read_u64("number", &value)),
             _ => drop(decode::<CheckpointManifest>(&value)),
         }
     }
 }
 
 fn decode<M: Message + Default>(value: &[u8]) -> Option<M> {
-    open_message("record", value).ok()
+    read_message("record", value).ok()
 }

@@ -31,7 +31,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 
-use self::support::{FIRST, embedded, one_vector, put_in, with_value};
+use self::support::{FIRST, embedded, one_vector, upsert_in, with_value};
 use super::apply::command::{decode_outcome, encode};
 use super::replica::Replica;
 use super::store::keys;
@@ -77,7 +77,7 @@ fn thumbnail_bytes(embedding: &[f32]) -> usize {
 }
 
 /// A command that upserts each `(id, embedding)` with a thumbnail.
-pub(super) fn put(items: &[(String, Vec<f32>)]) -> Command {
+pub(super) fn upsert(items: &[(String, Vec<f32>)]) -> Command {
     let record = |(id, embedding): &(String, Vec<f32>)| {
         with_value(
             embedded(id, embedding),
@@ -85,7 +85,7 @@ pub(super) fn put(items: &[(String, Vec<f32>)]) -> Command {
             vec![1u8; thumbnail_bytes(embedding)],
         )
     };
-    put_in(one_vector(DIMENSION), items.iter().map(record).collect())
+    upsert_in(one_vector(DIMENSION), items.iter().map(record).collect())
 }
 
 /// Applies one command to the collection [`UID`] at log `index`, and returns its outcome.
@@ -132,7 +132,7 @@ impl History {
 
         let items: Vec<_> = ids.into_iter().map(|id| (id, unit(&mut self.rng))).collect();
         self.model.extend(items.iter().cloned());
-        (self.index, put(&items))
+        (self.index, upsert(&items))
     }
 
     /// Applies `steps` random commands to `state`, and returns them with their log indexes.
@@ -237,7 +237,7 @@ fn a_dropped_collection_leaves_nothing_behind() {
     let (raft, chunks) = state.snapshot().unwrap();
     follower.install(raft, chunks).unwrap();
     for replica in [state, follower] {
-        let outcome = apply(&replica, 102, put(&[("i1".to_owned(), unit(&mut history.rng))]));
+        let outcome = apply(&replica, 102, upsert(&[("i1".to_owned(), unit(&mut history.rng))]));
         assert!(
             outcome.effects.is_empty() && outcome.rejection != 0,
             "a write after the drop is rejected"
@@ -255,7 +255,7 @@ fn searches_find_an_image_once_while_it_is_replaced() {
     apply(
         &state,
         1,
-        put(&[("target".to_owned(), target.clone()), ("opposite".to_owned(), opposite)]),
+        upsert(&[("target".to_owned(), target.clone()), ("opposite".to_owned(), opposite)]),
     );
 
     let stop = std::sync::atomic::AtomicBool::new(false);
@@ -277,7 +277,7 @@ fn searches_find_an_image_once_while_it_is_replaced() {
             let mut next = target.clone();
             next[0] += 1e-3 * (index % 7) as f32;
             omma_common::vector::normalise(&mut next, DIMENSION).unwrap();
-            let effects = apply(&state, index, put(&[("target".to_owned(), next.clone())])).effects;
+            let effects = apply(&state, index, upsert(&[("target".to_owned(), next.clone())])).effects;
             assert_eq!(effects, [WriteEffect::Updated as i32]);
             assert_eq!(
                 state.search(&next, 1).unwrap()[0].score,

@@ -1,10 +1,10 @@
 //! The step of a job that backfills a field: its source computes the values of some images, and commands store them.
 //!
-//! It first goes from the newest image to the oldest, because people look for recent ones most. Then the cursor passes over all from
-//! the oldest on: it counts those that are left as skipped, and follows further writes.
+//! It first goes from the newest image to the oldest, because people look for recent ones most. Then the cursor passes
+//! over all from the oldest on: it counts those that are left as skipped, and follows further writes.
 //!
-//! Each value names its document, so that an image with another picture by now does not get it. The new document of such an
-//! image lies beyond the cursor.
+//! Each value names its document, so that an image with another picture by now does not get it. The new document of
+//! such an image lies beyond the cursor.
 
 use std::time::Duration;
 
@@ -24,11 +24,11 @@ use tonic::Code;
 
 use super::{STEP_TIME, Step};
 use crate::features::deriver::Draft;
-use crate::features::deriver_of;
+use crate::features::find_deriver;
 use crate::group::state_machine::StateError;
 use crate::images::{DocId, Document, Scan, Scanned, schema_of};
-use crate::node::{Node, blocking};
-use crate::runtime::cores;
+use crate::node::Node;
+use crate::runtime::{blocking, cores};
 
 /// Most images of a step.
 const MAX_IMAGES: usize = 4096;
@@ -36,7 +36,8 @@ const MAX_IMAGES: usize = 4096;
 const MAX_IN_FLIGHT: usize = 160;
 /// Most images of a command.
 const MAX_PER_COMMAND: usize = 512;
-/// Most numbers in the embeddings of a command, even if each picture has all the regions that it can have: half of a message.
+/// Most numbers in the embeddings of a command, even if each picture has all the regions that it can have: half of a
+/// message.
 const MAX_NUMBERS: usize = MAX_MESSAGE_BYTES / 2 / size_of::<f32>();
 /// `JobPart.last_doc` once the way from the newest image has ended.
 const AT_OLDEST: DocId = 1;
@@ -46,7 +47,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 impl Step<'_> {
     pub(super) async fn backfill(&mut self, id: FieldId) -> Result<(), ApiError> {
         let uid = self.uid;
-        let header = self.node.header_of(self.uid)?;
+        let header = self.node.cluster.collection_header(self.uid)?;
         let field = Schema::from(&header).get(id).ok_or(StateError::FieldDropped)?;
         if self
             .shard
@@ -86,6 +87,7 @@ impl Step<'_> {
             // These hold if the step fails.
             (self.part.finished, self.part.remaining_count) = (false, total.saturating_sub(self.part.skipped_count));
             self.node
+                .admission
                 .check_can_store(self.shard, uid, Deadline::after(Duration::ZERO))
                 .await?;
             unusable = self.compute_and_store(&header, field, documents).await?;
@@ -144,7 +146,7 @@ impl Step<'_> {
             .map_or(0, |model| model.job_capacity());
         of_model
             .clamp(1, MAX_IN_FLIGHT)
-            .max(self.node.metadata.current().nodes.len().max(1) * 2 * cores())
+            .max(self.node.cluster.metadata.current().nodes.len().max(1) * 2 * cores())
     }
 
     /// Stores the values that can be computed. Returns the number of unusable images, or the first other error.
@@ -209,7 +211,7 @@ async fn compute(
         .copied()
         .unwrap_or(0);
     let flow = Flow {
-        client: node.accounts.client_of(header.collection_uid),
+        client: node.admission.accounts.client_of(header.collection_uid),
         urgent: false,
     };
     let mut draft = Draft {
@@ -218,12 +220,12 @@ async fn compute(
     };
     let schema = Schema::from(header);
     let mut computed = Values::new();
-    for own in Vec::from_iter(
-        schema
-            .added()
-            .filter(|other| other.id == field.id || other.base().id == field.id),
-    ) {
-        let Some(deriver) = deriver_of(own)? else { continue };
+    for own in schema
+        .added()
+        .filter(|other| other.id == field.id || other.base().id == field.id)
+        .collect::<Vec<_>>()
+    {
+        let Some(deriver) = find_deriver(own)? else { continue };
         let value = match deriver.derive(own, &draft).await {
             // A decoder may crash by accident, and the cursor would pass the image for good.
             Err(error) if error.reason.code() == Code::InvalidArgument => deriver.derive(own, &draft).await?,

@@ -9,9 +9,9 @@ use omma_proto::internal::v1::image_command::Command;
 use omma_proto::v1::Filter;
 
 use super::{PROPOSAL_TIMEOUT, STEP_TIME, Step};
+use crate::cluster::remote_collection::{Purpose, RemoteCollection};
 use crate::images::MAX_DELETES;
-use crate::node::blocking;
-use crate::node::remote::{Purpose, RemoteCollection};
+use crate::runtime::blocking;
 
 const KEPT_COPIES_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -51,17 +51,17 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Restricts the conditions on the hidden mark in `filter` to the images whose kept copy exists now. An image that is marked
-    /// as hidden may have become the last copy. The coordinator rejects jobs that negate such a condition.
+    /// Restricts the conditions on the hidden mark in `filter` to the images whose kept copy exists now. An image that
+    /// is marked as hidden may have become the last copy. The coordinator rejects jobs that negate such a condition.
     pub(super) async fn with_current_kept_copies(&self, filter: &Filter) -> Result<Filter, ApiError> {
         let mut filter = filter.clone();
         if !mentions_hidden(&filter) {
             return Ok(filter);
         }
 
-        let header = self.node.header_of(self.uid)?;
+        let header = self.node.cluster.collection_header(self.uid)?;
         let deadline = Deadline::after(KEPT_COPIES_TIMEOUT);
-        let orphans = RemoteCollection::new(self.node, header, Purpose::Job, deadline)
+        let orphans = RemoteCollection::new(&self.node.cluster, header, Purpose::Job, deadline)
             .orphans()
             .await?;
         for found in hidden_conditions(&mut filter) {

@@ -1,4 +1,5 @@
-//! The steps of a job that finds duplicates. Each shard group stores the matches of its images; then one forms the groups.
+//! The steps of a job that finds duplicates. Each shard group stores the matches of its images; then one forms the
+//! groups.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,11 +15,11 @@ use omma_proto::v1::{JobState, SkipReason};
 
 use super::stall::{Severity, StepError};
 use super::{STEP_TIME, Step, progress, report};
+use crate::cluster::remote_collection::Purpose;
 use crate::features::duplicates::{Finder, Regrouping, Subject};
 use crate::images::command::RECORDS_PER_COMMAND;
 use crate::images::{DocId, Document, Scan, Scanned};
-use crate::node::blocking;
-use crate::node::remote::Purpose;
+use crate::runtime::blocking;
 
 /// Images of a step: at least, and at most.
 const IMAGES: (usize, usize) = (16, 2048);
@@ -37,7 +38,7 @@ impl<'a> Step<'a> {
     fn finder(&self) -> Result<Finder<'a>, ApiError> {
         Finder::new(
             self.node,
-            self.node.header_of(self.uid)?,
+            self.node.cluster.collection_header(self.uid)?,
             Purpose::Job,
             Deadline::after(TIMEOUT),
         )
@@ -139,11 +140,11 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Whether another job has yet to give `field` to images of this one. Until then the index cannot name them as candidates.
-    /// Fails if that job does not run.
+    /// Whether another job has yet to give `field` to images of this one. Until then the index cannot name them as
+    /// candidates. Fails if that job does not run.
     async fn awaits_backfill(&self, field: FieldId, own: &Scan) -> Result<bool, ApiError> {
         let uid = self.uid;
-        let metadata = self.node.metadata.current();
+        let metadata = self.node.cluster.metadata.current();
         let state = self.shard.state.clone();
         let job = metadata
             .jobs
@@ -203,7 +204,8 @@ impl<'a> Step<'a> {
     }
 }
 
-/// The value that stores what was `found` for a document, unless it has that value. It is marked if another try may find more.
+/// The value that stores what was `found` for a document, unless it has that value. It is marked if another try may
+/// find more.
 fn changed_value(finder: &Finder, document: &Document, mut found: Matches) -> Option<ComputedValue> {
     let may_get_thumbnail = !document.record.content_digest.is_empty() && !finder.collection.header.without_thumbnails;
     match [THUMBNAIL, finder.field()].map(|field| document.values.contains_key(&field)) {

@@ -15,20 +15,21 @@ pub(super) async fn watch(node: &Node) {
     let mut since = HashMap::new();
     loop {
         tokio::time::sleep(deadline / 10).await;
-        let metadata = node.metadata.current();
+        let metadata = node.cluster.metadata.current();
         let before = std::mem::take(&mut since);
         let running: Vec<&JobEntry> = metadata
             .jobs
             .iter()
             .filter(|job| job.state() == JobState::Running)
             .collect();
-        if running.is_empty() || !node.metadata_replica.leads() {
+        if running.is_empty() || !node.replicas.metadata.leads() {
             continue;
         }
         let reports = node
+            .cluster
             .observe_nodes(metadata.nodes.iter().collect(), PROPOSAL_TIMEOUT)
             .await;
-        let mut leaderless = Vec::from_iter(metadata.groups.iter().map(|group| group.group_id));
+        let mut leaderless: Vec<_> = metadata.groups.iter().map(|group| group.group_id).collect();
         leaderless.retain(|group| {
             !reports
                 .values()

@@ -1,9 +1,9 @@
 //! Runs jobs. The leader of each shard group takes steps in the group's slots, and reports them to the metadata group
 //! (`metadata/jobs.rs`). Steps are idempotent, so a new leader continues from the latest report.
 //!
-//! Work on an image has three outcomes. If it succeeds, the cursor advances. If it fails temporarily, the cursor stays, and `stall`
-//! decides how long the job retries. If it is impossible, the image is counted as skipped, and can be listed
-//! (`images/read/skipped.rs`).
+//! Work on an image has three outcomes. If it succeeds, the cursor advances. If it fails temporarily, the cursor stays,
+//! and `stall` decides how long the job retries. If it is impossible, the image is counted as skipped, and can be
+//! listed (`images/read/skipped.rs`).
 
 mod backfill;
 mod delete;
@@ -42,7 +42,9 @@ use self::stall::{Stall, StepError};
 use crate::group::{Barrier, Role};
 use crate::images::slots::slot_set;
 use crate::metadata::jobs::GROUPING;
-use crate::node::{LocalReplica, Node, blocking};
+use crate::node::Node;
+use crate::replicas::LocalReplica;
+use crate::runtime::blocking;
 
 /// How long a step should take. This is also the delay of reports, pauses and cancellations.
 const STEP_TIME: Duration = Duration::from_secs(2);
@@ -85,12 +87,12 @@ pub(crate) async fn drive(node: &Node) {
 /// Keeps one worker running for each job in each group that this node leads.
 async fn start_workers(node: &Node) {
     let permits = &StepPermits::new();
-    let mut changes = node.metadata.watch();
+    let mut changes = node.cluster.metadata.watch();
     let mut workers = FuturesUnordered::new();
     let mut running = HashSet::new();
     loop {
         let metadata = changes.borrow_and_update().clone();
-        for shard in node.local_replicas().iter().filter(|shard| is_leader(shard)) {
+        for shard in node.replicas.shards().iter().filter(|shard| is_leader(shard)) {
             let group = shard.replica.group();
             for job in &metadata.jobs {
                 let job_id = job.id;
@@ -128,17 +130,17 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
     while let Some(job) = job_with_work(node, job_id, group) {
         let requested_at = Instant::now();
         let uid = job.collection_uid;
-        let tenant = node.accounts.client_of(uid);
+        let tenant = node.admission.accounts.client_of(uid);
         let permit = permits.acquire(&job, tenant).await;
 
         // The job may have been paused during that wait, and leadership may have moved.
         let Some(job) = job_with_work(node, job_id, group) else {
             break;
         };
-        let Some(shard) = node.local_replica(group).filter(is_leader) else {
+        let Some(shard) = node.replicas.get(group).filter(is_leader) else {
             break;
         };
-        let slots = progress::slots_of(&node.metadata.current(), group).to_vec();
+        let slots = progress::slots_of(&node.cluster.metadata.current(), group).to_vec();
         if part.slots != slots {
             part = progress::resume(&job, group, &slots);
         }
@@ -192,7 +194,8 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
         while is_idle
             && started_at.elapsed() < IDLE_TIME
             && node
-                .local_replica(group)
+                .replicas
+                .get(group)
                 .is_some_and(|shard| shard.state.collection(uid) == collection_before)
         {
             tokio::time::sleep(TICK).await;
@@ -206,7 +209,7 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
 
 /// Returns the job with this id if it has work in the group.
 fn job_with_work(node: &Node, job_id: u64, group: GroupId) -> Option<JobEntry> {
-    let metadata = node.metadata.current();
+    let metadata = node.cluster.metadata.current();
     metadata
         .jobs
         .iter()
@@ -249,8 +252,8 @@ impl Step<'_> {
         }
     }
 
-    /// Waits for the last step of the previous job by filter, and confirms that `job` is still running: this node's metadata
-    /// may be stale. The caller holds the returned lock until the end of its step.
+    /// Waits for the last step of the previous job by filter, and confirms that `job` is still running: this node's
+    /// metadata may be stale. The caller holds the returned lock until the end of its step.
     async fn begin_filter_step(&self, job: &JobEntry) -> Result<Option<OwnedSemaphorePermit>, ApiError> {
         let lock = self
             .permits
@@ -262,7 +265,8 @@ impl Step<'_> {
 
     /// Waits until the replica has all acknowledged writes.
     ///
-    /// Fails if the group has had an election during this step, because another leader may have run a later job meanwhile.
+    /// Fails if the group has had an election during this step, because another leader may have run a later job
+    /// meanwhile.
     async fn begin_read(&mut self) -> Result<(), ApiError> {
         let barrier = self
             .shard

@@ -1,44 +1,32 @@
 //! Limits the number of job steps that a node runs at once.
 //!
-//! A tenant can hold half of the permits of each kind, and holds each for one step. So however many jobs it has, and however long
-//! they are, the job of another tenant waits for a few steps at most.
+//! A tenant can hold half of the permits of each kind, and holds each for one step. So however many jobs it has, and
+//! however long they are, the job of another tenant waits for a few steps at most.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
-use omma_common::fair::{ClientSemaphores, FairSemaphore, Permits};
+use omma_common::fair::Permits;
 use omma_common::ids::GroupId;
 use omma_proto::internal::v1::JobEntry;
 use omma_proto::internal::v1::job_entry::Work;
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 
+use crate::limiters::JobLimiters;
 use crate::metadata::jobs::GROUPING;
 
 /// The permits for the job steps on one node.
 pub(super) struct StepPermits {
-    /// A tenant gets two, so that one step keeps the encoders busy while the other reads.
-    backfills: FairSemaphore,
-    filter_jobs: FairSemaphore,
-    /// One permit for each collection in each shard group: see [`StepPermits::lock_filter_steps`].
-    filter_steps: ClientSemaphores,
-    /// A tenant gets one, because the searches of these steps have the priority of requests.
-    matches: FairSemaphore,
-    groupings: FairSemaphore,
+    limiters: JobLimiters,
     /// The tenants with a grouping in progress, which holds its memory between steps.
     grouping_tenants: Mutex<HashMap<u64, Weak<()>>>,
 }
 
 impl StepPermits {
     pub(super) fn new() -> Self {
-        // The quota on jobs bounds the queues.
-        let semaphore = |permits| FairSemaphore::new(permits, usize::MAX);
         Self {
-            backfills: semaphore(4),
-            filter_jobs: semaphore(8),
-            filter_steps: ClientSemaphores::new(1),
-            matches: semaphore(2),
-            groupings: semaphore(2),
+            limiters: JobLimiters::new(),
             grouping_tenants: Mutex::default(),
         }
     }
@@ -46,21 +34,22 @@ impl StepPermits {
     /// Waits until a job of `tenant` may take a step.
     pub(super) async fn acquire(&self, job: &JobEntry, tenant: u64) -> Option<Permits> {
         let semaphore = match job.work {
-            Some(Work::Backfill(_)) => &self.backfills,
-            Some(Work::FindDuplicates(_)) if job.work == GROUPING => &self.groupings,
-            Some(Work::FindDuplicates(_)) => &self.matches,
-            Some(Work::DeleteMatching(_) | Work::UpdateMatching(_)) | None => &self.filter_jobs,
+            Some(Work::Backfill(_)) => &self.limiters.backfills,
+            Some(Work::FindDuplicates(_)) if job.work == GROUPING => &self.limiters.groupings,
+            Some(Work::FindDuplicates(_)) => &self.limiters.matches,
+            Some(Work::DeleteMatching(_) | Work::UpdateMatching(_)) | None => &self.limiters.filter_jobs,
         };
         semaphore.acquire(tenant).await
     }
 
-    /// Waits until no other job by filter is in a step on this collection in this shard group, which takes one step at most.
+    /// Waits until no other job by filter is in a step on this collection in this shard group, which takes one step at
+    /// most.
     ///
-    /// A canceled job finishes its current step while the next job in the queue is already running. Without this lock, that
-    /// step could overwrite the changes of the later job.
+    /// A canceled job finishes its current step while the next job in the queue is already running. Without this lock,
+    /// that step could overwrite the changes of the later job.
     pub(super) async fn lock_filter_steps(&self, collection_uid: u64, group: GroupId) -> Option<OwnedSemaphorePermit> {
         let key = collection_uid.rotate_left(GroupId::BITS) ^ u64::from(group);
-        self.filter_steps.acquire(key, 1).await
+        self.limiters.filter_steps.acquire(key, 1).await
     }
 
     /// Returns a guard that allows a tenant one grouping, or `None` while it still holds an earlier guard.

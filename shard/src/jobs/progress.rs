@@ -25,7 +25,8 @@ fn parts_in<'a>(job: &'a JobEntry, slots: &'a [SlotRange]) -> impl Iterator<Item
     job.parts.iter().filter(move |part| part.slots.iter().any(overlaps))
 }
 
-/// Whether the group's leader takes steps of the job. A field is backfilled until its job ends, since further images may lack it.
+/// Whether the group's leader takes steps of the job. A field is backfilled until its job ends, since further images
+/// may lack it.
 pub(super) fn has_work(metadata: &Metadata, job: &JobEntry, group: GroupId) -> bool {
     if job.work == GROUPING {
         return may_step(job) && slots_of(metadata, group).iter().any(|range| range.first == 0);
@@ -34,8 +35,8 @@ pub(super) fn has_work(metadata: &Metadata, job: &JobEntry, group: GroupId) -> b
     may_step(job) && parts_in(job, slots_of(metadata, group)).any(|part| goes_on || !part.finished)
 }
 
-/// Where a new leader goes on. If another group has had some of the slots, their images have other document ids here, and it
-/// begins with the first one.
+/// Where a new leader goes on. If another group has had some of the slots, their images have other document ids here,
+/// and it begins with the first one.
 pub(super) fn resume(job: &JobEntry, group: GroupId, slots: &[SlotRange]) -> JobPart {
     let parts = parts_in(job, slots);
     let earliest = parts

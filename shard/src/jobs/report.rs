@@ -12,7 +12,8 @@ use omma_proto::internal::v1::{
 };
 
 use super::{PROPOSAL_TIMEOUT, progress};
-use crate::node::{Node, peers};
+use crate::cluster::peers;
+use crate::node::Node;
 
 /// Least time between two reports that only have new counts. Every node stores the whole metadata after each one.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
@@ -124,18 +125,19 @@ async fn propose(node: &Node, report: Command) -> Result<(), ApiError> {
     let mut backoff = Backoff::in_cluster();
     let outcome = loop {
         let leader = node
-            .metadata_replica
+            .replicas
+            .metadata
             .status()
             .leader
-            .filter(|leader| *leader != node.node_id);
-        let answer = match leader.and_then(|leader| node.addresses.get(leader)) {
-            None => node.propose(command.clone(), deadline).await.ok(),
+            .filter(|leader| *leader != node.cluster.node_id);
+        let answer = match leader.and_then(|leader| node.cluster.addresses.get(leader)) {
+            None => node.cluster.propose(command.clone(), deadline).await.ok(),
             Some(address) => {
                 let request = ProposeMetadataRequest {
                     command: Some(command.clone()),
                     ..Default::default()
                 };
-                peers::propose_metadata(&node.dialer, &address, request)
+                peers::propose_metadata(&node.cluster.dialer, &address, request)
                     .await
                     .ok()
                     .and_then(|answer| answer.outcome)

@@ -43,7 +43,8 @@ impl<E: Into<ApiError>> From<E> for StepError {
     }
 }
 
-/// The failures of one job in one shard group since its last progress. Their time is in the `JobPart`, so that it outlasts a leader.
+/// The failures of one job in one shard group since its last progress. Their time is in the `JobPart`, so that it
+/// outlasts a leader.
 #[derive(Debug, Default)]
 pub(super) struct Stall {
     /// For each severity, how many were of it or of a worse one.

@@ -1,5 +1,5 @@
-//! The step of a job that updates attributes by filter. The filter is also the condition of each update, so an image that has changed
-//! since it was found is only updated if it still satisfies it.
+//! The step of a job that updates attributes by filter. The filter is also the condition of each update, so an image
+//! that has changed since it was found is only updated if it still satisfies it.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,9 +12,9 @@ use omma_proto::v1::attribute_value::Kind;
 use prost::Message;
 
 use super::{STEP_TIME, Step};
-use crate::node::blocking;
-use crate::node::propose::put_of;
-use crate::node::put::Put;
+use crate::replicas::propose::upsert_records;
+use crate::runtime::blocking;
+use crate::upsert::Upsert;
 
 /// Most images of one command.
 const MAX_IMAGES: usize = 512;
@@ -55,10 +55,10 @@ impl Step<'_> {
             if self.part.finished {
                 break;
             }
-            self.node.check_has_space(self.shard)?;
+            self.node.admission.check_disk_and_memory(self.shard)?;
             let header = &GroupRequestHeader {
                 group_id: self.shard.replica.group(),
-                ..self.node.header_of(uid)?
+                ..self.node.cluster.collection_header(uid)?
             };
             let record = |(_, id): &(_, String)| UpsertRecord {
                 id: id.clone(),
@@ -67,11 +67,11 @@ impl Step<'_> {
             };
             let command = UpsertRecords {
                 limits,
-                ..put_of(header, found.iter().map(record).collect())
+                ..upsert_records(header, found.iter().map(record).collect())
             };
             let condition = filter.condition.is_some().then(|| filter.clone());
             let passed = self
-                .propose_updates(Put {
+                .propose_updates(Upsert {
                     header,
                     request_id: "",
                     command,
@@ -82,7 +82,7 @@ impl Step<'_> {
                 .iter()
                 .take(passed)
                 .next_back()
-                .ok_or_else(|| self.node.too_many_events())?
+                .ok_or_else(|| self.node.upserter.event_limit_error())?
                 .0;
             self.part.remaining_count -= passed as u64;
             // Looking again would never end while new images keep coming.
@@ -97,10 +97,11 @@ impl Step<'_> {
     }
 
     /// Returns how many of the first records are dealt with.
-    async fn propose_updates(&mut self, put: Put<'_>) -> Result<usize, ApiError> {
+    async fn propose_updates(&mut self, upsert: Upsert<'_>) -> Result<usize, ApiError> {
         let (outcome, index) = self
             .node
-            .propose_upsert(self.shard, put, Deadline::after(TIMEOUT))
+            .upserter
+            .propose(self.shard, upsert, Deadline::after(TIMEOUT))
             .await?;
         let skipped = outcome
             .remarks

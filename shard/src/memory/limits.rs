@@ -100,7 +100,8 @@ pub(super) fn usage(max_bytes: Option<u64>, read: impl Fn(&Path) -> Option<Strin
 }
 
 impl CgroupLayout {
-    /// Returns the limits of this process's cgroup and of its ancestors. `memberships` is the text of `/proc/self/cgroup`.
+    /// Returns the limits of this process's cgroup and of its ancestors. `memberships` is the text of
+    /// `/proc/self/cgroup`.
     fn limits(&self, memberships: &str, read: &impl Fn(&Path) -> Option<String>) -> Vec<SizedLimit> {
         // Each line has the form `hierarchy:controller:/path`.
         let process_cgroup = memberships.lines().find_map(|line| {

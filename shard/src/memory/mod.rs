@@ -89,8 +89,8 @@ impl Memory {
         self.usage().is_some_and(|usage| usage.tightest.free < usage.used)
     }
 
-    /// Whether the free memory would still be at least 1.25 times the used memory after allocating `bytes`. This leaves a
-    /// margin to [`Memory::is_half_full`].
+    /// Whether the free memory would still be at least 1.25 times the used memory after allocating `bytes`. This leaves
+    /// a margin to [`Memory::is_half_full`].
     pub(crate) fn has_plenty_for(&self, bytes: usize) -> bool {
         let Some(usage) = self.usage() else { return true };
         let free_after = usage.tightest.free.saturating_sub(bytes as u64);
@@ -141,7 +141,7 @@ impl Memory {
         );
         out.gauge(
             "omma_memory_free_bytes",
-            "Free memory above the reserve; at 0, images are refused.",
+            "Free memory above the reserve; at 0, images are rejected.",
             &[],
             free_above_reserve(usage) as f64,
         );

@@ -7,8 +7,8 @@ pub(crate) const MIN_MEMORY_MIB: u64 = 512;
 
 /// The shares of the memory budget.
 ///
-/// They add up to 13/16. The rest is for the process itself, inference sessions and messages. Indexes have no share: they grow
-/// with the data, into the memory that the budget leaves free.
+/// They add up to 13/16. The rest is for the process itself, inference sessions and messages. Indexes have no share:
+/// they grow with the data, into the memory that the budget leaves free.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct MemoryShares {
     /// The bytes for each of two caches, one of the store and one of the embeddings that searches read: 1/16 each.
@@ -48,7 +48,8 @@ impl MemoryShares {
         }
     }
 
-    /// Returns the maximum number of pixels of an accepted image. The decoding share must fit such an image in any format.
+    /// Returns the maximum number of pixels of an accepted image. The decoding share must fit such an image in any
+    /// format.
     pub(crate) fn pixels(&self) -> u64 {
         let decodable_pixels = max_image_memory(self.decode) / MAX_DECODE_BYTES_PER_PIXEL;
         decodable_pixels.min(EncoderConfig::default().max_image_pixels)

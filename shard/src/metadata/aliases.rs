@@ -1,7 +1,7 @@
 //! Commands that set and delete aliases, which are alternative names for collections.
 //!
-//! A collection and an alias cannot have the same name. A collection with an alias cannot be deleted, so every alias names an
-//! existing collection.
+//! A collection and an alias cannot have the same name. A collection with an alias cannot be deleted, so every alias
+//! names an existing collection.
 
 use omma_common::ids::check_collection_name;
 use omma_proto::internal::v1::{DeleteAlias, Metadata, MetadataRejection, SetAlias};
@@ -27,8 +27,8 @@ pub(super) fn check_not_alias(metadata: &Metadata, name: &str) -> Result<(), Met
 /// Creates an alias or points it to another collection, as an idempotent compare-and-swap.
 ///
 /// # Errors
-/// `StaleEpoch` if the alias does not point to `previous_collection`, which must be empty for a new alias. Also fails if the
-/// name is invalid or belongs to a collection, or if the target does not exist or is being deleted.
+/// `StaleEpoch` if the alias does not point to `previous_collection`, which must be empty for a new alias. Also fails
+/// if the name is invalid or belongs to a collection, or if the target does not exist or is being deleted.
 pub(super) fn set(metadata: &mut Metadata, set: SetAlias) -> CommandResult {
     let SetAlias {
         name,

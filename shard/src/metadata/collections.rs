@@ -1,7 +1,7 @@
 //! Commands that create, restore, update and delete collections.
 //!
-//! A deletion has two phases: [`mark_deleting`] begins it, and [`remove`] ends it once every shard group has dropped the
-//! collection's images.
+//! A deletion has two phases: [`mark_deleting`] begins it, and [`remove`] ends it once every shard group has dropped
+//! the collection's images.
 
 use omma_common::ids::{FieldId, check_collection_name};
 use omma_common::schema::{self, Schema};
@@ -49,7 +49,8 @@ pub(super) fn create(metadata: &mut Metadata, requested: Option<Collection>) -> 
     Ok(Effect::without_job(collection, true))
 }
 
-/// Returns a new entry with the settings of `requested`. Statistics are not stored: the coordinator adds them to responses.
+/// Returns a new entry with the settings of `requested`. Statistics are not stored: the coordinator adds them to
+/// responses.
 fn entry_without_fields(requested: &Collection, uid: u64) -> CollectionEntry {
     let collection = Collection {
         uid,
@@ -114,7 +115,8 @@ fn subscribed_field_id(collection: &Collection, entry: &SubscriptionEntry) -> Re
 /// Changes the settings that are present in `update`. `keep_gps` can only be turned on.
 ///
 /// # Errors
-/// Fails if the collection does not exist or is being deleted, or if the new default field is not one of its vector fields.
+/// Fails if the collection does not exist or is being deleted, or if the new default field is not one of its vector
+/// fields.
 pub(super) fn update(metadata: &mut Metadata, update: UpdateCollection) -> CommandResult {
     let entry = live_entry(metadata, &update.name)?;
     let before = entry.clone();
@@ -169,8 +171,8 @@ pub(super) fn mark_deleting(metadata: &mut Metadata, mark: &MarkCollectionDeleti
     Ok(Effect::without_job(collection, changed))
 }
 
-/// Removes a marked collection after all groups up to `last_group_id` have dropped its images. Groups that are added later
-/// cannot have any, because they get their slots from those groups.
+/// Removes a marked collection after all groups up to `last_group_id` have dropped its images. Groups that are added
+/// later cannot have any, because they get their slots from those groups.
 ///
 /// # Errors
 /// `StaleEpoch` if a newer group exists, which may still have images of the collection.

@@ -1,12 +1,12 @@
 //! Feature levels, which version the effect of metadata commands.
 //!
-//! All replicas must compute the same state from the same log, even during a rolling upgrade. A change to the effect of a
-//! command therefore applies only from a new feature level on, and the level is replicated with the metadata. The metadata
-//! leader raises it with a command once every node reports that it supports the new level. A replica that encounters an
-//! unknown level stops instead of diverging.
+//! All replicas must compute the same state from the same log, even during a rolling upgrade. A change to the effect of
+//! a command therefore applies only from a new feature level on, and the level is replicated with the metadata. The
+//! metadata leader raises it with a command once every node reports that it supports the new level. A replica that
+//! encounters an unknown level stops instead of diverging.
 //!
-//! Older versions drop the fields of the metadata that they do not know, so a command may write a new field only at a level
-//! that those versions do not support.
+//! Older versions drop the fields of the metadata that they do not know, so a command may write a new field only at a
+//! level that those versions do not support.
 //!
 //! There is currently one level.
 
@@ -16,8 +16,8 @@ use crate::group::state_machine::StateError;
 
 /// The highest level that this version supports.
 pub(crate) const NEWEST: u32 = 14;
-/// The lowest level that this version supports. Versions that support only lower levels interpret the log differently, and
-/// must never be in the same cluster as this one.
+/// The lowest level that this version supports. Versions that support only lower levels interpret the log differently,
+/// and must never be in the same cluster as this one.
 pub(crate) const OLDEST: u32 = NEWEST;
 /// The level of a cluster that has not been formed yet.
 const UNFORMED: u32 = 0;

@@ -1,7 +1,7 @@
 //! Commands for resharding: they add and retire shard groups, and move slots between them.
 //!
-//! Each command carries the epoch of the map or the id of the slot move that it was planned for, so delayed and duplicated
-//! commands have no effect.
+//! Each command carries the epoch of the map or the id of the slot move that it was planned for, so delayed and
+//! duplicated commands have no effect.
 
 use std::collections::BTreeSet;
 
@@ -68,8 +68,8 @@ fn highest_group_id(metadata: &Metadata) -> GroupId {
 /// Adds a group without slots. Group ids are never reused.
 ///
 /// # Errors
-/// `StaleEpoch` if the map has changed. `Invalid` unless the replicas are on distinct, known nodes and their number is the
-/// replication factor.
+/// `StaleEpoch` if the map has changed. `Invalid` unless the replicas are on distinct, known nodes and their number is
+/// the replication factor.
 pub(super) fn add(metadata: &mut Metadata, add: AddGroup) -> ChangeResult {
     check_epoch(metadata, add.epoch)?;
     let distinct_nodes: BTreeSet<u64> = add.replicas.iter().copied().collect();
@@ -106,8 +106,8 @@ pub(super) fn group_mut(metadata: &mut Metadata, id: GroupId) -> Result<&mut Gro
 /// Begins a slot move. The source group owns the slots until [`switch_slots`].
 ///
 /// # Errors
-/// `StaleEpoch` if the map has changed. `Invalid` unless the groups are distinct, exist and have no other slot move, and the
-/// slots are a nonempty subset of the source's.
+/// `StaleEpoch` if the map has changed. `Invalid` unless the groups are distinct, exist and have no other slot move,
+/// and the slots are a nonempty subset of the source's.
 pub(super) fn begin_slot_move(metadata: &mut Metadata, begin: BeginSlotMove) -> ChangeResult {
     check_epoch(metadata, begin.epoch)?;
     let BeginSlotMove {
@@ -193,7 +193,8 @@ pub(super) fn end_slot_move(metadata: &mut Metadata, move_id: u64) -> ChangeResu
 /// Removes a group that owns no slots.
 ///
 /// # Errors
-/// `StaleEpoch` if the map has changed. `Invalid` if the group is unknown, has slots or a slot move, or is the last one.
+/// `StaleEpoch` if the map has changed. `Invalid` if the group is unknown, has slots or a slot move, or is the last
+/// one.
 pub(super) fn retire(metadata: &mut Metadata, retire: &RetireGroup) -> ChangeResult {
     check_epoch(metadata, retire.epoch)?;
     let position = metadata

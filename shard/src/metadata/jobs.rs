@@ -107,7 +107,8 @@ fn start_by_filter(metadata: &mut Metadata, uid: u64, work: Work, time: Option<T
     })
 }
 
-/// Returns a job that will look for duplicates among all images that are stored by now. Paused and failed jobs are replaced.
+/// Returns a job that will look for duplicates among all images that are stored by now. Paused and failed jobs are
+/// replaced.
 ///
 /// A running job ignores what was written after its start, so the request can only share a job that is still queued.
 ///
@@ -140,8 +141,8 @@ pub(super) fn complete_duplicates(metadata: &mut Metadata, complete: CompleteDup
     Ok(true)
 }
 
-/// Starts the backfill of a field, and returns the id of its job. A field has one job at a time: a running one continues, and
-/// any other is replaced.
+/// Starts the backfill of a field, and returns the id of its job. A field has one job at a time: a running one
+/// continues, and any other is replaced.
 pub(super) fn start_backfill(
     metadata: &mut Metadata,
     collection: &Collection,

@@ -1,14 +1,13 @@
 //! The metadata group: the Raft group that replicates collections, models, jobs, nodes and the cluster map.
 //!
-//! `state_machine` persists the metadata, and `state` dispatches each command to the module for its subject. Those modules
-//! are deterministic: they do no I/O and read no clock, so all replicas compute the same state. A command that is rejected
-//! must leave the metadata unchanged.
+//! `state_machine` persists the metadata, and `state` dispatches each command to the module for its subject. Those
+//! modules are deterministic: they do no I/O and read no clock, so all replicas compute the same state. A command that
+//! is rejected must leave the metadata unchanged.
 //!
-//! Two parts run only on the leader: [`quotas`] decides whether a client's command may be proposed, and [`planner`] decides
-//! which nodes get replicas.
+//! Two parts run only on the leader: [`quotas`] decides whether a client's command may be proposed, and [`planner`]
+//! decides which nodes get replicas.
 
 mod aliases;
-pub(crate) mod answers;
 mod collections;
 mod effect;
 pub(crate) mod feature_level;
@@ -23,6 +22,7 @@ mod nodes;
 pub(crate) mod planner;
 pub(crate) mod quotas;
 mod requests;
+pub(crate) mod saved_responses;
 mod state;
 mod state_machine;
 pub(crate) mod subscriptions;

@@ -10,9 +10,9 @@ use super::effect::ChangeResult;
 /// Registers a model, unless it is already registered. Models are sorted by name.
 ///
 /// # Errors
-/// `ModelExists` if another model has the same name or the same vector space. Also fails if the model is invalid, or if the
-/// cluster has [`MAX_MODELS`] models.
-pub(super) fn put(metadata: &mut Metadata, model: Model) -> ChangeResult {
+/// `ModelExists` if another model has the same name or the same vector space. Also fails if the model is invalid, or if
+/// the cluster has [`MAX_MODELS`] models.
+pub(super) fn upsert(metadata: &mut Metadata, model: Model) -> ChangeResult {
     if check_collection_name(&model.name).is_err() || !model.vector_space.as_ref().is_some_and(is_valid_space) {
         return Err(MetadataRejection::Invalid);
     }

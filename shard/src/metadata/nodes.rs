@@ -33,13 +33,13 @@ fn node_position(metadata: &Metadata, node_id: u64) -> Result<usize, usize> {
     metadata.nodes.binary_search_by_key(&node_id, |node| node.node_id)
 }
 
-/// Adds a node, or updates its address and zone without changing its state. Any other node with the same address is marked
-/// as replaced.
+/// Adds a node, or updates its address and zone without changing its state. Any other node with the same address is
+/// marked as replaced.
 ///
 /// # Errors
 /// `NodeRemoved` if the node was removed or replaced. `Invalid` if it has no id or no address.
-pub(super) fn put(metadata: &mut Metadata, put: PutNode) -> ChangeResult {
-    let mut node = put.node.ok_or(MetadataRejection::Invalid)?;
+pub(super) fn upsert(metadata: &mut Metadata, upsert: PutNode) -> ChangeResult {
+    let mut node = upsert.node.ok_or(MetadataRejection::Invalid)?;
     if node.node_id == 0 || node.address.is_empty() {
         return Err(MetadataRejection::Invalid);
     }
@@ -80,8 +80,8 @@ pub(super) fn put(metadata: &mut Metadata, put: PutNode) -> ChangeResult {
 /// Changes a node's state.
 ///
 /// # Errors
-/// `TooFewNodes` if draining would leave fewer active nodes than the replication factor. `NodeInUse` if a node that is not
-/// draining or still has replicas would become drained. `NodeNotFound` if the node is unknown or replaced.
+/// `TooFewNodes` if draining would leave fewer active nodes than the replication factor. `NodeInUse` if a node that is
+/// not draining or still has replicas would become drained. `NodeNotFound` if the node is unknown or replaced.
 pub(super) fn set_state(metadata: &mut Metadata, set: &SetNodeState) -> ChangeResult {
     let position = node_position(metadata, set.node_id).map_err(|_| MetadataRejection::NodeNotFound)?;
 
@@ -236,7 +236,7 @@ mod tests {
     }
 
     fn announce(metadata: &mut Metadata, node: Node) -> ChangeResult {
-        put(metadata, PutNode { node: Some(node) })
+        upsert(metadata, PutNode { node: Some(node) })
     }
 
     #[test]

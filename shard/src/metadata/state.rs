@@ -12,8 +12,8 @@ use super::{
 
 /// Applies the command at log position `index`. If the metadata change, `index` becomes their version.
 ///
-/// A retry of a remembered request is not executed again. Its outcome repeats the original one and includes the original
-/// command.
+/// A retry of a remembered request is not executed again. Its outcome repeats the original one and includes the
+/// original command.
 pub(super) fn apply(metadata: &mut Metadata, index: u64, command: MetadataCommand) -> MetadataOutcome {
     let mut first_command = None;
     let result = match requests::find_original(metadata, &command) {
@@ -58,7 +58,7 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> CommandResult {
     match command {
         Some(Command::FormCluster(form)) => without_collection(form_cluster(metadata, form)),
         Some(_) if metadata.cluster_id.is_empty() => Err(MetadataRejection::NoCluster),
-        Some(Command::PutNode(put)) => without_collection(nodes::put(metadata, put)),
+        Some(Command::PutNode(upsert)) => without_collection(nodes::upsert(metadata, upsert)),
         Some(Command::CreateCollection(create)) => collections::create(metadata, create.collection),
         Some(Command::RestoreCollection(restore)) => collections::restore(metadata, restore),
         Some(Command::MarkCollectionDeleting(mark)) => collections::mark_deleting(metadata, &mark),
@@ -85,9 +85,9 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> CommandResult {
         Some(Command::SetAlias(set)) => aliases::set(metadata, set),
         Some(Command::DeleteAlias(delete)) => aliases::delete(metadata, &delete),
         Some(Command::UpdateCollection(update)) => collections::update(metadata, update),
-        Some(Command::SaveResponse(response)) => without_collection(answers::store(metadata, response)),
+        Some(Command::SaveResponse(response)) => without_collection(saved_responses::store(metadata, response)),
         Some(Command::RememberRequest(_)) => without_collection(Ok(false)),
-        Some(Command::PutModel(model)) => without_collection(models::put(metadata, model)),
+        Some(Command::PutModel(model)) => without_collection(models::upsert(metadata, model)),
         Some(Command::DeleteModel(delete)) => without_collection(models::delete(metadata, &delete.name)),
         Some(Command::AddField(add)) => fields::add(metadata, add),
         Some(Command::DropField(drop)) => fields::drop(metadata, &drop),

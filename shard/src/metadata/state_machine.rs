@@ -1,7 +1,7 @@
 //! Persists the metadata, and connects them to Raft.
 //!
-//! The metadata are small, so every change rewrites them as a whole. Subscriptions are the exception: they have a separate
-//! key, which is written only when they change.
+//! The metadata are small, so every change rewrites them as a whole. Subscriptions are the exception: they have a
+//! separate key, which is written only when they change.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use prost::Message;
 use tokio::sync::watch;
 
 use super::{feature_level, state};
-use crate::format::{damaged, message_with_checksum, open, open_message, with_checksum};
+use crate::format::{damaged, message_with_checksum, read_message, read_payload, with_checksum};
 use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateError, StateMachine};
 use crate::store::{Batch, Store, Table};
 
@@ -40,7 +40,7 @@ impl MetadataStateMachine {
         let read = |key| {
             table
                 .get(key)?
-                .map_or(Ok(Metadata::default()), |value| open_message("metadata", &value))
+                .map_or(Ok(Metadata::default()), |value| read_message("metadata", &value))
         };
         let metadata = Metadata {
             subscriptions: read(SUBSCRIPTIONS_KEY)?.subscriptions,
@@ -97,7 +97,7 @@ impl StateMachine for MetadataStateMachine {
     fn raft_state(&self) -> Result<Option<Bytes>, StateError> {
         let value = self.table.get(RAFT_KEY)?;
         value
-            .map(|value| open("Raft's state", &value).map(Bytes::copy_from_slice))
+            .map(|value| read_payload("Raft's state", &value).map(Bytes::copy_from_slice))
             .transpose()
     }
 

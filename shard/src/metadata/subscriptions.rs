@@ -98,8 +98,8 @@ pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> ChangeR
     Ok(true)
 }
 
-/// Checks the name, the retention and the query of a subscription. The query is either only a filter, or has an embedding
-/// with the dimension of its field.
+/// Checks the name, the retention and the query of a subscription. The query is either only a filter, or has an
+/// embedding with the dimension of its field.
 fn validate(new: &SubscriptionEntry, entry: &CollectionEntry) -> Result<(), MetadataRejection> {
     let has_valid_query = if new.field_id == 0 {
         new.embedding.is_empty() && !new.filter.is_empty()

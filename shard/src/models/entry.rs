@@ -67,7 +67,8 @@ impl Entry {
         &self.model
     }
 
-    /// Returns the loaded model, or the error of the latest attempt. Returns `None` until the first attempt has finished.
+    /// Returns the loaded model, or the error of the latest attempt. Returns `None` until the first attempt has
+    /// finished.
     pub(super) fn outcome(&self) -> Option<Result<Loaded, ApiError>> {
         let outcome = self.outcome.lock();
         match outcome.as_ref()? {

@@ -47,8 +47,8 @@ pub(crate) struct ModelFiles {
 
 #[derive(Default)]
 struct State {
-    /// The complete files, each with the time until which it is kept while unregistered. The time is `None` once the file
-    /// has been registered.
+    /// The complete files, each with the time until which it is kept while unregistered. The time is `None` once the
+    /// file has been registered.
     complete: HashMap<Digest, Option<Instant>>,
     partial: HashMap<Digest, PartialFile>,
     /// The files that were registered at the last sweep.
@@ -139,7 +139,8 @@ impl ModelFiles {
         self.store_for(None, part)
     }
 
-    /// Stores a part like [`ModelFiles::store`], and counts the file toward the limits of `client` until it is registered.
+    /// Stores a part like [`ModelFiles::store`], and counts the file toward the limits of `client` until it is
+    /// registered.
     ///
     /// # Errors
     /// `QUOTA_EXCEEDED` if the client has too many unregistered files, and the errors of [`ModelFiles::store`].
@@ -230,7 +231,8 @@ impl ModelFiles {
         self.state.lock().external.insert(digest, path);
     }
 
-    /// Reads up to [`MAX_MODEL_PART_BYTES`] of a complete file, starting at `offset`. Returns no bytes at the end of the file.
+    /// Reads up to [`MAX_MODEL_PART_BYTES`] of a complete file, starting at `offset`. Returns no bytes at the end of
+    /// the file.
     ///
     /// # Errors
     /// `MODEL_NOT_FOUND` if this node does not have the file. Also fails on a disk error.
@@ -276,8 +278,8 @@ impl ModelFiles {
         Ok(is_intact)
     }
 
-    /// Returns a temporary directory with a subdirectory `name`, which contains only symlinks to `files`. The caller must
-    /// have validated `files`.
+    /// Returns a temporary directory with a subdirectory `name`, which contains only symlinks to `files`. The caller
+    /// must have validated `files`.
     ///
     /// # Errors
     /// Fails if a digest is malformed, or on a disk error.
@@ -297,8 +299,8 @@ impl ModelFiles {
         Ok(directory)
     }
 
-    /// Deletes the files that are neither `registered` nor `prepared`. A file that used to be registered is deleted at once,
-    /// and any other file [`UNUSED_TTL`] after its last use.
+    /// Deletes the files that are neither `registered` nor `prepared`. A file that used to be registered is deleted at
+    /// once, and any other file [`UNUSED_TTL`] after its last use.
     pub(super) fn sweep(&self, registered: &HashSet<Digest>, prepared: &HashSet<Digest>, now: Instant) {
         let mut state = self.state.lock();
         state.partial.retain(|_, file| now < file.last_write + UNUSED_TTL);

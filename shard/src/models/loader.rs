@@ -74,8 +74,8 @@ pub(crate) struct Loader {
     pub(crate) address: String,
     pub(crate) memory_limit_mib: Option<u64>,
     pub(crate) node_memory: Memory,
-    /// The estimated bytes of each installed model. The lock is held during a load, so that concurrent loads cannot claim
-    /// the same free memory.
+    /// The estimated bytes of each installed model. The lock is held during a load, so that concurrent loads cannot
+    /// claim the same free memory.
     pub(crate) memory: Mutex<Vec<Weak<u64>>>,
 }
 
@@ -89,8 +89,8 @@ impl Loader {
     /// Downloads the missing files of `model`, and loads it.
     ///
     /// # Errors
-    /// `MODEL_NOT_READY` if no peer has sent a file, and `UNUSABLE_MODEL` if the model cannot be loaded or needs too much
-    /// memory. Also fails if the list of files is invalid, or on a disk error.
+    /// `MODEL_NOT_READY` if no peer has sent a file, and `UNUSABLE_MODEL` if the model cannot be loaded or needs too
+    /// much memory. Also fails if the list of files is invalid, or on a disk error.
     pub(super) async fn install(self: Arc<Self>, model: Model) -> Result<Installed, ApiError> {
         model_files::check_files(&model.files)?;
         for file in &model.files {
@@ -156,8 +156,8 @@ impl Loader {
         Ok(installed)
     }
 
-    /// Checks that a model fits into the node's free memory, and that together with the `reserved_bytes` of the installed
-    /// models it fits into half of `--memory-limit-mib`.
+    /// Checks that a model fits into the node's free memory, and that together with the `reserved_bytes` of the
+    /// installed models it fits into half of `--memory-limit-mib`.
     fn check_memory(&self, name: &str, needed_bytes: u64, reserved_bytes: u64) -> Result<(), ApiError> {
         let budget = self.memory_limit_mib.map(|limit_mib| Limit {
             free: (limit_mib.saturating_mul(MIB) / 2).saturating_sub(reserved_bytes),

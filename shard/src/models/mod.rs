@@ -1,7 +1,7 @@
 //! The cluster's models on this node.
 //!
-//! A node loads every model that is *registered* in the metadata. It also loads *prepared* models, which a client is about
-//! to register, to check that they work and to find their vector space.
+//! A node loads every model that is *registered* in the metadata. It also loads *prepared* models, which a client is
+//! about to register, to check that they work and to find their vector space.
 //!
 //! - `files` stores model files by digest.
 //! - `loader` downloads missing files from other nodes, and loads a model if enough memory is free.
@@ -89,8 +89,8 @@ impl Models {
         self.for_parts(space_id, ImageParts::Unspecified, &[])
     }
 
-    /// Returns the loaded model for a vector space, with the framing that embeds these `parts` of an image. `boxes` are the
-    /// regions that the client has specified.
+    /// Returns the loaded model for a vector space, with the framing that embeds these `parts` of an image. `boxes` are
+    /// the regions that the client has specified.
     pub(crate) fn for_parts(&self, space_id: &str, parts: ImageParts, boxes: &[BoundingBox]) -> Option<LoadedModel> {
         let model_space_id = own_space_id(space_id);
         let framing = match parts {
@@ -121,7 +121,8 @@ impl Models {
         }
     }
 
-    /// Returns the loaded embedding models in order of precedence: the default model, registered models, prepared models.
+    /// Returns the loaded embedding models in order of precedence: the default model, registered models, prepared
+    /// models.
     ///
     /// The order matters because a rejected duplicate of a model has the same vector space, but may have a different
     /// calibration or text encoder.
@@ -215,8 +216,8 @@ impl Models {
         self.entries.read().iter().find(|entry| entry.matches(model))?.outcome()
     }
 
-    /// Describes the model that a starting node is still waiting for, if any. It does not wait for a model that has failed
-    /// to load or is registered later, because other nodes can encode with that model meanwhile.
+    /// Describes the model that a starting node is still waiting for, if any. It does not wait for a model that has
+    /// failed to load or is registered later, because other nodes can encode with that model meanwhile.
     pub(crate) fn startup_step(&self, metadata: &Metadata) -> Option<String> {
         let is_pending = |model: &&Model| !self.has_started.load(Ordering::Relaxed) && self.outcome(model).is_none();
         added_models(metadata)
@@ -224,12 +225,12 @@ impl Models {
             .map(|model| format!("loading the model {}", model.name))
     }
 
-    /// Starts to download and load a model that is about to be registered. The caller polls this method, which returns the
-    /// model's vector space once it is loaded.
+    /// Starts to download and load a model that is about to be registered. The caller polls this method, which returns
+    /// the model's vector space once it is loaded.
     ///
     /// # Errors
-    /// Fails if the model is invalid, if no node has one of its files, or if too many models are being prepared. Also fails
-    /// if loading has failed, in which case the next call starts a new attempt.
+    /// Fails if the model is invalid, if no node has one of its files, or if too many models are being prepared. Also
+    /// fails if loading has failed, in which case the next call starts a new attempt.
     pub(crate) async fn prepare(&self, model: &Model) -> Result<Option<VectorSpace>, ApiError> {
         check_collection_name(&model.name).map_err(|problem| ApiError::field("name", problem))?;
         model_files::check_files(&model.files)?;
@@ -244,7 +245,8 @@ impl Models {
                     Some(Ok(loaded)) => return Ok(Some(loaded.space())),
                     Some(Err(error)) => {
                         entries.remove(position);
-                        // A failed download is retried: another peer may have the file, or it may have been uploaded again.
+                        // A failed download is retried: another peer may have the file, or it may have been uploaded
+                        // again.
                         if error.reason != Reason::ModelNotReady {
                             return Err(error);
                         }
@@ -263,8 +265,8 @@ impl Models {
         Ok(None)
     }
 
-    /// Runs forever, and keeps this node in sync with the metadata: loads missing models, unloads removed ones, and deletes
-    /// unused files.
+    /// Runs forever, and keeps this node in sync with the metadata: loads missing models, unloads removed ones, and
+    /// deletes unused files.
     pub(crate) async fn follow(&self) {
         let mut changes = self.watch();
         let startup_deadline = Instant::now() + MAX_STARTUP_TIME;
@@ -303,8 +305,8 @@ impl Models {
     }
 }
 
-/// Removes finished, unregistered entries to make room for preparing `model`. Fails if all [`MAX_PREPARED`] places remain
-/// occupied.
+/// Removes finished, unregistered entries to make room for preparing `model`. Fails if all [`MAX_PREPARED`] places
+/// remain occupied.
 fn evict_prepared(entries: &mut Vec<Entry>, model: &Model, metadata: &Metadata) -> Result<(), ApiError> {
     // Such a model was rejected, or its client has gone away.
     let is_evictable = |entry: &Entry| !is_registered(entry, metadata) && entry.outcome().is_some();

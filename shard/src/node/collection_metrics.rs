@@ -1,14 +1,14 @@
-//! The metrics of each collection. They are read when Prometheus asks, so they vanish with their collection.
+//! Per-collection metrics. They are computed on each scrape, so they disappear when their collection is deleted.
 
 use omma_common::metrics::Scrape;
 use omma_proto::internal::v1::{Metadata, StoredCollection};
 
-use super::LocalReplica;
+use crate::replicas::LocalReplica;
 
-/// Adds up the replicas of this node, so that the number of series does not grow with that of the shard groups. Only leaders count
-/// what is stored: the sum over all nodes is then that of the cluster.
+/// Writes the metrics of each collection, summed over this node's replicas to keep the number of series low. Only
+/// leaders report stored data, so the sum over all nodes is the cluster total.
 pub(super) fn scrape(out: &mut Scrape, metadata: &Metadata, shards: &[LocalReplica]) {
-    let led = Vec::from_iter(shards.iter().filter(|shard| shard.replica.leads()));
+    let leaders: Vec<_> = shards.iter().filter(|shard| shard.replica.leads()).collect();
     for collection in metadata
         .collections
         .iter()
@@ -17,21 +17,26 @@ pub(super) fn scrape(out: &mut Scrape, metadata: &Metadata, shards: &[LocalRepli
     {
         let mut gauge =
             |name, help, value: u64| out.gauge(name, help, &[("collection", &collection.name)], value as f64);
-        let stored = Vec::from_iter(led.iter().filter_map(|shard| shard.state.collection(collection.uid)));
-        let sum = |count: fn(&StoredCollection) -> u64| stored.iter().map(|one| count(one)).sum();
+
+        let group_stats: Vec<_> = leaders
+            .iter()
+            .filter_map(|shard| shard.state.collection(collection.uid))
+            .collect();
+        let sum = |count: fn(&StoredCollection) -> u64| group_stats.iter().map(|stats| count(stats)).sum();
         gauge(
             "omma_collection_images",
             "Images in the groups that this node leads.",
-            sum(|one| one.image_count),
+            sum(|stats| stats.image_count),
         );
         let help = "Size of the values of all fields in the groups that this node leads.";
         gauge(
             "omma_collection_stored_bytes",
             help,
-            sum(|one| one.totals.values().map(|field| field.bytes).sum()),
+            sum(|stats| stats.totals.values().map(|field| field.bytes).sum()),
         );
         let help = "Size of the events of subscriptions in the groups that this node leads.";
-        gauge("omma_collection_event_bytes", help, sum(|one| one.event_bytes));
+        gauge("omma_collection_event_bytes", help, sum(|stats| stats.event_bytes));
+
         let memory = shards
             .iter()
             .map(|shard| shard.state.collection_memory_bytes(collection.uid))
@@ -41,22 +46,25 @@ pub(super) fn scrape(out: &mut Scrape, metadata: &Metadata, shards: &[LocalRepli
             "Memory of the indexes in all replicas on this node.",
             memory,
         );
-        let recalls = Vec::from_iter(shards.iter().flat_map(|shard| shard.state.recalls(collection.uid)));
+
+        let recalls: Vec<_> = shards
+            .iter()
+            .flat_map(|shard| shard.state.recalls(collection.uid))
+            .collect();
         for field in &collection.fields {
-            let own = Vec::from_iter(
-                recalls
-                    .iter()
-                    .filter(|(id, _)| *id == field.id)
-                    .map(|(_, recall)| f64::from(*recall)),
-            );
-            if !own.is_empty() {
+            let field_recalls: Vec<_> = recalls
+                .iter()
+                .filter(|(id, _)| *id == field.id)
+                .map(|(_, recall)| f64::from(*recall))
+                .collect();
+            if !field_recalls.is_empty() {
                 let labels = [("collection", &*collection.name), ("field", &field.name)];
                 let help = "Mean recall@10 that the indexes on this node have measured.";
                 out.gauge(
                     "omma_collection_recall",
                     help,
                     &labels,
-                    own.iter().sum::<f64>() / own.len() as f64,
+                    field_recalls.iter().sum::<f64>() / field_recalls.len() as f64,
                 );
             }
         }

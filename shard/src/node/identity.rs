@@ -7,13 +7,14 @@ use std::path::Path;
 use omma_common::ids::NodeId;
 use serde::{Deserialize, Serialize};
 
-use super::NodeError;
+use crate::error::NodeError;
 
-/// Format of everything in a data folder.
-const FORMAT: u32 = 6;
+/// The format version of the entire data folder.
+const FORMAT_VERSION: u32 = 6;
 
+/// The contents of `node.json`.
 #[derive(Serialize, Deserialize)]
-struct Stored {
+struct IdentityFile {
     format: u32,
     node_id: NodeId,
 }
@@ -26,39 +27,40 @@ pub(super) struct Identity {
     _lock: File,
 }
 
-/// Converts an error of the file or folder `path`.
-pub(super) fn unusable(path: &Path) -> impl Fn(std::io::Error) -> NodeError {
+/// Returns a function that converts an I/O error on `path` into a [`NodeError`].
+pub(super) fn io_error(path: &Path) -> impl Fn(std::io::Error) -> NodeError {
     move |error| NodeError::DataFolder(format!("cannot use {}: {error}", path.display()))
 }
 
 impl Identity {
-    /// Locks the folder, and creates it if it is missing.
+    /// Locks the data folder and reads the node ID. Creates the folder and the ID if they are missing.
     pub(super) fn open(data_dir: &Path) -> Result<Self, NodeError> {
-        std::fs::create_dir_all(data_dir).map_err(unusable(data_dir))?;
+        std::fs::create_dir_all(data_dir).map_err(io_error(data_dir))?;
         let path = data_dir.join("lock");
         let lock = File::options()
             .create(true)
             .append(true)
             .open(&path)
-            .map_err(unusable(&path))?;
+            .map_err(io_error(&path))?;
         lock.try_lock().map_err(|_| {
             NodeError::DataFolder(format!(
                 "the data folder {} is in use by another process",
                 data_dir.display()
             ))
         })?;
+
         let path = data_dir.join("node.json");
         let node_id = match std::fs::read(&path) {
-            Err(e) if e.kind() == ErrorKind::NotFound => create(data_dir)?,
-            bytes => parse(data_dir, &bytes.map_err(unusable(&path))?)?,
+            Err(error) if error.kind() == ErrorKind::NotFound => create_node_id(data_dir)?,
+            bytes => parse(data_dir, &bytes.map_err(io_error(&path))?)?,
         };
         Ok(Self { node_id, _lock: lock })
     }
 
-    /// Creates a new id in the folder. The file of the old one must have been moved away.
-    pub(super) fn renewed(self, data_dir: &Path) -> Result<Self, NodeError> {
+    /// Generates and stores a new node ID. The old `node.json` must have been moved away.
+    pub(super) fn renew(self, data_dir: &Path) -> Result<Self, NodeError> {
         Ok(Self {
-            node_id: create(data_dir)?,
+            node_id: create_node_id(data_dir)?,
             ..self
         })
     }
@@ -67,45 +69,49 @@ impl Identity {
 fn parse(data_dir: &Path, bytes: &[u8]) -> Result<NodeId, NodeError> {
     let folder = data_dir.display();
     let problem = match serde_json::from_slice(bytes) {
-        Ok(Stored {
-            format: FORMAT,
+        Ok(IdentityFile {
+            format: FORMAT_VERSION,
             node_id,
         }) if node_id != 0 => return Ok(node_id),
-        Ok(Stored { format: FORMAT, .. }) => "it has no node id".to_owned(),
-        Ok(Stored { format, .. }) => {
+        Ok(IdentityFile {
+            format: FORMAT_VERSION, ..
+        }) => "it has no node id".to_owned(),
+        Ok(IdentityFile { format, .. }) => {
             return Err(NodeError::DataFolder(format!(
-                "the data in {folder} have format {format}, and this version reads only format {FORMAT}: go on with the \
-                 version that wrote them, or start this one with an empty folder and put the pictures again (omma index)"
+                "the data in {folder} have format {format}, but this version reads only format {FORMAT_VERSION}: \
+                 keep using the version that wrote them, or start with an empty folder and index the images again \
+                 (omma index)"
             )));
         }
         Err(error) => error.to_string(),
     };
+
     let advice = "restore it, or remove the data folder and let the node join as a new one";
     Err(NodeError::DataFolder(format!(
         "{folder}/node.json is damaged ({problem}): {advice}"
     )))
 }
 
-fn create(data_dir: &Path) -> Result<NodeId, NodeError> {
-    // Small enough for a JSON number that every tool reads exactly.
+fn create_node_id(data_dir: &Path) -> Result<NodeId, NodeError> {
+    // IDs below 2^53 are exact in JSON parsers that use 64-bit floats.
     write(data_dir, rand::random_range(1..1u64 << 53))
 }
 
-/// Writes a temporary file, syncs it and renames it, so that the file is always complete or missing.
+/// Writes `node.json` atomically, by syncing and renaming a temporary file.
 fn write(data_dir: &Path, node_id: NodeId) -> Result<NodeId, NodeError> {
-    let temporary = data_dir.join("node.new");
+    let temp_path = data_dir.join("node.new");
     let path = data_dir.join("node.json");
     let write = || {
-        let mut file = File::create(&temporary)?;
-        file.write_all(&serde_json::to_vec(&Stored {
-            format: FORMAT,
+        let mut file = File::create(&temp_path)?;
+        file.write_all(&serde_json::to_vec(&IdentityFile {
+            format: FORMAT_VERSION,
             node_id,
         })?)?;
         file.sync_all()?;
-        std::fs::rename(&temporary, &path)?;
+        std::fs::rename(&temp_path, &path)?;
         File::open(data_dir)?.sync_all()
     };
-    write().map_err(unusable(&path))?;
+    write().map_err(io_error(&path))?;
     Ok(node_id)
 }
 
@@ -114,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_keeps_its_id_and_has_one_user() {
+    fn a_data_folder_keeps_its_id_and_is_locked() {
         let dir = tempfile::tempdir().unwrap();
         let first = Identity::open(dir.path()).unwrap();
         assert!(Identity::open(dir.path()).unwrap_err().to_string().contains("in use"));
@@ -127,15 +133,15 @@ mod tests {
     fn data_of_another_version_are_refused_and_left_alone() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("node.json");
-        for format in [2, FORMAT - 1, FORMAT + 1] {
-            let written = format!(r#"{{"format": {format}, "node_id": 7}}"#);
-            std::fs::write(&file, &written).unwrap();
+        for format in [2, FORMAT_VERSION - 1, FORMAT_VERSION + 1] {
+            let contents = format!(r#"{{"format": {format}, "node_id": 7}}"#);
+            std::fs::write(&file, &contents).unwrap();
             let error = Identity::open(dir.path()).unwrap_err().to_string();
             assert!(
                 error.contains(&format!("have format {format}")) && error.contains("an empty folder"),
                 "{error}"
             );
-            assert_eq!(std::fs::read_to_string(&file).unwrap(), written);
+            assert_eq!(std::fs::read_to_string(&file).unwrap(), contents);
         }
     }
 

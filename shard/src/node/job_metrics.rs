@@ -1,4 +1,4 @@
-//! The jobs of the cluster as metrics. Pure.
+//! Exports the state and progress of the cluster's jobs as metrics.
 
 use omma_common::metrics::Scrape;
 use omma_proto::internal::v1::job_entry::Work;
@@ -9,7 +9,7 @@ use crate::metadata::jobs::may_step;
 
 const KINDS: [&str; 4] = ["backfill", "delete_matching", "find_duplicates", "update_matching"];
 /// The states of jobs that have not ended.
-const STATES: [(JobState, &str); 5] = [
+const UNFINISHED_STATES: [(JobState, &str); 5] = [
     (JobState::Queued, "queued"),
     (JobState::Running, "running"),
     (JobState::Waiting, "waiting"),
@@ -17,7 +17,7 @@ const STATES: [(JobState, &str); 5] = [
     (JobState::Failed, "failed"),
 ];
 
-fn kind_of(work: &Work) -> &'static str {
+fn kind_label(work: &Work) -> &'static str {
     let [backfill, delete_matching, find_duplicates, update_matching] = KINDS;
     match work {
         Work::Backfill(_) => backfill,
@@ -29,8 +29,10 @@ fn kind_of(work: &Work) -> &'static str {
 
 pub(super) fn scrape(out: &mut Scrape, jobs: &[JobEntry]) {
     for kind in KINDS {
-        let jobs = jobs.iter().filter(|job| job.work.as_ref().map(kind_of) == Some(kind));
-        for (state, name) in STATES {
+        let jobs = jobs
+            .iter()
+            .filter(|job| job.work.as_ref().map(kind_label) == Some(kind));
+        for (state, name) in UNFINISHED_STATES {
             let count = jobs.clone().filter(|job| job.state() == state).count();
             out.gauge(
                 "omma_jobs",
@@ -39,12 +41,13 @@ pub(super) fn scrape(out: &mut Scrape, jobs: &[JobEntry]) {
                 count as f64,
             );
         }
+
         let parts = jobs.filter(|job| may_step(job)).flat_map(|job| &job.parts);
         let sum = |count: fn(&JobPart) -> u64| parts.clone().fold(0.0, |sum, part| sum + count(part) as f64);
         let mut gauge = |name, help, value| out.gauge(name, help, &[("kind", kind)], value);
         gauge(
             "omma_job_remaining_images",
-            "Images that running jobs have yet to deal with.",
+            "Images that running jobs have yet to process.",
             sum(|part| part.remaining_count),
         );
         gauge(
@@ -52,11 +55,11 @@ pub(super) fn scrape(out: &mut Scrape, jobs: &[JobEntry]) {
             "Images that running and waiting jobs have skipped.",
             sum(|part| part.skipped_count),
         );
-        let stalled = parts.clone().map(|part| part.stalled_seconds).fold(0.0, f64::max);
+        let stalled_seconds = parts.clone().map(|part| part.stalled_seconds).fold(0.0, f64::max);
         gauge(
             "omma_job_stalled_seconds",
-            "Longest time for which a job has tried in vain to make progress.",
-            stalled,
+            "Longest time for which a job has failed to make progress.",
+            stalled_seconds,
         );
     }
 }

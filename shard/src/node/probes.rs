@@ -1,4 +1,4 @@
-//! What this node reports on its admin port.
+//! The health probes and metrics that this node serves on its admin port.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -9,121 +9,134 @@ use omma_common::ids::NodeId;
 use omma_common::metrics::Scrape;
 use omma_proto::internal::v1::Metadata;
 
-use super::{LocalReplica, Node, collection_metrics};
+use super::{Node, collection_metrics, job_metrics, tenant_metrics};
 use crate::disk_space::DiskSpace;
 use crate::group::Replica;
 use crate::images::ImageState;
 use crate::metrics::{APPLIED_ENTRIES, REPLAYED_IMAGES};
+use crate::replicas::LocalReplica;
 
 impl HealthSource for Node {
-    /// A replica is open once it has loaded its graph and its unindexed images, and applied its committed log again.
+    /// Reports how many replicas are open. A replica is open once it has loaded its indexes and replayed its log.
     fn startup_step(&self) -> Option<String> {
-        let metadata = self.metadata.current();
-        let assigned: Vec<_> = metadata
+        let metadata = self.cluster.metadata.current();
+        let assigned_groups: Vec<_> = metadata
             .groups
             .iter()
-            .filter(|g| g.replicas.contains(&self.node_id))
+            .filter(|group| group.replicas.contains(&self.cluster.node_id))
             .collect();
-        let open = assigned
+        let open_count = assigned_groups
             .iter()
-            .filter(|g| self.local_replica(g.group_id).is_some())
+            .filter(|group| self.replicas.get(group.group_id).is_some())
             .count();
-        (open < assigned.len()).then(|| {
+
+        (open_count < assigned_groups.len()).then(|| {
             let images = REPLAYED_IMAGES.get();
             let entries = APPLIED_ENTRIES.get();
             format!(
-                "{open} of {} replicas open; read {images} images and {entries} log entries",
-                assigned.len()
+                "{open_count} of {} replicas open; read {images} images and {entries} log entries",
+                assigned_groups.len()
             )
         })
     }
 
     fn not_ready_reason(&self) -> Option<String> {
-        let metadata = self.metadata.current();
-        if !metadata.nodes.iter().any(|node| node.node_id == self.node_id) {
-            let why = self
-                .join_obstacle
+        let metadata = self.cluster.metadata.current();
+        if !metadata.nodes.iter().any(|node| node.node_id == self.cluster.node_id) {
+            let details = self
+                .cluster
+                .join_error
                 .lock()
                 .as_ref()
-                .map(|why| format!(": {why}"))
+                .map(|details| format!(": {details}"))
                 .unwrap_or_default();
-            return Some(format!("not a member of a cluster yet{why}"));
+            return Some(format!("not a member of a cluster yet{details}"));
         }
-        if let Some(problem) = self.model_mismatch() {
+        if let Some(problem) = self.cluster.model_mismatch() {
             return Some(problem);
         }
-        let replicas = self.replicas();
-        let failed = || {
-            replicas
-                .iter()
-                .find_map(Replica::failure)
-                .map(|error| error.to_string())
-        };
-        let behind = || {
-            let (group, lag) = replicas.iter().find_map(|r| Some((r.group(), r.catching_up()?)))?;
-            Some(format!("catching up: group {group} has {lag} log entries to go"))
-        };
-        let starting = self.startup_step().or_else(|| self.models.startup_step(&metadata));
-        starting
-            .or_else(failed)
-            .or_else(|| replacement_progress(&metadata, self.node_id))
-            .or_else(behind)
+
+        if let Some(step) = self.startup_step().or_else(|| self.models.startup_step(&metadata)) {
+            return Some(step);
+        }
+
+        let replicas = self.replicas.raft_replicas();
+        if let Some(error) = replicas.iter().find_map(Replica::failure) {
+            return Some(error.to_string());
+        }
+        if let Some(progress) = replacement_progress(&metadata, self.cluster.node_id) {
+            return Some(progress);
+        }
+
+        let (group, lag) = replicas
+            .iter()
+            .find_map(|replica| Some((replica.group(), replica.catching_up()?)))?;
+        Some(format!("catching up: group {group} has {lag} log entries to go"))
     }
 
     fn scrape(&self, out: &mut Scrape) {
-        let replicas = self.replicas();
+        let replicas = self.replicas.raft_replicas();
         for replica in &replicas {
-            raft(out, replica, self.node_id);
+            scrape_raft(out, replica, self.cluster.node_id);
         }
-        for LocalReplica { replica, state, .. } in self.local_replicas() {
-            images(out, &replica.group().to_string(), &state);
+        for LocalReplica { replica, state, .. } in self.replicas.shards() {
+            scrape_images(out, &replica.group().to_string(), &state);
         }
-        collection_metrics::scrape(out, &self.metadata.current(), &self.local_replicas());
-        super::job_metrics::scrape(out, &self.metadata.current().jobs);
+        collection_metrics::scrape(out, &self.cluster.metadata.current(), &self.replicas.shards());
+        job_metrics::scrape(out, &self.cluster.metadata.current().jobs);
+
         let proposals = replicas.iter().map(Replica::queue_usage);
         let queues = [
-            ("encoder", self.encoder.occupancy()),
+            ("encoder", self.inference.encoder.occupancy()),
             (
                 "proposals",
                 proposals.fold((0, 0), |(length, limit), usage| {
                     (length + usage.length, limit + usage.limit)
                 }),
             ),
-            ("log", self.host.log_queue()),
-            ("reads", self.reads.waiting()),
+            ("log", self.replicas.storage.host.log_queue()),
+            ("reads", self.admission.limiters.reads.waiting()),
         ];
         for (queue, (length, limit)) in queues {
             let labels = [("queue", queue)];
             out.gauge(
                 "omma_queue_length",
-                "Entries of a queue that wait or are in progress.",
+                "Entries of a queue that are waiting or in progress.",
                 &labels,
                 length as f64,
             );
             out.gauge(
                 "omma_queue_limit",
-                "Length at which the queue refuses more.",
+                "Length at which the queue rejects new entries.",
                 &labels,
                 limit as f64,
             );
         }
-        for ((group, peer), differs) in self.comparisons.lock().iter() {
+
+        for ((group, peer), is_diverged) in self.divergence.lock().iter() {
             let labels = [("group", &*group.to_string()), ("peer", &*peer.to_string())];
             let help = "1 if the peer's replica differed from the leader's when they were last compared.";
-            out.gauge("omma_replica_diverged", help, &labels, f64::from(u8::from(*differs)));
+            out.gauge(
+                "omma_replica_diverged",
+                help,
+                &labels,
+                f64::from(u8::from(*is_diverged)),
+            );
         }
+
         for store in ["raft", "state"] {
             let bytes = disk_usage(&self.config.flags.data_dir.join(store));
             out.gauge(
                 "omma_store_bytes",
-                "Disk space that a store takes.",
+                "Disk space used by a store.",
                 &[("store", store)],
                 bytes as f64,
             );
         }
-        self.scrape_tenants(out);
+
+        tenant_metrics::scrape(out, &self.cluster, &self.admission.accounts);
         self.models.scrape(out);
-        let encoder_nodes = self.encoder_nodes.lock().len() as f64;
+        let encoder_nodes = self.inference.encoder_nodes.lock().len() as f64;
         out.gauge(
             "omma_encoder_nodes",
             "Encoder nodes that are connected to this node.",
@@ -132,39 +145,43 @@ impl HealthSource for Node {
         );
         self.config.disk_space.scrape(out);
         self.config.images.memory.scrape(out);
-        let member = self
+
+        let is_member = self
+            .cluster
             .metadata
             .current()
             .nodes
             .iter()
-            .any(|node| node.node_id == self.node_id);
-        let id = self.node_id.to_string();
+            .any(|node| node.node_id == self.cluster.node_id);
+        let id = self.cluster.node_id.to_string();
         let zone = &*self.config.flags.zone;
         let labels = [
             ("node", &*id),
             ("zone", zone),
-            ("device", &*self.encoder.default_model().device().to_string()),
+            ("device", &*self.inference.encoder.default_model().device().to_string()),
         ];
         let help = "1 if this node belongs to a cluster; its labels say which node it is.";
-        out.gauge("omma_node_info", help, &labels, f64::from(u8::from(member)));
+        out.gauge("omma_node_info", help, &labels, f64::from(u8::from(is_member)));
     }
 }
 
-/// How many replicas are left to move to a node that joined again under a new id; `None` if there are none. Stopping another
-/// node before that could leave a group without a majority, or an image without a copy.
+/// If this node has rejoined under a new ID, reports how many of its former replicas still have to be rebuilt.
+///
+/// The node is not ready until then, because stopping another node could cost a group its quorum or its last replica.
 fn replacement_progress(metadata: &Metadata, node_id: NodeId) -> Option<String> {
     let address = &metadata.nodes.iter().find(|node| node.node_id == node_id)?.address;
-    let replaced = metadata
+    let previous_ids: Vec<NodeId> = metadata
         .nodes
         .iter()
-        .filter(|node| node.node_id != node_id && node.address == *address);
-    let replaced: Vec<NodeId> = replaced.map(|node| node.node_id).collect();
-    let waiting = metadata
+        .filter(|node| node.node_id != node_id && node.address == *address)
+        .map(|node| node.node_id)
+        .collect();
+    let remaining = metadata
         .groups
         .iter()
-        .filter(|g| g.replicas.iter().any(|id| replaced.contains(id)))
+        .filter(|group| group.replicas.iter().any(|id| previous_ids.contains(id)))
         .count();
-    (waiting > 0).then(|| format!("replaces a node that lost its data: {waiting} replicas to go"))
+    (remaining > 0).then(|| format!("replaces a node that lost its data: {remaining} replicas to go"))
 }
 
 /// The health of a node that waits for disk space before it opens its stores.
@@ -186,19 +203,19 @@ impl HealthSource for DiskSpace {
                 free as f64,
             );
         }
-        let help = "Free space below which new images are refused.";
+        let help = "Free space below which new images are rejected.";
         out.gauge("omma_disk_reserved_bytes", help, &[], self.reserve as f64);
     }
 }
 
-fn raft(out: &mut Scrape, replica: &Replica, node_id: NodeId) {
+fn scrape_raft(out: &mut Scrape, replica: &Replica, node_id: NodeId) {
     let state = replica.status();
     let group = &*state.group.to_string();
     let mut gauge = |name, help, value: u64| out.gauge(name, help, &[("group", group)], value as f64);
     gauge("omma_raft_term", "Raft's term.", state.term);
     let help = "1 if this replica leads its group and heard from a majority within two election timeouts.";
     gauge("omma_raft_leader", help, u64::from(replica.leads()));
-    // This is compared with the number of voters, so learners do not count.
+    // Alerts compare this gauge with the number of voters, so learners do not report it.
     if state.voters.contains(&node_id) {
         let help = "1 if this voter runs, 0 if its log or state failed; its process then ends.";
         gauge("omma_raft_running", help, u64::from(replica.failure().is_none()));
@@ -215,19 +232,20 @@ fn raft(out: &mut Scrape, replica: &Replica, node_id: NodeId) {
         state.committed,
     );
     gauge("omma_raft_applied_index", "Last entry applied here.", state.applied);
-    for (peer, matched) in replica.followers() {
+
+    for (peer, match_index) in replica.followers() {
         let labels = [("group", group), ("peer", &*peer.to_string())];
         let help = "Log entries that a follower does not have yet, as far as its leader knows.";
         out.gauge(
             "omma_raft_follower_lag_entries",
             help,
             &labels,
-            state.last_log.saturating_sub(matched) as f64,
+            state.last_log.saturating_sub(match_index) as f64,
         );
     }
 }
 
-fn images(out: &mut Scrape, group: &str, state: &ImageState) {
+fn scrape_images(out: &mut Scrape, group: &str, state: &ImageState) {
     let stats = state.stats();
     let mut gauge = |name, help, value: f64| out.gauge(name, help, &[("group", group)], value);
     gauge("omma_images", "Images of this replica.", stats.images as f64);
@@ -236,7 +254,7 @@ fn images(out: &mut Scrape, group: &str, state: &ImageState) {
         "Images in HNSW graphs, including tombstones.",
         stats.graph as f64,
     );
-    let help = "Images that wait for a graph and are searched exactly.";
+    let help = "Images that are not in a graph yet, and are searched by a full scan.";
     gauge("omma_index_unindexed_images", help, stats.unindexed as f64);
     gauge(
         "omma_index_tombstones",
@@ -259,30 +277,30 @@ fn images(out: &mut Scrape, group: &str, state: &ImageState) {
     }
 }
 
-/// Bytes that all files below `folder` take on disk. Files that cannot be read count as zero.
+/// Returns the disk space used by all files under `folder`, in bytes. Unreadable files count as zero.
 fn disk_usage(folder: &Path) -> u64 {
     let Ok(entries) = fs::read_dir(folder) else { return 0 };
-    let of = |entry: fs::DirEntry| match entry.metadata() {
+    let entry_size = |entry: fs::DirEntry| match entry.metadata() {
         Ok(metadata) if metadata.is_dir() => disk_usage(&entry.path()),
-        // The unit is always 512 bytes, whatever the file system's block size. Files can have holes.
+        // Count blocks, because files can be sparse. The unit is always 512 bytes, regardless of the file system.
         Ok(metadata) => metadata.blocks() * 512,
         Err(_) => 0,
     };
-    entries.flatten().map(of).sum()
+    entries.flatten().map(entry_size).sum()
 }
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::internal::v1::{Group, Node as Listed};
+    use omma_proto::internal::v1::{Group, Node as NodeEntry};
 
     use super::*;
 
     #[test]
     fn a_rejoined_node_is_ready_once_it_has_its_old_replicas() {
-        let node = |node_id, address: &str| Listed {
+        let node = |node_id, address: &str| NodeEntry {
             node_id,
             address: address.to_owned(),
-            ..Listed::default()
+            ..NodeEntry::default()
         };
         let group = |replicas: &[NodeId]| Group {
             replicas: replicas.to_vec(),
@@ -293,7 +311,7 @@ mod tests {
             groups: vec![group(&[1, 2, 4]), group(&[1, 3, 4])],
             ..Metadata::default()
         };
-        assert!(replacement_progress(&metadata, 3).is_some_and(|why| why.contains("1 replicas")));
+        assert!(replacement_progress(&metadata, 3).is_some_and(|details| details.contains("1 replicas")));
         assert_eq!(
             (
                 replacement_progress(&metadata, 1),
@@ -312,7 +330,10 @@ mod tests {
         assert_eq!(disk_usage(dir.path()), 0);
         fs::create_dir(dir.path().join("a")).unwrap();
         fs::write(dir.path().join("a/b"), vec![7; 100_000]).unwrap();
-        fs::File::open(dir.path().join("a/b")).unwrap().sync_all().unwrap();
+        fs::File::open_count(dir.path().join("a/b"))
+            .unwrap()
+            .sync_all()
+            .unwrap();
         assert!(
             (100_000..200_000).contains(&disk_usage(dir.path())),
             "{}",

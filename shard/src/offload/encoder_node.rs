@@ -1,4 +1,5 @@
-//! A node that only runs models. It has no data, no vote and no port, and may vanish at any moment.
+//! A node that only runs models. It stores no images, takes no part in Raft, accepts no requests, and may stop at any
+//! time.
 
 use std::fs::File;
 use std::path::PathBuf;
@@ -18,25 +19,26 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tonic::Status;
 
-use super::helper::Helper;
-use crate::NodeError;
+use super::worker::EncoderWorker;
 use crate::disk_space::DiskSpace;
+use crate::error::NodeError;
 use crate::memory::Memory;
 use crate::models::{Loader, ModelFiles, Models};
 use crate::runtime::blocking;
 
-/// How often it asks for the cluster's nodes and models.
-const POLL: Duration = Duration::from_secs(1);
-/// Time limit for that. A shard node reads all files of its model for its first answer.
-const BRIEFING_TIME: Duration = Duration::from_secs(120);
+/// How often the node fetches the cluster's list of nodes and models.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The timeout for fetching that list. It is long because a shard node reads all its model files for the first
+/// response.
+const CONFIG_TIMEOUT: Duration = Duration::from_secs(120);
 const PING_TIMEOUT: Duration = Duration::from_secs(10);
-/// Space that models leave free on the disk.
+/// The disk space that must remain free after downloading a model, in bytes.
 const MIN_FREE_DISK: u64 = 512 << 20;
 
 /// Flags of an encoder node.
 #[derive(Debug, Clone, clap::Args)]
 pub struct EncoderNodeArgs {
-    /// Shard nodes of the cluster; one is enough. For `omma serve`, its --shard-listen address.
+    /// Shard nodes of the cluster; one is enough. For `omma serve`, use its --shard-listen address.
     #[arg(
         long,
         env = "OMMA_PEERS",
@@ -45,22 +47,24 @@ pub struct EncoderNodeArgs {
         required = true
     )]
     pub peers: Vec<String>,
-    /// Its name in `omma status`; that of this machine if left out.
+    /// Name of this node in `omma status`. Defaults to the host name.
     #[arg(long, env = "OMMA_NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub name: Option<String>,
-    /// Folder for the files of the cluster's models; one in the cache folder if left out. Only one running node may use it.
+    /// Folder for the cluster's model files. Defaults to a subfolder of the cache folder. Only one running node may use
+    /// it.
     #[arg(long = "data", env = "OMMA_DATA", value_name = "FOLDER")]
     pub data_dir: Option<PathBuf>,
-    /// Device that runs the models: auto, cpu, or cuda:N. Start one node for each card.
+    /// Device that runs the models: auto, cpu, or cuda:N. Start one node for each GPU.
     #[arg(long, env = "OMMA_DEVICE", default_value = "auto")]
     pub device: Device,
-    /// Numbers in which a model from its publisher's files computes: int8, float16 or float; chosen to suit the device if left out.
+    /// Inference precision for models that are loaded from safetensors files: int8, float16 or float. The default
+    /// depends on the device.
     #[arg(long, env = "OMMA_MODEL_PRECISION", value_name = "PRECISION")]
     pub model_precision: Option<Precision>,
-    /// Most pictures per inference; chosen to suit the device if left out.
-    #[arg(long, value_name = "PICTURES", value_parser = clap::value_parser!(u16).range(1..=256))]
+    /// Maximum number of images in an inference batch. The default depends on the device.
+    #[arg(long, value_name = "IMAGES", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub max_batch: Option<u16>,
-    /// The ONNX Runtime library, libonnxruntime.so; searched for in the usual places if left out.
+    /// Path of the ONNX Runtime library, libonnxruntime.so. By default, the standard locations are searched.
     #[arg(long, env = "OMMA_ONNXRUNTIME", value_name = "FILE")]
     pub onnxruntime: Option<PathBuf>,
     /// TLS to the shard nodes.
@@ -70,15 +74,19 @@ pub struct EncoderNodeArgs {
 
 struct EncoderNode {
     models: Models,
-    /// Why no shard node has answered the last time.
-    problem: Mutex<Option<String>>,
+    /// The connection error, if no shard node responded to the last attempt.
+    connection_error: Mutex<Option<String>>,
 }
 
 /// Runs an encoder node until the shutdown begins.
+///
+/// # Errors
+/// Fails if the TLS settings, the data folder or the device are unusable.
 pub async fn run_encoder_node(args: EncoderNodeArgs, probes: Probes, shutdown: Shutdown) -> Result<(), NodeError> {
     let dialer = peer_dialer(args.peer_tls.files().as_ref(), args.peer_tls.plaintext(), &args.peers)?;
-    let (folder, _lock) = take_folder(&args)?;
+    let (folder, _lock) = lock_data_folder(&args)?;
     omma_encoder::init_metrics();
+
     probes.step("testing the device");
     let device = args.device;
     let precision = args.model_precision;
@@ -97,11 +105,12 @@ pub async fn run_encoder_node(args: EncoderNodeArgs, probes: Probes, shutdown: S
     if encoder.default_model().device() == Device::Cpu && device == Device::Auto {
         tracing::warn!("this node uses no GPU; `omma model test` says why");
     }
+
     let name = args
         .name
         .unwrap_or_else(|| host_name().unwrap_or_else(|| "encoder".to_owned()));
     let node_id = rand::random();
-    let (briefings, metadata) = watch::channel(Arc::default());
+    let (metadata_sender, metadata) = watch::channel(Arc::default());
     let models = Models::new(Loader {
         encoder: encoder.clone(),
         files: Arc::new(ModelFiles::open(
@@ -118,10 +127,11 @@ pub async fn run_encoder_node(args: EncoderNodeArgs, probes: Probes, shutdown: S
     });
     let node = Arc::new(EncoderNode {
         models,
-        problem: Mutex::new(Some("no shard node has answered yet".into())),
+        connection_error: Mutex::new(Some("no shard node has responded yet".into())),
     });
     probes.watch(&(node.clone() as Arc<dyn HealthSource>));
-    let helper = Helper {
+
+    let worker = EncoderWorker {
         node_id,
         name: Some(&name),
         encoder: &encoder,
@@ -129,97 +139,107 @@ pub async fn run_encoder_node(args: EncoderNodeArgs, probes: Probes, shutdown: S
         dialer: &dialer,
     };
     let work = async {
-        // Until then all files would count as unused.
+        // Wait for the first configuration. Without it, all model files would be deleted as unused.
         let _ = node
             .models
             .watch()
             .wait_for(|metadata| !metadata.nodes.is_empty())
             .await;
-        tokio::join!(node.models.follow(), helper.help_all())
+        tokio::join!(node.models.follow(), worker.run())
     };
     tokio::select! {
-        _ = async { tokio::join!(node.follow(&args.peers, &dialer, briefings), work) } => {}
+        _ = async { tokio::join!(node.poll_cluster(&args.peers, &dialer, metadata_sender), work) } => {}
         () = shutdown.begun() => {}
     }
     Ok(())
 }
 
 fn host_name() -> Option<String> {
-    Some(
-        std::fs::read_to_string("/proc/sys/kernel/hostname")
-            .ok()?
-            .trim()
-            .to_owned(),
-    )
-    .filter(|name| !name.is_empty())
+    let contents = std::fs::read_to_string("/proc/sys/kernel/hostname").ok()?;
+    let name = contents.trim();
+    (!name.is_empty()).then(|| name.to_owned())
 }
 
-/// The data folder, and its lock.
-fn take_folder(args: &EncoderNodeArgs) -> Result<(PathBuf, File), NodeError> {
-    let own = || Some(omma_common::cache::folder()?.join(format!("encoder-{}", args.device).replace(':', "-")));
+/// Creates and locks the data folder. Returns its path, and the file that holds the lock.
+fn lock_data_folder(args: &EncoderNodeArgs) -> Result<(PathBuf, File), NodeError> {
+    let default_folder =
+        || Some(omma_common::cache::folder()?.join(format!("encoder-{}", args.device).replace(':', "-")));
     let no_folder = || NodeError::DataFolder("there is no cache folder for the models: set --data".into());
-    let folder = args.data_dir.clone().or_else(own).ok_or_else(no_folder)?;
-    let failed = |why: String| NodeError::DataFolder(format!("cannot use {}: {why}; set --data", folder.display()));
-    // Its sweeps would delete a shard node's files.
+    let folder = args.data_dir.clone().or_else(default_folder).ok_or_else(no_folder)?;
+    let folder_error =
+        |reason: String| NodeError::DataFolder(format!("cannot use {}: {reason}; set --data", folder.display()));
+
+    // This node's cleanup of unused model files would delete the files of the shard node.
     if folder.join("raft").exists() {
-        return Err(failed("it has the data of a shard node".into()));
+        return Err(folder_error("it has the data of a shard node".into()));
     }
+
     let lock = std::fs::create_dir_all(&folder)
         .and_then(|()| File::open(&folder))
-        .map_err(|e| failed(e.to_string()))?;
+        .map_err(|error| folder_error(error.to_string()))?;
     if let Err(std::fs::TryLockError::WouldBlock) = lock.try_lock() {
-        return Err(failed("another encoder node does".into()));
+        return Err(folder_error("another encoder node is using it".into()));
     }
     Ok((folder, lock))
 }
 
 impl EncoderNode {
-    /// Asks one shard node for as long as it answers, and then the next one. Never returns.
-    async fn follow(&self, peers: &[String], dialer: &Dialer, briefings: watch::Sender<Arc<Metadata>>) {
-        let mut logged = None;
+    /// Polls one shard node for the configuration until it fails, and then moves on to the next. Never returns.
+    async fn poll_cluster(&self, peers: &[String], dialer: &Dialer, metadata_sender: watch::Sender<Arc<Metadata>>) {
+        let mut last_logged_error = None;
         loop {
-            let known = self.models.metadata();
-            let mut problem = None;
-            for address in peers.iter().chain(known.nodes.iter().map(|node| &node.address)) {
-                let Err(error) = self.follow_one(address, dialer, &briefings).await;
+            let metadata = self.models.metadata();
+            let mut connection_error = None;
+            for address in peers.iter().chain(metadata.nodes.iter().map(|node| &node.address)) {
+                let Err(error) = self.poll_node(address, dialer, &metadata_sender).await;
                 let cause = std::iter::successors(std::error::Error::source(&error), |error| error.source()).last();
-                let why = cause.map_or_else(|| error.message().to_owned(), ToString::to_string);
-                problem.get_or_insert(format!("the shard node {address} does not answer: {why}"));
+                let reason = cause.map_or_else(|| error.message().to_owned(), ToString::to_string);
+                connection_error.get_or_insert(format!("the shard node {address} does not respond: {reason}"));
             }
-            if std::mem::replace(&mut logged, problem.clone()) != problem {
-                tracing::warn!("{}; trying again", problem.as_deref().unwrap_or_default());
+
+            if connection_error != last_logged_error {
+                last_logged_error.clone_from(&connection_error);
+                tracing::warn!("{}; trying again", connection_error.as_deref().unwrap_or_default());
             }
-            *self.problem.lock() = problem;
-            tokio::time::sleep(POLL).await;
+            *self.connection_error.lock() = connection_error;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn follow_one(
+    async fn poll_node(
         &self,
         address: &str,
         dialer: &Dialer,
-        briefings: &watch::Sender<Arc<Metadata>>,
+        metadata_sender: &watch::Sender<Arc<Metadata>>,
     ) -> Result<std::convert::Infallible, Status> {
         let channel = dialer
             .node_channel(address, PING_TIMEOUT)
-            .map_err(|e| Status::unavailable(e.to_string()))?;
-        let mut node = OffloadServiceClient::new(channel);
+            .map_err(|error| Status::unavailable(error.to_string()))?;
+        let mut client = OffloadServiceClient::new(channel);
         loop {
-            let asked =
-                Deadline::after(BRIEFING_TIME).run("asking", node.get_encoder_config(GetEncoderConfigRequest {}));
-            let GetEncoderConfigResponse { mut nodes, models } = asked.await??.into_inner();
-            // An only node may advertise 0.0.0.0, or be behind a tunnel.
-            if let [only] = &mut nodes[..] {
-                address.clone_into(&mut only.address);
+            let request = client.get_encoder_config(GetEncoderConfigRequest {});
+            let response = Deadline::after(CONFIG_TIMEOUT)
+                .run("fetching the configuration", request)
+                .await??;
+            let GetEncoderConfigResponse { mut nodes, models } = response.into_inner();
+
+            // The node of a single-node cluster may advertise 0.0.0.0, or be reachable only through a tunnel.
+            if let [node] = &mut nodes[..] {
+                address.clone_into(&mut node.address);
             }
-            let new = Arc::new(Metadata {
+
+            let metadata = Arc::new(Metadata {
                 nodes,
                 models,
                 ..Metadata::default()
             });
-            briefings.send_if_modified(|known| std::mem::replace(known, new.clone()) != new);
-            *self.problem.lock() = None;
-            tokio::time::sleep(POLL).await;
+            metadata_sender.send_if_modified(|current| {
+                let has_changed = *current != metadata;
+                *current = metadata;
+                has_changed
+            });
+            *self.connection_error.lock() = None;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
@@ -230,7 +250,7 @@ impl HealthSource for EncoderNode {
     }
 
     fn not_ready_reason(&self) -> Option<String> {
-        self.problem
+        self.connection_error
             .lock()
             .clone()
             .or_else(|| self.models.startup_step(&self.models.metadata()))

@@ -1,4 +1,5 @@
-//! The shard node's end of a helper's call: tests the helper, sends it pictures, and takes them back if it does not answer.
+//! The shard node's end of the protocol: validates a remote encoder with a test image, sends it inference tasks, and
+//! reassigns the tasks that it does not finish in time.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
@@ -16,181 +17,192 @@ use tokio::sync::mpsc::{Sender, UnboundedSender, unbounded_channel};
 use tokio::time::{MissedTickBehavior, sleep_until};
 use tonic::{Status, Streaming};
 
-use super::{load_of, task_message};
+use super::{load_from_message, task_to_message};
 use crate::models::Models;
 
-/// How often pictures are looked at that a helper has.
-const TICK: Duration = Duration::from_millis(50);
-/// The call ends if nothing comes for this long.
-const MAX_SILENCE: Duration = Duration::from_secs(10);
-/// Time limit for a test picture. A GPU may have to compile its kernels.
-const TEST_TIME: Duration = Duration::from_secs(60);
-/// The call ends if the helper leaves more pictures unanswered.
-const MAX_UNANSWERED: usize = 2048;
+/// How often pending tasks are checked for timeouts.
+const OVERDUE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// The stream is closed if no message arrives for this long.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The timeout for embedding the test image. A GPU may have to compile its kernels first.
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
+/// The stream is closed if the remote encoder has more unfinished tasks than this.
+const MAX_PENDING_TASKS: usize = 2048;
 
-/// The encoder nodes that are connected, by the random ids of their calls.
+/// The connected encoder nodes, keyed by a random session ID.
 pub(crate) type EncoderNodes = Mutex<BTreeMap<u64, EncoderNodeStatus>>;
 
-/// A picture for the helper, with the id of its model's vector space.
-type Lent = (Loan, String);
+/// A task that the scheduler has assigned to the remote encoder, and the ID of its model's vector space.
+type Assignment = (Loan, String);
 
-/// What a call needs of its node.
+/// The connection to one remote encoder.
 pub(crate) struct Link<'a> {
     pub(crate) models: &'a Models,
     pub(crate) encoder_nodes: &'a EncoderNodes,
-    /// The caller's certificate does not say otherwise.
+    /// `false` if the peer's certificate identifies it as an encoder node. Shard nodes are not tested.
     pub(crate) may_be_shard_node: bool,
-    /// If it is full, the helper does not read, and the call ends.
+    /// The send queue. If it fills up, the peer has stopped reading, and the stream is closed.
     pub(crate) tasks: Sender<Result<RunTasksResponse, Status>>,
 }
 
-/// What the helper may do with a model.
-enum Standing {
-    InTest,
-    Passed,
-    /// For requests, and for jobs.
-    Helps([Helper; 2]),
+/// The state of one model on the remote encoder.
+enum ModelState {
+    /// The embedding of the test image is pending.
+    Testing,
+    /// The test has passed. The model becomes active with the next load report.
+    Verified,
+    /// The model is registered with the scheduler, once for requests and once for jobs.
+    Active([Helper; 2]),
 }
 
 enum Task {
-    Picture(Loan),
-    /// With the id of the vector space.
+    Image(Loan),
+    /// The test image for the model with this vector space ID.
     Test(String),
-    /// Another node has got it.
+    /// A task that timed out and was reassigned. Its result is ignored.
     Overdue,
 }
 
-struct Call<'a> {
+struct Session<'a> {
     link: Link<'a>,
     id: u64,
-    /// By the ids of vector spaces. Dropped before the pictures, which then go elsewhere.
-    standings: HashMap<String, Standing>,
-    unanswered: HashMap<u64, Task>,
+    /// Keyed by vector space ID. Dropped before `pending_tasks`, so that those tasks are reassigned to other nodes.
+    model_states: HashMap<String, ModelState>,
+    pending_tasks: HashMap<u64, Task>,
     last_task_id: u64,
-    lend: UnboundedSender<Lent>,
+    assignment_sender: UnboundedSender<Assignment>,
 }
 
 impl Link<'_> {
-    /// Serves a helper until it leaves or fails.
+    /// Exchanges messages with the remote encoder until it disconnects or fails.
     pub(crate) async fn serve(self, mut messages: Streaming<RunTasksRequest>) -> Result<(), Status> {
-        let (lend, mut lent) = unbounded_channel();
-        let (standings, unanswered) = Default::default();
-        let mut call = Call {
+        let (assignment_sender, mut assignments) = unbounded_channel();
+        let mut session = Session {
             link: self,
             id: rand::random(),
-            standings,
-            unanswered,
+            model_states: HashMap::new(),
+            pending_tasks: HashMap::new(),
             last_task_id: 0,
-            lend,
+            assignment_sender,
         };
-        let mut ticks = tokio::time::interval(TICK);
-        let mut heard_at = Instant::now();
+        let mut ticks = tokio::time::interval(OVERDUE_CHECK_INTERVAL);
+        let mut last_message_at = Instant::now();
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        while call.unanswered.len() <= MAX_UNANSWERED && call.link.tasks.capacity() > 0 {
+
+        while session.pending_tasks.len() <= MAX_PENDING_TASKS && session.link.tasks.capacity() > 0 {
             tokio::select! {
                 message = messages.message() => {
-                    heard_at = Instant::now();
+                    last_message_at = Instant::now();
                     match message?.map(|request| request.message) {
-                        Some(Some(Message::Report(report))) => call.note(report),
-                        Some(Some(Message::Result(answer))) => call.receive(answer)?,
+                        Some(Some(Message::Report(report))) => session.handle_report(report),
+                        Some(Some(Message::Result(result))) => session.handle_result(result)?,
                         Some(None) => {}
                         None => return Ok(()),
                     }
                 }
-                Some((loan, space_id)) = lent.recv() => {
-                    call.send(task_message(loan.inference.clone(), space_id), Task::Picture(loan));
+                Some((task, space_id)) = assignments.recv() => {
+                    session.send(task_to_message(task.inference.clone(), space_id), Task::Image(task));
                 }
-                _ = ticks.tick(), if !call.unanswered.is_empty() => call.take_back_overdue(),
-                () = sleep_until((heard_at + MAX_SILENCE).into()) => break,
+                _ = ticks.tick(), if !session.pending_tasks.is_empty() => session.reassign_overdue_tasks(),
+                () = sleep_until((last_message_at + IDLE_TIMEOUT).into()) => break,
             }
         }
+
         Err(ApiError::new(
             Reason::NodeUnreachable,
-            "it has waited too long for this node's answers",
+            "the shard node timed out waiting for this node's results",
         )
         .into())
     }
 }
 
-impl Call<'_> {
-    fn note(&mut self, EncoderReport { node, mut models }: EncoderReport) {
+impl Session<'_> {
+    /// Updates the load of each model that the remote encoder offers, and starts a test for each new model.
+    fn handle_report(&mut self, EncoderReport { node, mut models }: EncoderReport) {
         let node = node.unwrap_or_default();
-        let own = self.link.models;
         let is_shard_node = self.link.may_be_shard_node && node.name.is_empty();
         if !is_shard_node && self.link.encoder_nodes.lock().insert(self.id, node.clone()).is_none() {
             tracing::info!(name = ?node.name, "an encoder node has joined");
         }
+
         models.truncate(MAX_MODELS);
-        let mut before = std::mem::take(&mut self.standings);
+        let mut previous_states = std::mem::take(&mut self.model_states);
         for offer in models {
-            let (Some(model), space_id) = (own.get(&offer.vector_space_id), offer.vector_space_id.clone()) else {
+            let space_id = offer.vector_space_id.clone();
+            let Some(model) = self.link.models.get(&space_id) else {
                 continue;
             };
-            let standing = match before.remove(&space_id) {
-                Some(Standing::InTest) => Standing::InTest,
+            let state = match previous_states.remove(&space_id) {
+                Some(ModelState::Testing) => ModelState::Testing,
                 None if !is_shard_node => {
-                    let test = task_message(model.test_picture(Deadline::after(TEST_TIME)), space_id.clone());
+                    let test = task_to_message(model.test_picture(Deadline::after(TEST_TIMEOUT)), space_id.clone());
                     self.send(test, Task::Test(space_id.clone()));
-                    Standing::InTest
+                    ModelState::Testing
                 }
-                known => Standing::Helps(self.helpers(known, &model, &offer)),
+                state => ModelState::Active(self.register(state, &model, &offer)),
             };
-            self.standings.insert(space_id, standing);
+            self.model_states.insert(space_id, state);
         }
     }
 
-    fn helpers(&self, known: Option<Standing>, model: &LoadedModel, offer: &EncoderModel) -> [Helper; 2] {
-        let loads = [offer.request_load, offer.job_load].map(|load| load_of(load.unwrap_or_default()));
-        let helpers = match known {
-            Some(Standing::Helps(helpers)) if model.has_helper(&helpers[0]) => helpers,
-            _ => [false, true].map(|is_of_job| {
-                let lend = self.lend.clone();
+    /// Registers the remote model with the scheduler unless it is already registered, and updates its load.
+    fn register(&self, state: Option<ModelState>, model: &LoadedModel, offer: &EncoderModel) -> [Helper; 2] {
+        let loads = [offer.request_load, offer.job_load].map(|load| load_from_message(load.unwrap_or_default()));
+        let handles = match state {
+            Some(ModelState::Active(handles)) if model.has_helper(&handles[0]) => handles,
+            _ => [false, true].map(|is_background| {
+                let assignment_sender = self.assignment_sender.clone();
                 let space_id = offer.vector_space_id.clone();
-                let send = move |loan| drop(lend.send((loan, space_id.clone())));
-                model.add_helper(is_of_job, loads[usize::from(is_of_job)], send)
+                let send = move |task| drop(assignment_sender.send((task, space_id.clone())));
+                model.add_helper(is_background, loads[usize::from(is_background)], send)
             }),
         };
-        helpers.iter().zip(loads).for_each(|(helper, load)| helper.report(load));
-        helpers
+
+        for (handle, load) in handles.iter().zip(loads) {
+            handle.report(load);
+        }
+        handles
     }
 
     fn send(&mut self, message: RunTasksResponse, task: Task) {
         self.last_task_id += 1;
-        self.unanswered.insert(self.last_task_id, task);
-        // If it fails, the call is about to end.
+        self.pending_tasks.insert(self.last_task_id, task);
+        // If sending fails, the stream is about to be closed anyway.
         let _ = self.link.tasks.try_send(Ok(RunTasksResponse {
             task_id: self.last_task_id,
             ..message
         }));
     }
 
-    fn receive(
-        &mut self,
-        TaskResult {
+    fn handle_result(&mut self, result: TaskResult) -> Result<(), ApiError> {
+        let TaskResult {
             task_id,
             embedding,
             held_micros,
             ahead,
-        }: TaskResult,
-    ) -> Result<(), ApiError> {
+        } = result;
         let embedding = (!embedding.is_empty()).then(|| vector::from_bytes(&embedding).unwrap_or_default());
-        match (self.unanswered.remove(&task_id), embedding) {
-            (Some(Task::Picture(loan)), Some(embedding)) => {
-                loan.finish(embedding, Duration::from_micros(held_micros.into()), ahead as usize);
+        match (self.pending_tasks.remove(&task_id), embedding) {
+            (Some(Task::Image(task)), Some(embedding)) => {
+                task.finish(embedding, Duration::from_micros(held_micros.into()), ahead as usize);
             }
-            (Some(Task::Picture(loan)), None) => loan.take_back(),
+            (Some(Task::Image(task)), None) => task.take_back(),
             (Some(Task::Test(space_id)), Some(embedding)) if let Some(model) = self.link.models.get(&space_id) => {
-                model.check_test(embedding).map_err(|cosine| self.failed_test(cosine))?;
-                self.standings.insert(space_id, Standing::Passed);
+                model
+                    .check_test(embedding)
+                    .map_err(|cosine| self.test_failure(cosine))?;
+                self.model_states.insert(space_id, ModelState::Verified);
             }
-            // The next report begins another test.
-            (Some(Task::Test(space_id)), _) => drop(self.standings.remove(&space_id)),
+            // The test did not run. The next report starts a new one.
+            (Some(Task::Test(space_id)), _) => {
+                self.model_states.remove(&space_id);
+            }
             (Some(Task::Overdue) | None, _) => {}
         }
         Ok(())
     }
 
-    fn failed_test(&self, cosine: f32) -> ApiError {
+    fn test_failure(&self, cosine: f32) -> ApiError {
         let name = self
             .link
             .encoder_nodes
@@ -199,24 +211,24 @@ impl Call<'_> {
             .map(|node| node.name.clone())
             .unwrap_or_default();
         let problem = format!(
-            "the encoder node {name:?} gets no pictures: its embedding of a test picture is wrong, with a cosine of \
-             {cosine:.3} to the right one; run `omma model test` there"
+            "the encoder node {name:?} is not used: its embedding of a test image is wrong (cosine similarity \
+             {cosine:.3} to the expected embedding); run `omma model test` on that node"
         );
         tracing::warn!("{problem}");
         ApiError::new(Reason::VectorSpaceMismatch, problem)
     }
 
-    fn take_back_overdue(&mut self) {
-        for task in self.unanswered.values_mut() {
+    fn reassign_overdue_tasks(&mut self) {
+        for task in self.pending_tasks.values_mut() {
             *task = match std::mem::replace(task, Task::Overdue) {
-                Task::Picture(loan) => loan.unless_overdue().map_or(Task::Overdue, Task::Picture),
+                Task::Image(task) => task.unless_overdue().map_or(Task::Overdue, Task::Image),
                 other => other,
             };
         }
     }
 }
 
-impl Drop for Call<'_> {
+impl Drop for Session<'_> {
     fn drop(&mut self) {
         if let Some(node) = self.link.encoder_nodes.lock().remove(&self.id) {
             tracing::info!(name = ?node.name, "an encoder node has left");

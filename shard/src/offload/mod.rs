@@ -1,11 +1,12 @@
-//! Nodes run models for each other, so that one GPU serves a whole cluster.
+//! Lets nodes run models for each other, so that one GPU can serve a whole cluster.
 //!
-//! A shard node decodes its pictures itself. Every other shard node, and every [`encoder_node`], is a [`helper`] that keeps a [`link`]
-//! to it and reports its load. The encoder sends each picture's pixels to whoever will finish first, and takes back what is not answered.
+//! A shard node always decodes its images itself. Every other shard node and every [`encoder_node`] acts as its remote
+//! encoder: it runs a [`worker`] that opens a stream to the shard node ([`link`]), and reports its load. The shard node
+//! sends each decoded image to the node that will finish first, and reassigns tasks that time out.
 
 pub(crate) mod encoder_node;
-pub(crate) mod helper;
 pub(crate) mod link;
+pub(crate) mod worker;
 
 use std::time::Duration;
 
@@ -13,38 +14,34 @@ use omma_common::deadline::Deadline;
 use omma_encoder::{Flow, Inference, Load, Speed};
 use omma_proto::internal::v1::{EncoderLoad, RunTasksResponse};
 
-/// A helper reports at least so often.
-const HEARTBEAT: Duration = Duration::from_secs(1);
+/// The maximum time between two reports of a remote encoder.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
 fn micros(time: Duration) -> u32 {
     u32::try_from(time.as_micros()).unwrap_or(u32::MAX)
 }
 
-fn load_message(Load { speed, ahead }: Load) -> EncoderLoad {
-    let [latency_micros, interval_micros] = [speed.latency, speed.interval].map(|seconds| (seconds * 1e6) as u32);
+fn load_to_message(Load { speed, ahead }: Load) -> EncoderLoad {
     EncoderLoad {
-        latency_micros,
-        interval_micros,
+        latency_micros: (speed.latency * 1e6) as u32,
+        interval_micros: (speed.interval * 1e6) as u32,
         ahead: ahead as u32,
     }
 }
 
-fn load_of(
-    EncoderLoad {
-        latency_micros,
-        interval_micros,
-        ahead,
-    }: EncoderLoad,
-) -> Load {
-    let [latency, interval] = [latency_micros, interval_micros].map(|micros| f64::from(micros.max(1)) / 1e6);
+fn load_from_message(message: EncoderLoad) -> Load {
+    let seconds = |micros: u32| f64::from(micros.max(1)) / 1e6;
     Load {
-        speed: Speed { latency, interval },
-        ahead: ahead as usize,
+        speed: Speed {
+            latency: seconds(message.latency_micros),
+            interval: seconds(message.interval_micros),
+        },
+        ahead: message.ahead as usize,
     }
 }
 
-/// Without its id.
-fn task_message(inference: Inference, vector_space_id: String) -> RunTasksResponse {
+/// Converts an inference task into a message. The caller sets the task ID.
+fn task_to_message(inference: Inference, vector_space_id: String) -> RunTasksResponse {
     let Inference {
         pixels,
         flow: Flow { client, urgent },
@@ -65,11 +62,11 @@ fn task_message(inference: Inference, vector_space_id: String) -> RunTasksRespon
     }
 }
 
-fn inference_of(task: RunTasksResponse) -> Inference {
+fn task_from_message(task: RunTasksResponse) -> Inference {
     let RunTasksResponse {
         pixels,
         client,
-        background: is_of_job,
+        background,
         urgent,
         timeout_millis,
         is_last_view,
@@ -79,7 +76,7 @@ fn inference_of(task: RunTasksResponse) -> Inference {
     Inference {
         pixels,
         flow: Flow { client, urgent },
-        is_of_job,
+        is_of_job: background,
         is_last_view,
         deadline,
     }

@@ -1,4 +1,4 @@
-//! Limits the hits for each value of an attribute.
+//! Field collapsing: limits the number of hits for each value of an attribute.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -13,71 +13,86 @@ use omma_proto::internal::v1::Collapse;
 use super::retrieve::{Candidate, Search, sort};
 use crate::group::state_machine::StateError;
 
-/// A round that finds no hit, and rules out little more than it has seen, doubles the candidates of the next one, up to so many.
-const MOST_CANDIDATES: usize = 4096;
-/// A round rules out the images of full values with about so many bytes. Those of further ones are refused one by one.
-const MAX_FULL_BYTES: usize = 256 << 10;
-/// After this time no further round begins. Nobody can cancel the work meanwhile.
-const MAX_TIME: Duration = Duration::from_secs(5);
+/// The maximum number of candidates in a round. The number doubles after each round that makes little progress.
+const MAX_CANDIDATES: usize = 4096;
+/// The approximate maximum size of the full values that one round excludes with a filter. Images with further full
+/// values are rejected individually.
+const MAX_FULL_VALUE_BYTES: usize = 256 << 10;
+/// No new round starts after this time. A limit is needed because a running search cannot be cancelled.
+const COLLAPSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Search<'_> {
-    /// The hits, at most `max_hits` for each value on all pages. Hits with several values do not count towards that: see
-    /// [`Collapser::try_admit_partial`]. Once a value has all its hits, the search goes on without it, so that many images of one
-    /// value cannot push out the others.
-    pub(super) fn collapsed(&self, Collapse { attribute, max_hits }: &Collapse) -> Result<Vec<Candidate>, StateError> {
-        let mut values = Collapser::new(*max_hits as usize).after(self.query.shown.as_ref());
-        let mut scope = Cow::Borrowed(&self.selected.scope);
-        let mut kept = Vec::new();
-        let wanted = self.query.limit as usize;
+    /// Returns the best hits, with at most `max_hits` for each value of `attribute` across all pages. Hits with
+    /// multiple values do not count toward the limit (see [`Collapser::try_admit_partial`]).
+    ///
+    /// The search runs in rounds. A value that has reached its limit is *full*, and later rounds exclude its images, so
+    /// that a frequent value cannot crowd out the others.
+    pub(super) fn collapsed_hits(
+        &self,
+        Collapse { attribute, max_hits }: &Collapse,
+    ) -> Result<Vec<Candidate>, StateError> {
+        let mut collapser = Collapser::new(*max_hits as usize).after(self.query.shown.as_ref());
+        let mut scope = Cow::Borrowed(&self.filters.scope);
+        let mut hits = Vec::new();
+        let limit = self.query.limit as usize;
         let mut depth = self.limit;
-        let begun = Instant::now();
-        while begun.elapsed() < MAX_TIME {
-            let found = self.best(&scope, depth)?;
-            let before = kept.len();
-            let seen = Vec::from_iter(found.iter().map(|candidate| candidate.doc));
-            let mut full = HashMap::new();
+        let started_at = Instant::now();
+
+        while started_at.elapsed() < COLLAPSE_TIMEOUT {
+            let candidates = self.top_candidates(&scope, depth)?;
+            let previous_hit_count = hits.len();
+            let candidate_docs: Vec<_> = candidates.iter().map(|candidate| candidate.doc).collect();
+
+            let mut full_values = HashMap::new();
             let mut full_bytes = 0;
-            for candidate in found {
+            for candidate in candidates {
                 let value = self.snapshot.attributes(candidate.doc)?.remove(attribute);
                 let collapsed_by = value_fingerprints(value.as_ref());
-                let is_admitted = !self.shown.contains(&candidate.id) && values.try_admit_partial(&collapsed_by);
-                if full_bytes < MAX_FULL_BYTES {
-                    for one in values.full_among(value.as_ref()) {
-                        if let Entry::Vacant(new) = full.entry(value_key(&one)) {
-                            full_bytes += new.key().len();
-                            new.insert(one);
+                let is_admitted =
+                    !self.previous_hits.contains(&candidate.id) && collapser.try_admit_partial(&collapsed_by);
+                if full_bytes < MAX_FULL_VALUE_BYTES {
+                    for full_value in collapser.full_among(value.as_ref()) {
+                        if let Entry::Vacant(entry) = full_values.entry(value_key(&full_value)) {
+                            full_bytes += entry.key().len();
+                            entry.insert(full_value);
                         }
                     }
                 }
-                kept.extend(is_admitted.then_some(Candidate {
-                    collapsed_by,
-                    ..candidate
-                }));
+                if is_admitted {
+                    hits.push(Candidate {
+                        collapsed_by,
+                        ..candidate
+                    });
+                }
             }
-            if seen.len() < depth || kept.len() >= wanted {
-                sort(&mut kept);
-                kept.truncate(wanted);
-                return Ok(kept);
+
+            if candidate_docs.len() < depth || hits.len() >= limit {
+                sort(&mut hits);
+                hits.truncate(limit);
+                return Ok(hits);
             }
+
             if let Cow::Borrowed(_) = scope {
-                scope = Cow::Owned(self.selected.narrowable());
+                scope = Cow::Owned(self.filters.explicit_scope());
             }
             if let Some(allowed) = &mut scope.to_mut().allowed {
-                allowed.remove_keys(seen.into_iter());
-                let left = allowed.len();
-                // An image that has got a full value since the snapshot is left out, as it would be a moment later.
-                self.snapshot
-                    .select_now(&is_in(attribute, full.into_values()))?
-                    .iter()
-                    .for_each(|of_full| allowed.remove_all(of_full));
-                let is_stuck = kept.len() == before && left - allowed.len() < depth;
+                allowed.remove_keys(candidate_docs.into_iter());
+                let allowed_before = allowed.len();
+                // This uses the current index. An image that has received a full value since the snapshot is excluded,
+                // just as it would be in a slightly later search.
+                let has_full_value = is_in(attribute, full_values.into_values());
+                if let Some(selection) = self.snapshot.select_now(&has_full_value)? {
+                    allowed.remove_all(&selection);
+                }
+
+                let is_stuck = hits.len() == previous_hit_count && allowed_before - allowed.len() < depth;
                 depth = if is_stuck {
-                    (2 * depth).min(MOST_CANDIDATES).max(depth)
+                    (2 * depth).min(MAX_CANDIDATES).max(depth)
                 } else {
                     self.limit
                 };
             }
         }
-        Err(StateError::TooSlow(MAX_TIME))
+        Err(StateError::TooSlow(COLLAPSE_TIMEOUT))
     }
 }

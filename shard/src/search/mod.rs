@@ -1,5 +1,5 @@
-//! Answers a shard group's part of a search, on one snapshot: evaluates its filters once, runs its retrievers, and keeps the images
-//! that the fusion scores best. `coordinator/src/search` has the rest of the plan.
+//! Executes one shard group's part of a search plan on a snapshot: evaluates the filters, runs the retrievers, and
+//! returns the images with the highest fused scores. `coordinator/src/search` executes the rest of the plan.
 
 mod collapse;
 mod retrieve;
@@ -14,76 +14,83 @@ use omma_common::words::score;
 use omma_proto::internal::v1::{GroupHit, GroupHits, GroupQuery};
 
 use self::retrieve::{Candidate, Search};
-use self::select::Selected;
+use self::select::FilterResults;
 use crate::group::state_machine::StateError;
 use crate::images::{Expiry, ImageState};
 
-/// What the queries of one request have in common.
+/// The parameters of a search that are not part of the query itself.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Reading<'a> {
-    /// The collection.
+pub struct SearchOptions<'a> {
+    /// The UID of the collection.
     pub uid: u64,
-    /// Only images in these slots, as a part of a search of all slots; `None`: all slots that the group serves.
+    /// The slots to search, as this group's part of a search of all slots. `None` means all slots that the group
+    /// serves.
     pub slots: Option<&'a SlotSet>,
-    /// The images to leave out because they have expired.
+    /// Excludes expired images.
     pub expiry: Option<&'a Expiry>,
-    /// The fields whose values the hits bring.
+    /// The fields whose values are returned with each hit.
     pub fields: &'a [FieldId],
-    /// Other groups have enough hits with this score, so that worse ones may be left out. Not for a query that collapses its hits.
-    pub floor: Option<f32>,
+    /// Hits below this score may be omitted, because other groups already have enough better ones. Ignored if the query
+    /// collapses its hits.
+    pub min_score: Option<f32>,
 }
 
-/// The hits of a query; none if nothing was ever put into the collection. Its embeddings must have unit length.
+/// Returns the hits of a query, whose embeddings must have unit length. A collection that has never been written to has
+/// no hits.
 ///
 /// # Errors
-/// If the group does not serve all slots, if the collection or one of the fields is dropped, or if the hits are too large.
-pub fn answer(state: &ImageState, reading: Reading, query: &GroupQuery) -> Result<GroupHits, StateError> {
-    let (snapshot, mut selected) = state.snapshot_with(reading.uid, reading.slots, |now| {
-        Selected::of(now, query, reading.expiry)
+/// Fails if the group does not serve all requested slots, if the collection or one of the fields has been dropped, or
+/// if the hits exceed the maximum message size.
+pub fn execute(state: &ImageState, options: SearchOptions, query: &GroupQuery) -> Result<GroupHits, StateError> {
+    let (snapshot, mut filters) = state.snapshot_with(options.uid, options.slots, |context| {
+        FilterResults::evaluate(context, query, options.expiry)
     })?;
-    for (at, id) in query.excluded_ids.iter().enumerate() {
+    for (index, id) in query.excluded_ids.iter().enumerate() {
         let doc = snapshot.doc_of(id)?;
-        selected.scope.skipped.extend(doc);
-        if query.treat_as_unseen && at == 0 {
-            selected.scope.left_out = doc;
+        filters.scope.skipped.extend(doc);
+        if query.treat_as_unseen && index == 0 {
+            filters.scope.left_out = doc;
         }
     }
-    let search = Search::new(&snapshot, query, &selected);
-    let mut best = match &query.collapse {
-        Some(collapse) => search.collapsed(collapse)?,
-        None => search.unshown(
-            search.best_above(&selected.scope, search.limit, reading.floor)?,
-            query.limit,
-        ),
+
+    let search = Search::new(&snapshot, query, &filters);
+    let mut candidates = match &query.collapse {
+        Some(collapse) => search.collapsed_hits(collapse)?,
+        None => {
+            let candidates = search.top_candidates_above(&filters.scope, search.limit, options.min_score)?;
+            search.next_page(candidates, query.limit)
+        }
     };
-    let own = search.own_hits(&mut best)?;
+    let extra_candidates = search.per_retriever_hits(&mut candidates)?;
+
     let mut bytes = 0;
-    let mut hit = |Candidate {
-                       doc,
-                       id,
-                       fused,
-                       scores,
-                       collapsed_by,
-                   }|
-     -> Result<_, StateError> {
-        let matched = match plan::words_of(query).filter(|(at, _)| selected.score(*at, doc).is_some()) {
+    let mut build_hit = |candidate: Candidate| -> Result<_, StateError> {
+        let Candidate {
+            doc,
+            id,
+            fused,
+            scores,
+            collapsed_by,
+        } = candidate;
+        let keyword_match = match plan::words_of(query).filter(|(index, _)| filters.score(*index, doc).is_some()) {
             Some((_, words)) => score::of_image(words, &id, &snapshot.attributes(doc)?),
             None => None,
         };
-        let known = (0..)
+        let retriever_scores = (0..)
             .zip(scores)
             .filter(|_| query.retrievers.len() > 1)
-            .filter_map(|(at, score)| Some((at, score?.value)));
+            .filter_map(|(index, score)| Some((index, score?.value)));
         let hit = GroupHit {
             id,
             score: fused.value,
             r#box: fused.place,
-            scores: known.collect(),
-            values: snapshot.values(doc, reading.fields)?,
+            scores: retriever_scores.collect(),
+            values: snapshot.values(doc, options.fields)?,
             collapsed_by,
-            matches: matched.map(|(_, matches)| matches).unwrap_or_default(),
+            matches: keyword_match.map(|(_, matches)| matches).unwrap_or_default(),
         };
-        // Checked before the next image is read: there may be a thousand.
+
+        // Check the size after each hit, because a query can have a thousand large ones.
         bytes += hit.values.values().map(Bytes::len).sum::<usize>();
         if bytes > MAX_MESSAGE_BYTES {
             Err(StateError::TooLarge)
@@ -91,10 +98,11 @@ pub fn answer(state: &ImageState, reading: Reading, query: &GroupQuery) -> Resul
             Ok(hit)
         }
     };
-    let hits = best.into_iter().map(&mut hit).collect::<Result<_, _>>()?;
+
+    let hits = candidates.into_iter().map(&mut build_hit).collect::<Result<_, _>>()?;
     Ok(GroupHits {
         hits,
-        own_hits: own.into_iter().map(hit).collect::<Result<_, _>>()?,
+        own_hits: extra_candidates.into_iter().map(build_hit).collect::<Result<_, _>>()?,
     })
 }
 

@@ -1,7 +1,11 @@
 //! Runs the retrievers of a query, and fuses their scores.
 //!
-//! Each signal brings candidates. If there are several, all of them score each candidate: a hit must be near by at least one.
-//! Images whose texts match get a bonus, so the best of them are looked for separately, for each size of it.
+//! A fusion is a weighted sum of *signals*, each of which takes its score from one or more retrievers. Every signal
+//! contributes its top candidates, and every candidate is then scored by all signals. A hit must therefore rank high
+//! for at least one signal.
+//!
+//! In a hybrid search, keyword matches get a bonus. The images with the same keyword score form a *tier*, and each tier
+//! is searched separately.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,285 +13,335 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use omma_common::ids::FieldId;
 use omma_common::plan::fusion::{self, Score};
-use omma_common::plan::shown::ShownIds;
+use omma_common::plan::previous_hits::ShownIds;
 use omma_common::topk::rank;
 use omma_common::vector;
 use omma_proto::internal::v1::retriever::Kind;
 use omma_proto::internal::v1::{Bonus, Fusion, GroupQuery, Signal};
 
-use super::select::Selected;
+use super::select::FilterResults;
 use crate::group::state_machine::StateError;
 use crate::images::{DocId, Nearest, Scope, Snapshot};
 
-/// Candidates that each of several signals brings besides twice the number of hits.
-const SPARE_CANDIDATES: usize = 64;
-/// More than a sum of scores is rounded by.
-const ROUNDING: f32 = 1e-4;
+/// If there are several signals, each one retrieves twice the number of requested hits plus this many candidates.
+const EXTRA_CANDIDATES: usize = 64;
+/// An upper bound on the rounding error in a sum of scores.
+const SCORE_EPSILON: f32 = 1e-4;
 
 /// An image that a retriever has found.
 pub(super) struct Candidate {
     pub(super) doc: DocId,
     pub(super) id: String,
-    /// By the positions of the retrievers.
+    /// The score from each retriever, in the order of the query's retrievers.
     pub(super) scores: Vec<Option<Score>>,
     pub(super) fused: Score,
-    /// See `GroupHit.collapsed_by`.
+    /// The fingerprints of the attribute values by which the hit is collapsed.
     pub(super) collapsed_by: Bytes,
 }
 
-/// One query on one snapshot.
+/// The execution of one query on one snapshot.
 pub(super) struct Search<'a> {
     pub(super) snapshot: &'a Snapshot,
-    pub(super) selected: &'a Selected,
-    pub(super) shown: ShownIds,
-    /// How many of the best images are needed: the hits, and those that were shown.
+    pub(super) filters: &'a FilterResults,
+    /// The hits of previous pages.
+    pub(super) previous_hits: ShownIds,
+    /// The number of top images to retrieve: the size of this page plus the hits of previous pages.
     pub(super) limit: usize,
     pub(super) query: &'a GroupQuery,
     fusion: Cow<'a, Fusion>,
-    /// The field and the embedding of each retriever of nearest images.
+    /// The field and the query embedding of each k-NN retriever, or `None` for other retrievers.
     knn: Vec<Option<(FieldId, Vec<f32>)>>,
 }
 
 impl<'a> Search<'a> {
-    pub(super) fn new(snapshot: &'a Snapshot, query: &'a GroupQuery, selected: &'a Selected) -> Self {
+    pub(super) fn new(snapshot: &'a Snapshot, query: &'a GroupQuery, filters: &'a FilterResults) -> Self {
         let knn = query.retrievers.iter().map(|retriever| match &retriever.kind {
             Some(Kind::Knn(knn)) => Some((knn.field_id, vector::from_bytes(&knn.embedding).unwrap_or_default())),
             _ => None,
         });
         let fusion = query.fusion.as_ref().map(Cow::Borrowed).unwrap_or_default();
-        let shown = ShownIds::of(query.shown.as_ref());
+        let previous_hits = ShownIds::of(query.shown.as_ref());
         Self {
             snapshot,
-            selected,
-            limit: query.limit as usize + shown.count(),
-            shown,
+            filters,
+            limit: query.limit as usize + previous_hits.count(),
+            previous_hits,
             query,
             fusion,
             knn: knn.collect(),
         }
     }
 
-    /// The first `most` candidates that no earlier page had.
-    pub(super) fn unshown(&self, candidates: Vec<Candidate>, most: u32) -> Vec<Candidate> {
+    /// Returns the first `limit` candidates that were not on a previous page.
+    pub(super) fn next_page(&self, candidates: Vec<Candidate>, limit: u32) -> Vec<Candidate> {
         candidates
             .into_iter()
-            .filter(|one| !self.shown.contains(&one.id))
-            .take(most as usize)
+            .filter(|candidate| !self.previous_hits.contains(&candidate.id))
+            .take(limit as usize)
             .collect()
     }
 
-    /// The `limit` best images of `scope` by the fusion, the best first.
-    pub(super) fn best(&self, scope: &Scope, limit: usize) -> Result<Vec<Candidate>, StateError> {
-        self.best_above(scope, limit, None)
+    /// Returns the `limit` images in `scope` with the highest fused scores, best first.
+    pub(super) fn top_candidates(&self, scope: &Scope, limit: usize) -> Result<Vec<Candidate>, StateError> {
+        self.top_candidates_above(scope, limit, None)
     }
 
-    /// The same without those that score less than the `floor`.
-    pub(super) fn best_above(
+    /// Like [`Self::top_candidates`], but omits images that score below `min_score`.
+    pub(super) fn top_candidates_above(
         &self,
         scope: &Scope,
         limit: usize,
-        floor: Option<f32>,
+        min_score: Option<f32>,
     ) -> Result<Vec<Candidate>, StateError> {
-        let mut best = match self.fusion.bonus {
-            Some(bonus) => self.with_bonus(bonus, scope, limit, floor)?,
-            // A boost only lowers scores.
-            None => self.near(scope, limit, floor.map(|floor| floor - ROUNDING))?,
+        let mut candidates = match self.fusion.bonus {
+            Some(bonus) => self.search_hybrid(bonus, scope, limit, min_score)?,
+            // A boost only lowers the scores of non-matching images, so the bound also applies to the signals.
+            None => self.search_signals(scope, limit, min_score.map(|min_score| min_score - SCORE_EPSILON))?,
         };
-        best.truncate(limit);
-        best.retain(|one| floor.is_none_or(|floor| one.fused.value >= floor));
-        Ok(best)
+        candidates.truncate(limit);
+        candidates.retain(|candidate| min_score.is_none_or(|min_score| candidate.fused.value >= min_score));
+        Ok(candidates)
     }
 
-    fn with_bonus(
+    /// Returns at least the top `limit` images of a hybrid search, best first.
+    fn search_hybrid(
         &self,
         bonus: Bonus,
         scope: &Scope,
         limit: usize,
-        floor: Option<f32>,
+        min_score: Option<f32>,
     ) -> Result<Vec<Candidate>, StateError> {
-        let at = bonus.retriever as usize;
-        let worst = |best: &[Candidate]| {
-            best.get(limit.max(1) - 1)
-                .map(|worst| worst.fused.value)
+        let retriever = bonus.retriever as usize;
+        // The score that a new candidate must reach to enter the top `limit`.
+        let threshold = |candidates: &[Candidate]| {
+            candidates
+                .get(limit.max(1) - 1)
+                .map(|last| last.fused.value)
                 .into_iter()
-                .chain(floor)
+                .chain(min_score)
                 .reduce(f32::max)
         };
-        let mut tiers = self.selected.tiers(scope, at).peekable();
-        let mut best = tiers.next().map_or(Ok(Vec::new()), |(matched, tier)| {
-            self.of_tier(at, matched, &tier, limit)
-        })?;
-        // If enough images match best, few others can be among the hits, and the rest need not be read.
-        let next = tiers.peek().map_or(0.0, |(matched, _)| *matched);
-        let least = worst(&best).map(|worst| worst - bonus.weight * next - ROUNDING);
-        let least =
-            least.filter(|least| *least > self.fusion.signals.iter().map(|own| own.weight * own.baseline).sum());
-        let near = self.near(scope, limit, least)?;
-        let seen = near
+
+        let mut tiers = self.filters.tiers(scope, retriever).peekable();
+        let mut candidates = match tiers.next() {
+            Some((keyword_score, tier)) => self.search_tier(retriever, keyword_score, &tier, limit)?,
+            None => Vec::new(),
+        };
+
+        // If the top tier fills the page, other images need a high vector score to compete, which prunes the search.
+        let next_keyword_score = tiers.peek().map_or(0.0, |(score, _)| *score);
+        let baseline: f32 = self
+            .fusion
+            .signals
             .iter()
-            .map(|one| fusion::without_bonus(&self.fusion, &one.scores).value);
-        let nearest = seen.fold(fusion::without_bonus(&self.fusion, &[]).value, f32::max);
-        merge(&mut best, near);
-        for (matched, tier) in tiers {
-            if worst(&best).is_some_and(|worst| worst > fusion::with_bonus(&self.fusion, nearest, matched)) {
+            .map(|signal| signal.weight * signal.baseline)
+            .sum();
+        let min_signal_score = threshold(&candidates)
+            .map(|score| score - bonus.weight * next_keyword_score - SCORE_EPSILON)
+            .filter(|score| *score > baseline);
+        let vector_hits = self.search_signals(scope, limit, min_signal_score)?;
+        let max_signal_score = vector_hits
+            .iter()
+            .map(|candidate| fusion::without_bonus(&self.fusion, &candidate.scores).value)
+            .fold(fusion::without_bonus(&self.fusion, &[]).value, f32::max);
+        merge(&mut candidates, vector_hits);
+
+        // Stop at the first tier in which even the best vector score would not be enough.
+        for (keyword_score, tier) in tiers {
+            let upper_bound = fusion::with_bonus(&self.fusion, max_signal_score, keyword_score);
+            if threshold(&candidates).is_some_and(|score| score > upper_bound) {
                 break;
             }
-            merge(&mut best, self.of_tier(at, matched, &tier, limit)?);
+            merge(
+                &mut candidates,
+                self.search_tier(retriever, keyword_score, &tier, limit)?,
+            );
         }
-        Ok(best)
+        Ok(candidates)
     }
 
-    /// At least the `limit` best of the images to which the retriever of the bonus gives the score `matched`, the best first.
-    fn of_tier(&self, at: usize, matched: f32, tier: &Scope, limit: usize) -> Result<Vec<Candidate>, StateError> {
-        let mut own = self.near(tier, limit, None)?;
-        if own.len() < limit {
-            // The others lack the embedding. A name must find them all the same.
-            let others = self.first_by_id(at, matched, tier, limit, |doc| own.iter().all(|one| one.doc != doc))?;
-            let fused = |one: Candidate| Candidate {
-                fused: fusion::fuse(&self.fusion, &one.scores),
-                ..one
-            };
-            merge(&mut own, others.into_iter().map(fused).collect());
+    /// Returns at least the top `limit` images of a tier, best first. `retriever` gives all of them `keyword_score`.
+    fn search_tier(
+        &self,
+        retriever: usize,
+        keyword_score: f32,
+        tier: &Scope,
+        limit: usize,
+    ) -> Result<Vec<Candidate>, StateError> {
+        let mut candidates = self.search_signals(tier, limit, None)?;
+        if candidates.len() < limit {
+            // The tier's other images have no embedding, but a keyword search must still find them.
+            let is_new = |doc| candidates.iter().all(|candidate| candidate.doc != doc);
+            let mut keyword_hits = self.first_by_id(retriever, keyword_score, tier, limit, is_new)?;
+            for candidate in &mut keyword_hits {
+                candidate.fused = fusion::fuse(&self.fusion, &candidate.scores);
+            }
+            merge(&mut candidates, keyword_hits);
         }
-        Ok(own)
+        Ok(candidates)
     }
 
-    /// At least the `limit` best images of `scope` by the signals, in the order of the whole fusion. Those that these give less than
-    /// `least` may be left out.
-    fn near(&self, scope: &Scope, limit: usize, least: Option<f32>) -> Result<Vec<Candidate>, StateError> {
+    /// Returns at least the top `limit` images in `scope` according to the signals, sorted by their full fused score.
+    /// Images whose signals score below `min_score` may be omitted.
+    fn search_signals(
+        &self,
+        scope: &Scope,
+        limit: usize,
+        min_score: Option<f32>,
+    ) -> Result<Vec<Candidate>, StateError> {
         let signals = &self.fusion.signals;
         let boost = self.fusion.boost.map(|boost| boost as usize);
-        // With several signals, one can make up for another.
-        let floor = |signal: &Signal| least.filter(|_| signals.len() == 1).map(|least| least / signal.weight);
+        // With several signals, one can compensate for another, so no single signal has a lower bound.
+        let min_signal_score = |signal: &Signal| {
+            min_score
+                .filter(|_| signals.len() == 1)
+                .map(|score| score / signal.weight)
+        };
         let depth = if signals.len() > 1 {
-            2 * limit + SPARE_CANDIDATES
+            2 * limit + EXTRA_CANDIDATES
         } else {
             limit
         };
-        // So boosted images are found even if many others are equally near, and the others still follow.
-        let boosted = boost
-            .and_then(|boost| self.selected.tiers(scope, boost).next())
-            .map(|(_, boosted)| boosted);
-        let mut found = BTreeMap::new();
-        for scope in std::iter::once(scope).chain(&boosted) {
-            signals
-                .iter()
-                .try_for_each(|signal| self.gather(signal, scope, depth, floor(signal), &mut found))?;
+
+        // Also search the boosted images separately, so that many equally similar images cannot crowd them out.
+        let boosted_scope = boost
+            .and_then(|boost| self.filters.tiers(scope, boost).next())
+            .map(|(_, boosted_scope)| boosted_scope);
+        let mut by_doc = BTreeMap::new();
+        for scope in std::iter::once(scope).chain(&boosted_scope) {
+            for signal in signals {
+                self.collect_signal(signal, scope, depth, min_signal_score(signal), &mut by_doc)?;
+            }
         }
+
         let inputs = signals
             .iter()
             .flat_map(|signal| &signal.inputs)
             .map(|input| input.retriever as usize);
         let bonus = self.fusion.bonus.map(|bonus| bonus.retriever as usize);
-        let lacking = Vec::from_iter(inputs.filter(|_| signals.len() > 1).chain(boost).chain(bonus));
-        let mut best = found
+        let missing_retrievers: Vec<_> = inputs.filter(|_| signals.len() > 1).chain(boost).chain(bonus).collect();
+        let mut candidates = by_doc
             .into_values()
-            .map(|one| self.fused(one, &lacking))
+            .map(|candidate| self.score_and_fuse(candidate, &missing_retrievers))
             .collect::<Result<Vec<_>, _>>()?;
-        sort(&mut best);
-        Ok(best)
+        sort(&mut candidates);
+        Ok(candidates)
     }
 
-    /// Adds the `depth` best images by one signal to those that were `found`, as far as they reach the `floor`.
-    fn gather(
+    /// Adds the top `depth` images of one signal to `by_doc`, omitting those below `min_score`.
+    fn collect_signal(
         &self,
         signal: &Signal,
         scope: &Scope,
         depth: usize,
-        mut floor: Option<f32>,
-        found: &mut BTreeMap<DocId, Candidate>,
+        mut min_score: Option<f32>,
+        by_doc: &mut BTreeMap<DocId, Candidate>,
     ) -> Result<(), StateError> {
         for input in &signal.inputs {
-            // Most of what a later input finds cannot be among the best, and need not be read.
-            let at = input.retriever as usize;
-            let least = floor.map_or(f32::MIN, |floor| fusion::needed(signal, input, floor));
-            let own = self.retrieve(at, scope, depth, least)?;
-            floor = floor.or(own
-                .get(depth.max(1) - 1)
-                .map(|worst| fusion::counted(signal, input, worst.fused.value)));
-            own.into_iter().for_each(|candidate| add(found, candidate));
+            let min_input_score = min_score.map_or(f32::MIN, |score| fusion::needed(signal, input, score));
+            let candidates = self.retrieve(input.retriever as usize, scope, depth, min_input_score)?;
+
+            // Later inputs only need to find images that beat the last of these candidates.
+            if min_score.is_none()
+                && let Some(last) = candidates.get(depth.max(1) - 1)
+            {
+                min_score = Some(fusion::counted(signal, input, last.fused.value));
+            }
+            for candidate in candidates {
+                insert_candidate(by_doc, candidate);
+            }
         }
         Ok(())
     }
 
-    /// The best images of the retrievers that ask for that, unless they are `hits`. Those get the scores.
-    pub(super) fn own_hits(&self, hits: &mut [Candidate]) -> Result<Vec<Candidate>, StateError> {
-        let mut found = BTreeMap::new();
-        for (at, retriever) in self
-            .query
-            .retrievers
-            .iter()
-            .enumerate()
-            .filter(|(_, retriever)| retriever.own_hits > 0)
-        {
-            let own = self.retrieve(
-                at,
-                &self.selected.scope,
-                retriever.own_hits as usize + self.shown.count(),
-                f32::MIN,
-            )?;
-            self.unshown(own, retriever.own_hits)
-                .into_iter()
-                .for_each(|candidate| add(&mut found, candidate));
+    /// Returns the top images of each retriever that requests its own hits in addition to the fused ones. An image that
+    /// is already in `hits` is not returned again, but gets the retriever's score.
+    pub(super) fn per_retriever_hits(&self, hits: &mut [Candidate]) -> Result<Vec<Candidate>, StateError> {
+        let mut by_doc = BTreeMap::new();
+        for (index, retriever) in self.query.retrievers.iter().enumerate() {
+            if retriever.own_hits == 0 {
+                continue;
+            }
+            let depth = retriever.own_hits as usize + self.previous_hits.count();
+            let candidates = self.retrieve(index, &self.filters.scope, depth, f32::MIN)?;
+            for candidate in self.next_page(candidates, retriever.own_hits) {
+                insert_candidate(&mut by_doc, candidate);
+            }
         }
+
         for hit in hits {
-            found.remove(&hit.doc).into_iter().for_each(|own| take_scores(hit, own));
+            if let Some(candidate) = by_doc.remove(&hit.doc) {
+                merge_scores(hit, candidate);
+            }
         }
-        let all = Vec::from_iter(0..self.query.retrievers.len());
-        found.into_values().map(|one| self.fused(one, &all)).collect()
+
+        let retrievers: Vec<usize> = (0..self.query.retrievers.len()).collect();
+        by_doc
+            .into_values()
+            .map(|candidate| self.score_and_fuse(candidate, &retrievers))
+            .collect()
     }
 
-    /// The `k` best images of one retriever, the best first. Its score stands for the fused one.
-    fn retrieve(&self, at: usize, scope: &Scope, k: usize, least: f32) -> Result<Vec<Candidate>, StateError> {
-        if let Some(Some((field, embedding))) = self.knn.get(at) {
+    /// Returns the top `k` images of one retriever, best first. Their fused score is set to the retriever's score.
+    fn retrieve(
+        &self,
+        retriever: usize,
+        scope: &Scope,
+        k: usize,
+        min_score: f32,
+    ) -> Result<Vec<Candidate>, StateError> {
+        if let Some(Some((field, embedding))) = self.knn.get(retriever) {
             let query = Nearest {
                 field: *field,
                 embedding,
                 k,
-                least,
+                least: min_score,
                 accuracy: self.query.accuracy.unwrap_or(1.0),
             };
             let nearest = self.snapshot.nearest(query, scope)?.into_iter();
             return Ok(nearest
-                .map(|one| self.candidate(at, one.doc, one.record.id.clone(), one.score))
+                .map(|neighbor| self.new_candidate(retriever, neighbor.doc, neighbor.record.id.clone(), neighbor.score))
                 .collect());
         }
-        let mut found = Vec::new();
-        let mut tiers = self.selected.tiers(scope, at);
-        while found.len() < k
+
+        let mut candidates = Vec::new();
+        let mut tiers = self.filters.tiers(scope, retriever);
+        while candidates.len() < k
             && let Some((score, tier)) = tiers.next()
         {
-            found.extend(self.first_by_id(at, score, &tier, k - found.len(), |_| true)?);
+            candidates.extend(self.first_by_id(retriever, score, &tier, k - candidates.len(), |_| true)?);
         }
-        Ok(found)
+        Ok(candidates)
     }
 
-    /// The best `k` wanted images of a tier, to which the retriever `at` gives one score: so their ids decide.
+    /// Returns the first `k` images of a tier that satisfy `predicate`. They all have the same score, so they are
+    /// ranked by ID.
     fn first_by_id(
         &self,
-        at: usize,
+        retriever: usize,
         value: f32,
         tier: &Scope,
         k: usize,
-        is_wanted: impl Fn(DocId) -> bool,
+        predicate: impl Fn(DocId) -> bool,
     ) -> Result<Vec<Candidate>, StateError> {
-        let is_wanted = |doc| is_wanted(doc) && !tier.skipped.contains(&doc);
+        let predicate = |doc| predicate(doc) && !tier.skipped.contains(&doc);
         let docs = tier
             .allowed
             .iter()
-            .flat_map(|all| self.snapshot.first_by_id(all, k, is_wanted));
-        let of = |doc| {
-            Ok(self
-                .snapshot
-                .id_of(doc)?
-                .map(|id| self.candidate(at, doc, id, Score { value, place: None })))
-        };
-        docs.map(of).filter_map(Result::transpose).collect()
+            .flat_map(|allowed| self.snapshot.first_by_id(allowed, k, predicate));
+
+        let mut candidates = Vec::new();
+        for doc in docs {
+            if let Some(id) = self.snapshot.id_of(doc)? {
+                candidates.push(self.new_candidate(retriever, doc, id, Score { value, place: None }));
+            }
+        }
+        Ok(candidates)
     }
 
-    fn candidate(&self, at: usize, doc: DocId, id: String, score: Score) -> Candidate {
+    fn new_candidate(&self, retriever: usize, doc: DocId, id: String, score: Score) -> Candidate {
         let scores = (0..self.knn.len())
-            .map(|other| (other == at).then_some(score))
+            .map(|other| (other == retriever).then_some(score))
             .collect();
         Candidate {
             doc,
@@ -298,17 +352,17 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Lets these `retrievers` score a candidate unless they have, and fuses its scores.
-    fn fused(&self, mut candidate: Candidate, retrievers: &[usize]) -> Result<Candidate, StateError> {
-        for &at in retrievers {
-            let Some(own @ None) = candidate.scores.get_mut(at) else {
+    /// Computes the candidate's missing scores for `retrievers`, and then its fused score.
+    fn score_and_fuse(&self, mut candidate: Candidate, retrievers: &[usize]) -> Result<Candidate, StateError> {
+        for &retriever in retrievers {
+            let Some(score @ None) = candidate.scores.get_mut(retriever) else {
                 continue;
             };
-            *own = match &self.knn[at] {
+            *score = match &self.knn[retriever] {
                 Some((field, embedding)) => self.snapshot.score(*field, embedding, candidate.doc)?,
                 None => self
-                    .selected
-                    .score(at, candidate.doc)
+                    .filters
+                    .score(retriever, candidate.doc)
                     .map(|value| Score { value, place: None }),
             };
         }
@@ -319,30 +373,31 @@ impl<'a> Search<'a> {
     }
 }
 
-fn add(found: &mut BTreeMap<DocId, Candidate>, new: Candidate) {
-    match found.get_mut(&new.doc) {
-        Some(known) => take_scores(known, new),
-        None => drop(found.insert(new.doc, new)),
+/// Inserts a candidate, or merges its scores into the existing candidate for the same image.
+fn insert_candidate(by_doc: &mut BTreeMap<DocId, Candidate>, candidate: Candidate) {
+    match by_doc.get_mut(&candidate.doc) {
+        Some(existing) => merge_scores(existing, candidate),
+        None => {
+            by_doc.insert(candidate.doc, candidate);
+        }
     }
 }
 
-fn take_scores(known: &mut Candidate, new: Candidate) {
-    known
-        .scores
-        .iter_mut()
-        .zip(new.scores)
-        .for_each(|(known, new)| *known = known.or(new));
+fn merge_scores(existing: &mut Candidate, candidate: Candidate) {
+    for (score, new_score) in existing.scores.iter_mut().zip(candidate.scores) {
+        *score = score.or(new_score);
+    }
 }
 
-/// Adds `more` to `best`, which then has each image once, the best first.
-fn merge(best: &mut Vec<Candidate>, more: Vec<Candidate>) {
-    best.extend(more);
-    sort(best);
-    let mut known = BTreeSet::new();
-    best.retain(|one| known.insert(one.doc));
+/// Adds `additions` to `candidates`, sorts them, and keeps only the best entry for each image.
+fn merge(candidates: &mut Vec<Candidate>, additions: Vec<Candidate>) {
+    candidates.extend(additions);
+    sort(candidates);
+    let mut seen_docs = BTreeSet::new();
+    candidates.retain(|candidate| seen_docs.insert(candidate.doc));
 }
 
-/// By score, then by id.
+/// Sorts by descending fused score, and breaks ties by ID.
 pub(super) fn sort(candidates: &mut [Candidate]) {
     candidates.sort_by(|a, b| rank(a.fused.value, &a.id, b.fused.value, &b.id));
 }

@@ -1,4 +1,4 @@
-//! Evaluates all filters of a query at the moment of its snapshot.
+//! Evaluates all filters of a query against the attribute index, consistently with the query's snapshot.
 
 use std::collections::BTreeMap;
 
@@ -10,60 +10,64 @@ use omma_proto::v1::Filter;
 
 use crate::images::{DocId, Expiry, Scope, Selecting};
 
-/// Up to so many excluded images are skipped among the candidates. More become a filter.
+/// Up to this many excluded images are simply skipped during retrieval. More are excluded with an allow list.
 const MAX_SKIPPED: usize = 64;
 
 /// The documents that the filters of a query select.
-pub(super) struct Selected {
-    /// Those that can be hits.
+pub(super) struct FilterResults {
+    /// The documents that are eligible as hits.
     pub(super) scope: Scope,
-    /// The same as a selection, if the query needs one although it has no filter. It may have skipped ones.
-    all: Option<Selection>,
-    /// Those that the retrievers of conditions and words find, by their positions: each tier with its score, the best first.
+    /// All documents, including skipped ones. Set only if the query collapses its hits and `scope` has no allow list.
+    all_docs: Option<Selection>,
+    /// The results of each condition or keyword retriever, by its index. A tier holds all documents with the same
+    /// score, and the best tier comes first.
     tiers: BTreeMap<usize, Vec<(f32, Selection)>>,
 }
 
-impl Selected {
-    pub(super) fn of(now: Selecting, query: &GroupQuery, expiry: Option<&Expiry>) -> Self {
-        let tiers = |(at, retriever): (usize, &Retriever)| match &retriever.kind {
-            Some(Kind::Condition(filter)) => Some((at, vec![(1.0, now.index.select(filter))])),
-            Some(Kind::Words(words)) => Some((at, now.index.tiers(words))),
+impl FilterResults {
+    pub(super) fn evaluate(context: Selecting, query: &GroupQuery, expiry: Option<&Expiry>) -> Self {
+        let tiers = |(position, retriever): (usize, &Retriever)| match &retriever.kind {
+            Some(Kind::Condition(filter)) => Some((position, vec![(1.0, context.index.select(filter))])),
+            Some(Kind::Words(words)) => Some((position, context.index.tiers(words))),
             _ => None,
         };
         let tiers = query.retrievers.iter().enumerate().filter_map(tiers).collect();
-        let excluded = Vec::from_iter(
-            query
-                .excluded
-                .iter()
-                .filter_map(|filter| now.index.select_any(filter))
-                .chain(now.expired(expiry)),
-        );
-        let everything = || now.index.select(&Filter::default());
+
+        let exclusions: Vec<_> = query
+            .excluded
+            .iter()
+            .filter_map(|filter| context.index.select_any(filter))
+            .chain(context.expired(expiry))
+            .collect();
+        let select_all = || context.index.select(&Filter::default());
         let mut scope = Scope {
-            allowed: query.filter.as_ref().map(|filter| now.satisfying(filter)),
+            allowed: query.filter.as_ref().map(|filter| context.satisfying(filter)),
             max_ties: query.max_ties,
             ..Scope::default()
         };
-        if scope.allowed.is_none() && excluded.iter().map(Selection::len).sum::<usize>() <= MAX_SKIPPED {
-            scope.skipped.extend(excluded.iter().flat_map(Selection::keys));
+        if scope.allowed.is_none() && exclusions.iter().map(Selection::len).sum::<usize>() <= MAX_SKIPPED {
+            scope.skipped.extend(exclusions.iter().flat_map(Selection::keys));
         } else {
-            let allowed = scope.allowed.get_or_insert_with(everything);
-            excluded.iter().for_each(|excluded| allowed.remove_all(excluded));
+            let allowed = scope.allowed.get_or_insert_with(select_all);
+            for selection in &exclusions {
+                allowed.remove_all(selection);
+            }
         }
-        let all = (scope.allowed.is_none() && query.collapse.is_some()).then(everything);
-        Self { scope, all, tiers }
+
+        let all_docs = (scope.allowed.is_none() && query.collapse.is_some()).then(select_all);
+        Self { scope, all_docs, tiers }
     }
 
-    /// The scope as a filter, which can be narrowed. Only for a query that collapses its hits.
-    pub(super) fn narrowable(&self) -> Scope {
+    /// Returns the scope with an explicit allow list, which the caller can narrow. The query must collapse its hits.
+    pub(super) fn explicit_scope(&self) -> Scope {
         Scope {
-            allowed: self.scope.allowed.clone().or_else(|| self.all.clone()),
+            allowed: self.scope.allowed.clone().or_else(|| self.all_docs.clone()),
             skipped: self.scope.skipped.clone(),
             ..self.scope
         }
     }
 
-    /// The parts of `scope` to which a retriever of a condition or of words gives each score, the best first.
+    /// Returns the non-empty tiers of a condition or keyword retriever within `scope`, with their scores, best first.
     pub(super) fn tiers<'a>(&'a self, scope: &'a Scope, retriever: usize) -> impl Iterator<Item = (f32, Scope)> + 'a {
         self.tiers
             .get(&retriever)
@@ -74,20 +78,19 @@ impl Selected {
                     .allowed
                     .as_ref()
                     .map_or_else(|| tier.clone(), |allowed| allowed.intersection(tier));
-                (!allowed.is_empty()).then(|| {
-                    (
-                        *score,
-                        Scope {
-                            allowed: Some(allowed),
-                            skipped: scope.skipped.clone(),
-                            ..*scope
-                        },
-                    )
-                })
+                if allowed.is_empty() {
+                    return None;
+                }
+                let tier_scope = Scope {
+                    allowed: Some(allowed),
+                    skipped: scope.skipped.clone(),
+                    ..*scope
+                };
+                Some((*score, tier_scope))
             })
     }
 
-    /// The score of a document by such a retriever.
+    /// Returns the score that a condition or keyword retriever gives to a document.
     pub(super) fn score(&self, retriever: usize, doc: DocId) -> Option<f32> {
         self.tiers
             .get(&retriever)?

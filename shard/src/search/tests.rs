@@ -1,4 +1,4 @@
-//! Searches by several retrievers agree with brute force, whatever the state has gone through.
+//! Compares searches with several retrievers against brute force, after updates, restarts and snapshot transfers.
 
 use std::collections::BTreeMap;
 
@@ -16,43 +16,51 @@ use rand::{RngExt, SeedableRng};
 use crate::group::state_machine::StateMachine;
 use crate::images::ImageState;
 use crate::images::tests::support::{
-    FIRST, PARTS, SECOND, delete, embedded, embedding_value, put_in, schema, with_attributes, with_value,
+    FIRST, PARTS, SECOND, delete, embedded, embedding_value, schema, upsert_in, with_attributes, with_value,
 };
 use crate::images::tests::{DIMENSION, apply, open, seed, unit, until};
 
-const IMAGES: u64 = 400;
-const UNRELATED: f32 = 0.5;
+const IMAGE_COUNT: u64 = 400;
+const UNRELATED_SCORE: f32 = 0.5;
 
-/// The embeddings of a picture, which is a number here. Every fifth has views, and each has 1 to 12 regions that are alike.
-fn embeddings(picture: u64) -> [Embeddings; 2] {
-    let rng = &mut StdRng::seed_from_u64(picture);
+/// Generates the whole-image and region embeddings for a seed. Every fifth image has views, and each image has 1 to 12
+/// regions that are similar to each other.
+fn embeddings(seed: u64) -> [Embeddings; 2] {
+    let rng = &mut StdRng::seed_from_u64(seed);
     let mut whole = Embeddings::from(unit(rng));
     let mut parts = Embeddings::default();
-    let theme = unit(rng);
-    let mut part = |into: &mut Embeddings, n: u64| {
-        let mut near: Vec<_> = unit(rng)
+    let center = unit(rng);
+    let mut add_part = |target: &mut Embeddings, n: u64| {
+        let mut embedding: Vec<_> = unit(rng)
             .iter()
-            .zip(&theme)
-            .map(|(own, common)| own + 2.0 * common)
+            .zip(&center)
+            .map(|(noise, common)| noise + 2.0 * common)
             .collect();
-        omma_common::vector::normalise(&mut near, DIMENSION).unwrap();
-        into.parts.push((
+        omma_common::vector::normalise(&mut embedding, DIMENSION).unwrap();
+        target.parts.push((
             BoundingBox {
                 width: 1.0 / (n + 2) as f32,
                 ..boxes::WHOLE
             },
-            near,
+            embedding,
         ));
     };
-    (0..if picture.is_multiple_of(5) { 3 } else { 0 }).for_each(|n| part(&mut whole, 20 + n));
-    (0..=picture % 12).for_each(|n| part(&mut parts, n));
+
+    if seed.is_multiple_of(5) {
+        for n in 0..3 {
+            add_part(&mut whole, 20 + n);
+        }
+    }
+    for n in 0..=seed % 12 {
+        add_part(&mut parts, n);
+    }
     [whole, parts]
 }
 
-fn record(id: &str, picture: u64) -> UpsertRecord {
+fn record(id: &str, seed: u64) -> UpsertRecord {
     let values = [FIRST, PARTS]
         .into_iter()
-        .zip(embeddings(picture).map(|all| all.to_value()))
+        .zip(embeddings(seed).map(|embeddings| embeddings.to_value()))
         .collect();
     let record = UpsertRecord {
         id: id.to_owned(),
@@ -61,18 +69,23 @@ fn record(id: &str, picture: u64) -> UpsertRecord {
     };
     with_attributes(
         record,
-        [("odd".to_owned(), omma_proto::attributes::float((picture % 2) as f64))].into(),
+        [("odd".to_owned(), omma_proto::attributes::float((seed % 2) as f64))].into(),
     )
 }
 
-fn brute_force(pictures: &BTreeMap<String, u64>, query: &[f32], only_odd: bool) -> Vec<GroupHit> {
-    let best = |(id, picture): (&String, &u64)| {
-        let [whole, parts] = embeddings(*picture);
-        let scores = |all: &Embeddings| Vec::from_iter(all.iter().map(|(place, one)| (dot(query, one), place)));
+fn brute_force(seeds_by_id: &BTreeMap<String, u64>, query: &[f32], only_odd: bool) -> Vec<GroupHit> {
+    let best = |(id, seed): (&String, &u64)| {
+        let [whole, parts] = embeddings(*seed);
+        let scores = |embeddings: &Embeddings| {
+            embeddings
+                .iter()
+                .map(|(bounding_box, vector)| (dot(query, vector), bounding_box))
+                .collect::<Vec<_>>()
+        };
         let discounted = scores(&parts)
             .into_iter()
-            .map(|(score, place)| (UNRELATED + 0.7 * (score - UNRELATED), place));
-        let (score, place) = scores(&whole)
+            .map(|(score, bounding_box)| (UNRELATED_SCORE + 0.7 * (score - UNRELATED_SCORE), bounding_box));
+        let (score, bounding_box) = scores(&whole)
             .into_iter()
             .chain(discounted)
             .max_by(|a, b| a.0.total_cmp(&b.0))
@@ -80,20 +93,20 @@ fn brute_force(pictures: &BTreeMap<String, u64>, query: &[f32], only_odd: bool) 
         GroupHit {
             id: id.clone(),
             score,
-            r#box: place,
+            r#box: bounding_box,
             ..GroupHit::default()
         }
     };
-    let mut hits: Vec<_> = pictures
+    let mut hits: Vec<_> = seeds_by_id
         .iter()
-        .filter(|(_, picture)| !only_odd || *picture % 2 == 1)
+        .filter(|(_, seed)| !only_odd || *seed % 2 == 1)
         .map(best)
         .collect();
     hits.sort_by(|a, b| b.score.total_cmp(&a.score));
     hits
 }
 
-fn fused(retrievers: [Retriever; 2], signals: Vec<Signal>, limit: usize) -> GroupQuery {
+fn fused_query(retrievers: [Retriever; 2], signals: Vec<Signal>, limit: usize) -> GroupQuery {
     let fusion = Some(Fusion {
         signals,
         ..Fusion::default()
@@ -106,10 +119,11 @@ fn fused(retrievers: [Retriever; 2], signals: Vec<Signal>, limit: usize) -> Grou
     }
 }
 
-/// The graph may miss a few; but k hits are k images, and each has the score and the box of its best part.
-fn check(state: &ImageState, pictures: &BTreeMap<String, u64>, rng: &mut StdRng) {
-    let mut wanted = 0;
-    let mut missed = 0;
+/// Checks that `k` hits are `k` distinct images, each with the score and the box of its best part. The approximate
+/// search may miss 1% of them.
+fn assert_matches_brute_force(state: &ImageState, seeds_by_id: &BTreeMap<String, u64>, rng: &mut StdRng) {
+    let mut expected_count = 0;
+    let mut missed_count = 0;
     for (k, filter) in [1, 10, 150, 1000]
         .into_iter()
         .flat_map(|k| [(k, None), (k, Some("odd = 1"))])
@@ -117,103 +131,112 @@ fn check(state: &ImageState, pictures: &BTreeMap<String, u64>, rng: &mut StdRng)
         let embedding = unit(rng);
         let signal = Signal {
             weight: 1.0,
-            baseline: UNRELATED,
+            baseline: UNRELATED_SCORE,
             inputs: vec![fusion::whole(0), fusion::of_regions(1)],
         };
-        let query = fused(
+        let query = fused_query(
             [FIRST, PARTS].map(|field| plan::knn(field, to_bytes(&embedding))),
             vec![signal],
             k,
         );
-        let all = brute_force(pictures, &embedding, filter.is_some());
-        let found = state.find(query, filter).unwrap().into_iter().map(|hit| GroupHit {
+
+        let exact_hits = brute_force(seeds_by_id, &embedding, filter.is_some());
+        let hits = state.find(query, filter).unwrap().into_iter().map(|hit| GroupHit {
             scores: Default::default(),
             ..hit
         });
-        let found = Vec::from_iter(found);
-        let best = &all[..k.min(all.len())];
+        let hits: Vec<_> = hits.collect();
+        let best = &exact_hits[..k.min(exact_hits.len())];
         assert!(
-            found.len() == best.len() && found.windows(2).all(|pair| pair[0].id != pair[1].id),
+            hits.len() == best.len() && hits.windows(2).all(|pair| pair[0].id != pair[1].id),
             "{k} {filter:?}"
         );
-        (wanted, missed) = (
-            wanted + best.len(),
-            missed + best.iter().filter(|hit| !found.contains(hit)).count(),
-        );
+        expected_count += best.len();
+        missed_count += best.iter().filter(|hit| !hits.contains(hit)).count();
     }
-    assert!(missed * 100 <= wanted, "{missed} of {wanted}");
+    assert!(
+        missed_count * 100 <= expected_count,
+        "{missed_count} of {expected_count}"
+    );
 }
 
 #[test]
 fn the_best_part_counts_and_an_image_is_a_hit_once() {
     let dir = tempfile::tempdir().unwrap();
     let rng = &mut StdRng::seed_from_u64(seed());
-    let mut pictures: BTreeMap<_, _> = (0..IMAGES).map(|n| (format!("i{n}"), n)).collect();
+    let mut seeds_by_id: BTreeMap<_, _> = (0..IMAGE_COUNT).map(|n| (format!("i{n}"), n)).collect();
     let mut state = open(&dir);
     apply(
         &state,
         1,
-        put_in(
+        upsert_in(
             schema(PARTS, &[FIRST, PARTS]),
-            pictures.iter().map(|(id, n)| record(id, *n)).collect(),
+            seeds_by_id.iter().map(|(id, n)| record(id, *n)).collect(),
         ),
     );
-    check(&state, &pictures, rng);
+    assert_matches_brute_force(&state, &seeds_by_id, rng);
+
     for round in 1..=3 {
         until("there is a checkpoint", || {
             state.stats().unindexed == 0 && (round > 1 || state.stats().checkpoint_age.is_some())
         });
-        let mut some = || {
+        let mut random_ids = || {
             (0..60)
-                .map(|_| format!("i{}", rng.random_range(0..IMAGES)))
+                .map(|_| format!("i{}", rng.random_range(0..IMAGE_COUNT)))
                 .collect::<Vec<_>>()
         };
-        let replaced = some().into_iter().zip(round * 1000..).collect::<BTreeMap<_, _>>();
-        let ids = some();
+        let updates = random_ids().into_iter().zip(round * 1000..).collect::<BTreeMap<_, _>>();
+        let ids = random_ids();
         apply(
             &state,
             2 * round,
-            put_in(
+            upsert_in(
                 schema(PARTS, &[FIRST, PARTS]),
-                replaced.iter().map(|(id, n)| record(id, *n)).collect(),
+                updates.iter().map(|(id, n)| record(id, *n)).collect(),
             ),
         );
-        pictures.extend(replaced);
-        pictures.retain(|id, _| !ids.contains(id));
+        seeds_by_id.extend(updates);
+        seeds_by_id.retain(|id, _| !ids.contains(id));
         apply(&state, 2 * round + 1, delete(ids));
-        check(&state, &pictures, rng);
+        assert_matches_brute_force(&state, &seeds_by_id, rng);
+
         state.flush().unwrap();
         drop(state);
         state = open(&dir);
-        check(&state, &pictures, rng);
+        assert_matches_brute_force(&state, &seeds_by_id, rng);
     }
+
     let other = tempfile::tempdir().unwrap();
     let follower = open(&other);
     let (raft, chunks) = state.snapshot().unwrap();
     follower.install(raft, chunks).unwrap();
     assert_eq!(follower.stats().collections, state.stats().collections);
-    check(&follower, &pictures, rng);
-    let (id, picture) = pictures.iter().find(|(_, picture)| *picture % 5 == 0).unwrap();
-    let returned = state.embedding_of(id).unwrap();
+    assert_matches_brute_force(&follower, &seeds_by_id, rng);
+
+    let (id, seed) = seeds_by_id.iter().find(|(_, seed)| *seed % 5 == 0).unwrap();
+    let embedding = state.embedding_of(id).unwrap();
     assert_eq!(
-        returned,
-        embeddings(*picture)[0].whole,
-        "only that of the whole image is returned"
+        embedding,
+        embeddings(*seed)[0].whole,
+        "only the whole-image embedding is returned"
     );
 }
 
 #[test]
 fn several_fields_rank_by_the_weighted_sum_of_their_scores() {
-    const MISSING: f32 = 0.3;
+    const MISSING_SCORE: f32 = 0.3;
     let dir = tempfile::tempdir().unwrap();
     let rng = &mut StdRng::seed_from_u64(seed());
     let state = open(&dir);
-    let [first, second] = [unit(rng), unit(rng)];
+    let first = unit(rng);
+    let second = unit(rng);
     // Every sixth image lacks the second field.
-    let images = Vec::from_iter((0..60).map(|n| (format!("i{n}"), unit(rng), (n % 6 > 0).then(|| unit(rng)))));
-    let record = |(id, own, other): &(String, Vec<f32>, Option<Vec<f32>>)| {
+    let images: Vec<_> = (0..60)
+        .map(|n| (format!("i{n}"), unit(rng), (n % 6 > 0).then(|| unit(rng))))
+        .collect();
+    let record = |(id, vector, other): &(String, Vec<f32>, Option<Vec<f32>>)| {
         with_value(
-            embedded(id, own),
+            embedded(id, vector),
             SECOND,
             other.as_deref().map(embedding_value).unwrap_or_default(),
         )
@@ -221,27 +244,32 @@ fn several_fields_rank_by_the_weighted_sum_of_their_scores() {
     apply(
         &state,
         1,
-        put_in(schema(SECOND, &[FIRST, SECOND]), images.iter().map(record).collect()),
+        upsert_in(schema(SECOND, &[FIRST, SECOND]), images.iter().map(record).collect()),
     );
-    let score = |(id, own, other): &(String, Vec<f32>, Option<Vec<f32>>)| {
+
+    let score = |(id, vector, other): &(String, Vec<f32>, Option<Vec<f32>>)| {
         (
             id.clone(),
-            0.25 * dot(&first, own) + 0.75 * other.as_ref().map_or(MISSING, |other| dot(&second, other)),
+            0.25 * dot(&first, vector) + 0.75 * other.as_ref().map_or(MISSING_SCORE, |other| dot(&second, other)),
         )
     };
-    let mut expected = Vec::from_iter(images.iter().map(score));
+    let mut expected: Vec<_> = images.iter().map(score).collect();
     expected.sort_by(|a, b| b.1.total_cmp(&a.1));
-    let signal = |(at, weight)| Signal {
+
+    let signal = |(retriever, weight)| Signal {
         weight,
-        baseline: MISSING,
-        inputs: vec![fusion::whole(at)],
+        baseline: MISSING_SCORE,
+        inputs: vec![fusion::whole(retriever)],
     };
     let retrievers = [plan::knn(FIRST, to_bytes(&first)), plan::knn(SECOND, to_bytes(&second))];
     let hits = state
-        .find(fused(retrievers, [(0, 0.25), (1, 0.75)].map(signal).into(), 20), None)
+        .find(
+            fused_query(retrievers, [(0, 0.25), (1, 0.75)].map(signal).into(), 20),
+            None,
+        )
         .unwrap();
     assert_eq!(
-        Vec::from_iter(hits.into_iter().map(|hit| (hit.id, hit.score))),
+        hits.into_iter().map(|hit| (hit.id, hit.score)).collect::<Vec<_>>(),
         expected[..20]
     );
 }
@@ -251,22 +279,25 @@ fn words_add_to_the_score_whatever_their_weight_and_however_many_images_have_the
     let dir = tempfile::tempdir().unwrap();
     let rng = &mut StdRng::seed_from_u64(seed());
     let names = ["red kettle", "kettle", "red kettles", "kettel", "lamp", "lamp", "lamp"];
-    let images = Vec::from_iter((0..60).map(|n| (format!("{} {n}", names[rng.random_range(0..7)]), unit(rng))));
+    let images: Vec<_> = (0..60)
+        .map(|n| (format!("{} {n}", names[rng.random_range(0..7)]), unit(rng)))
+        .collect();
     let state = open(&dir);
     apply(
         &state,
         1,
-        put_in(
+        upsert_in(
             schema(FIRST, &[FIRST]),
-            images.iter().map(|(id, own)| embedded(id, own)).collect(),
+            images.iter().map(|(id, vector)| embedded(id, vector)).collect(),
         ),
     );
-    let asked = words::asked("red kettle").into_iter().map(|text| Word {
+
+    let keywords = words::asked("red kettle").into_iter().map(|text| Word {
         text,
         ..Word::default()
     });
-    let asked = Words {
-        words: asked.collect(),
+    let keywords = Words {
+        words: keywords.collect(),
         attributes: vec![words::ID.to_owned()],
     };
     for (k, weight) in [1, 3, 10, 99]
@@ -279,29 +310,33 @@ fn words_add_to_the_score_whatever_their_weight_and_however_many_images_have_the
             baseline: 0.0,
             inputs: vec![fusion::whole(0)],
         };
-        let mut query = fused(
-            [plan::knn(FIRST, to_bytes(&embedding)), plan::words(asked.clone())],
+        let mut query = fused_query(
+            [plan::knn(FIRST, to_bytes(&embedding)), plan::words(keywords.clone())],
             vec![signal],
             k,
         );
-        let all = query.fusion.get_or_insert_default();
-        all.bonus = Some(Bonus { retriever: 1, weight });
-        let score = |(id, own): &(String, Vec<f32>)| {
-            let seen = dot(&embedding, own);
-            let matched = score::of_image(&asked, id, &BTreeMap::new());
+        let query_fusion = query.fusion.get_or_insert_default();
+        query_fusion.bonus = Some(Bonus { retriever: 1, weight });
+
+        let score = |(id, vector): &(String, Vec<f32>)| {
+            let similarity = dot(&embedding, vector);
+            let keyword_score = score::of_image(&keywords, id, &BTreeMap::new());
             (
                 id.clone(),
-                matched.map_or(seen, |(matched, _)| fusion::with_bonus(all, seen, matched)),
+                keyword_score.map_or(similarity, |(keyword_score, _)| {
+                    fusion::with_bonus(query_fusion, similarity, keyword_score)
+                }),
             )
         };
-        let mut expected = Vec::from_iter(images.iter().map(score));
+        let mut expected: Vec<_> = images.iter().map(score).collect();
         expected.sort_by(|a, b| b.1.total_cmp(&a.1).then(a.0.cmp(&b.0)));
         expected.truncate(k);
+
         let hits = state
             .find(query, None)
             .unwrap()
             .into_iter()
             .map(|hit| (hit.id, hit.score));
-        assert_eq!(Vec::from_iter(hits), expected, "{k} {weight}");
+        assert_eq!(hits.collect::<Vec<_>>(), expected, "{k} {weight}");
     }
 }

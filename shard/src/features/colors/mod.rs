@@ -1,4 +1,4 @@
-//! The names of the colors in the middle of a picture. Words that name colors prefer images that have them.
+//! The names of the colors in the center of an image. A text query that names a color boosts the images that have it.
 
 use omma_common::filter::{all_of, any_of, exists, is_in, not};
 use omma_common::schema::built_in::COLORS_NAME;
@@ -22,14 +22,15 @@ impl Deriver for Colors {
     }
 }
 
-/// A filter for images that show a color of each list in `colors`, or whose colors are unknown. `None` if `colors` is empty.
+/// Returns a filter for images that have at least one color from each list in `colors`, or whose colors are unknown.
+/// Returns `None` if `colors` is empty.
 pub(crate) fn filter(colors: &[&[&str]]) -> Option<Filter> {
-    let shown = all_of(
+    let has_colors = all_of(
         colors
             .iter()
             .map(|names| is_in(COLORS_NAME, names.iter().map(|name| string(*name)))),
     );
-    (!colors.is_empty()).then(|| any_of([shown, not(exists(COLORS_NAME))]))
+    (!colors.is_empty()).then(|| any_of([has_colors, not(exists(COLORS_NAME))]))
 }
 
 #[cfg(test)]
@@ -40,15 +41,15 @@ mod tests {
 
     #[test]
     fn an_image_needs_one_color_of_each_list_unless_its_colors_are_unknown() {
-        let wanted = filter(&[&["red", "pink"], &["white"]]).unwrap();
-        let has = |names: &[&str]| {
+        let color_filter = filter(&[&["red", "pink"], &["white"]]).unwrap();
+        let accepts = |names: &[&str]| {
             matches(
-                &wanted,
+                &color_filter,
                 "",
                 &[(COLORS_NAME.to_owned(), strings(names.iter().copied()))].into(),
             )
         };
-        assert!(has(&["white", "pink"]) && !has(&["red", "pink"]) && !has(&[]));
-        assert!(matches(&wanted, "", &Default::default()) && filter(&[]).is_none());
+        assert!(accepts(&["white", "pink"]) && !accepts(&["red", "pink"]) && !accepts(&[]));
+        assert!(matches(&color_filter, "", &Default::default()) && filter(&[]).is_none());
     }
 }

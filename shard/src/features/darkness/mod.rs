@@ -1,24 +1,27 @@
-//! How dark a picture is: what even its bright parts lack of full brightness.
+//! Measures how dark an image is: 1 minus the 99th percentile of its brightness.
 
 use omma_encoder::RgbImage;
 
-use super::deriver::{OfPixels, Source};
+use super::deriver::{PixelMetric, Source};
 
 pub(super) const SOURCE: Source = Source::number(
     "darkness",
-    "from 0 if something is bright to 1 for black",
-    &OfPixels(darkness),
+    "from 0 for an image with bright areas to 1 for black",
+    &PixelMetric(darkness),
 );
 
-/// One in so many pixels may be a lamp, and does not count.
-const LAMPS: usize = 100;
+/// The brightest one in this many pixels is ignored, so that a small light source does not make an image bright.
+const HIGHLIGHT_RATIO: usize = 100;
 
-/// From 0 to 1. The brightest channel counts, so that a deep blue is not dark.
+/// Returns a value from 0 to 1. A pixel's brightness is its highest channel, so a saturated blue is not dark.
 fn darkness(pixels: &RgbImage) -> f64 {
-    let mut levels = Vec::from_iter(pixels.pixels().map(|pixel| pixel[0].max(pixel[1]).max(pixel[2])));
-    let lamps = levels.len() / LAMPS;
-    let (_, bright, _) = levels.select_nth_unstable_by(lamps, |a, b| b.cmp(a));
-    1.0 - f64::from(*bright) / 255.0
+    let mut levels: Vec<_> = pixels
+        .pixels()
+        .map(|pixel| pixel[0].max(pixel[1]).max(pixel[2]))
+        .collect();
+    let highlight_count = levels.len() / HIGHLIGHT_RATIO;
+    let (_, percentile, _) = levels.select_nth_unstable_by(highlight_count, |a, b| b.cmp(a));
+    1.0 - f64::from(*percentile) / 255.0
 }
 
 #[cfg(test)]
@@ -28,13 +31,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lamp_does_not_light_the_night_but_a_small_subject_does() {
-        let lit = |rows| {
+    fn ignores_only_the_brightest_percent_of_pixels() {
+        let with_bright_rows = |rows| {
             darkness(&RgbImage::from_fn(10, 200, |_, y| {
                 Rgb([0, 0, if y < rows { 255 } else { 51 }])
             }))
         };
-        assert_eq!([lit(0), lit(2), lit(3)], [0.8, 0.8, 0.0]);
+        assert_eq!(
+            [with_bright_rows(0), with_bright_rows(2), with_bright_rows(3)],
+            [0.8, 0.8, 0.0]
+        );
         assert_eq!(darkness(&RgbImage::new(1, 1)), 1.0);
     }
 }

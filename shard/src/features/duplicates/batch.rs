@@ -1,4 +1,4 @@
-//! Forms and stores the groups of some whole components.
+//! Forms and stores the duplicate groups for one batch of connected components.
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem::take;
@@ -14,88 +14,92 @@ use omma_proto::internal::v1::{DuplicateChange, GroupImage};
 use omma_proto::v1::Relation;
 use prost::Message;
 
-use super::components::Members;
+use super::components::BatchPlan;
 use super::grouping::{Entry, Graph, Pair, pair};
 use super::memberships::changes;
 use super::{Finder, Subject};
 use crate::runtime::blocking;
 
-/// Most rounds of verification. Each one follows the matches a step further from the representatives.
+/// The maximum number of verification rounds. Each round follows the matches one step further from the representatives.
 const MAX_ROUNDS: usize = 16;
-/// Images that are read or written at once.
-pub(super) const PAGE: usize = 128;
-/// Images that are compared with a representative at once.
-const COMPARED: usize = 16;
-/// What grouping needs of an image.
-pub(super) const FIELDS: [FieldId; 3] = [FILE, DUPLICATES, MATCHES];
-/// Memory of a relation in a hash table that has just grown.
+/// The number of images that are read or written in one step.
+pub(super) const PAGE_SIZE: usize = 128;
+/// The maximum number of images that one task compares with a representative.
+const MAX_CANDIDATES_PER_TASK: usize = 16;
+/// The fields that grouping reads.
+pub(super) const GROUPING_FIELDS: [FieldId; 3] = [FILE, DUPLICATES, MATCHES];
+/// The estimated memory of one relation, in a hash table that has just doubled its capacity.
 const RELATION_BYTES: usize = 300;
 
-/// What is left to do for a batch, in this order.
+/// The remaining work of a batch. Images pass through the first four fields in order.
 #[derive(Default)]
 pub(super) struct Batch {
-    unread: Vec<String>,
-    read: Vec<Entry>,
-    verifying: Option<Verification>,
-    unstored: Vec<DuplicateChange>,
-    /// See [`Members::bytes`].
+    unread_ids: Vec<String>,
+    images: Vec<Entry>,
+    verification: Option<Verification>,
+    pending_changes: Vec<DuplicateChange>,
+    /// The initial memory estimate, from [`BatchPlan::bytes`].
     bytes: usize,
 }
 
+/// The phase of a batch that compares thumbnails until all relations that affect the groups are known.
 struct Verification {
     graph: Graph,
-    /// What earlier jobs have found between images and their representatives.
-    known: HashMap<Pair, Relation>,
-    /// Positions of a representative, and of the images that this round has yet to compare with it.
-    calls: Vec<(usize, Vec<usize>)>,
+    /// The relations between images and their representatives that earlier jobs stored.
+    stored_relations: HashMap<Pair, Relation>,
+    /// The pending comparisons of this round: the index of a representative, and the indexes of its candidates.
+    tasks: Vec<(usize, Vec<usize>)>,
     round: usize,
 }
 
 impl Batch {
-    pub(super) fn new(Members { ids, bytes }: Members) -> Self {
+    pub(super) fn new(BatchPlan { ids, bytes }: BatchPlan) -> Self {
         Self {
-            unread: ids,
+            unread_ids: ids,
             bytes,
             ..Self::default()
         }
     }
 
     pub(super) fn is_done(&self) -> bool {
-        self.unread.is_empty() && self.read.is_empty() && self.verifying.is_none() && self.unstored.is_empty()
+        self.unread_ids.is_empty()
+            && self.images.is_empty()
+            && self.verification.is_none()
+            && self.pending_changes.is_empty()
     }
 
-    /// Estimate of the most memory that it may still take.
+    /// Returns the estimated peak memory of the remaining work, in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.bytes.max(
-            self.verifying
+            self.verification
                 .as_ref()
-                .map_or(0, |own| own.graph.relations.len() * RELATION_BYTES),
+                .map_or(0, |verification| verification.graph.relations.len() * RELATION_BYTES),
         )
     }
 
-    /// Does the next piece of the work. After an error, that piece is still to do.
+    /// Performs the next step. A step that fails can be retried.
     pub(super) async fn advance(&mut self, finder: &Finder<'_>) -> Result<(), ApiError> {
-        if !self.unread.is_empty() {
-            self.read.extend(read_last(finder, &mut self.unread).await?);
-        } else if !self.read.is_empty() {
+        if !self.unread_ids.is_empty() {
+            self.images.extend(read_last_page(finder, &mut self.unread_ids).await?);
+        } else if !self.images.is_empty() {
             let images = take(&mut self.read);
-            self.verifying = Some(blocking(move || Verification::new(images)).await);
-        } else if let Some(verification) = self.verifying.take_if(|own| own.calls.is_empty()) {
-            (self.verifying, self.unstored) = blocking(move || verification.next_round()).await;
-        } else if let Some(Verification { graph, calls, .. }) = &mut self.verifying {
-            let rest = calls.len().saturating_sub(Finder::at_once());
-            let looks = Vec::from_iter(
-                calls[rest..]
-                    .iter()
-                    .map(|(own, others)| look(finder, graph, *own, others)),
-            );
-            let found = try_join_all(looks).await?;
-            graph.relations.extend(found.into_iter().flatten());
-            calls.truncate(rest);
+            self.verification = Some(blocking(move || Verification::new(images)).await);
+        } else if let Some(verification) = self.verification.take_if(|verification| verification.tasks.is_empty()) {
+            (self.verification, self.pending_changes) = blocking(move || verification.next_round()).await;
+        } else if let Some(Verification { graph, tasks, .. }) = &mut self.verification {
+            let start = tasks.len().saturating_sub(Finder::concurrency());
+            let comparisons: Vec<_> = tasks[start..]
+                .iter()
+                .map(|(representative, candidates)| compare_candidates(finder, graph, *representative, candidates))
+                .collect();
+            let relations = try_join_all(comparisons).await?;
+            graph.relations.extend(relations.into_iter().flatten());
+            tasks.truncate(start);
         } else {
-            let page = Vec::from_iter(self.unstored.iter().rev().take(PAGE).cloned());
+            let page: Vec<_> = self.pending_changes.iter().rev().take(PAGE_SIZE).cloned().collect();
             finder.collection.change_duplicates(page).await?;
-            self.unstored.truncate(self.unstored.len().saturating_sub(PAGE));
+            self.pending_changes
+                .truncate(self.pending_changes.len().saturating_sub(PAGE_SIZE));
         }
         Ok(())
     }
@@ -103,7 +107,7 @@ impl Batch {
 
 impl Verification {
     fn new(images: Vec<Entry>) -> Self {
-        let known = images.iter().filter_map(|image| {
+        let stored_relations = images.iter().filter_map(|image| {
             let representative = image.state.membership.as_ref()?.representative.as_ref()?;
             Some((
                 pair(image.identity, representative.identity[..].try_into().ok()?),
@@ -111,99 +115,122 @@ impl Verification {
             ))
         });
         Self {
-            known: known.collect(),
+            stored_relations: stored_relations.collect(),
             graph: Graph::new(images),
-            calls: Vec::new(),
+            tasks: Vec::new(),
             round: 0,
         }
     }
 
-    /// Plans the calls for the pairs that are in doubt. If there are none, returns the changes instead, the first one last.
+    /// Plans the comparisons for the next round. If no more are needed, returns the changes to store instead, in
+    /// reverse order.
     fn next_round(mut self) -> (Option<Self>, Vec<DuplicateChange>) {
         let Self {
             graph,
-            known,
-            calls,
+            stored_relations,
+            tasks,
             round,
         } = &mut self;
         let groups = graph.groups();
-        if groups.in_doubt.is_empty() || *round == MAX_ROUNDS {
+        if groups.unverified_pairs.is_empty() || *round == MAX_ROUNDS {
             let mut changes = changes(graph, &groups.representatives);
             changes.reverse();
             return (None, changes);
         }
-        let mut unknown = BTreeMap::<_, Vec<_>>::new();
-        for (representative, other) in groups.in_doubt {
-            let pair = pair(graph.images[representative].identity, graph.images[other].identity);
-            // It stays unrelated if one of the images has changed meanwhile.
-            if graph.relations.insert(pair, known.get(&pair).cloned()).is_none() && !known.contains_key(&pair) {
-                unknown.entry(representative).or_default().push(other);
+
+        let mut unknown_pairs = BTreeMap::<_, Vec<_>>::new();
+        for (representative, candidate) in groups.unverified_pairs {
+            let pair = pair(graph.images[representative].identity, graph.images[candidate].identity);
+            // The pair stays marked as unrelated if one of its images changes before the comparison.
+            if graph
+                .relations
+                .insert(pair, stored_relations.get(&pair).cloned())
+                .is_none()
+                && !stored_relations.contains_key(&pair)
+            {
+                unknown_pairs.entry(representative).or_default().push(candidate);
             }
         }
-        calls.extend(
-            unknown
-                .iter()
-                .flat_map(|(own, others)| others.chunks(COMPARED).map(|some| (*own, some.to_vec()))),
-        );
+
+        for (representative, candidates) in unknown_pairs {
+            for chunk in candidates.chunks(MAX_CANDIDATES_PER_TASK) {
+                tasks.push((representative, chunk.to_vec()));
+            }
+        }
         *round += 1;
         (Some(self), Vec::new())
     }
 }
 
-/// Compares the representative at the position `own` with `others`.
-async fn look(
+/// Compares a representative with its candidates. All images are given as indexes into `graph`.
+async fn compare_candidates(
     finder: &Finder<'_>,
     graph: &Graph,
-    own: usize,
-    others: &[usize],
+    representative: usize,
+    candidates: &[usize],
 ) -> Result<Vec<(Pair, Option<Relation>)>, ApiError> {
-    let ids = others
+    let ids = candidates
         .iter()
-        .chain([&own])
-        .map(|at| graph.images[*at].id.clone())
+        .chain([&representative])
+        .map(|index| graph.images[*index].id.clone())
         .collect();
-    let mut subjects = finder.subjects(ids, false).await?;
-    let Some(own) = subjects.remove(&graph.images[own].id) else {
+    let mut subjects = finder.load_subjects(ids, false).await?;
+    let Some(representative) = subjects.remove(&graph.images[representative].id) else {
         return Ok(Vec::new());
     };
-    let others: Vec<_> = subjects.values().collect();
-    let compared = finder.compare(&own, &others).await?;
-    let relations = others.iter().zip(compared).map(|(other, compared)| {
-        // Each was compared with some image before, so a lasting failure is too rare for a way around it.
+
+    let candidates: Vec<_> = subjects.values().collect();
+    let results = finder.compare(&representative, &candidates).await?;
+    let relations = candidates.iter().zip(results).map(|(candidate, result)| {
+        // Each image has been compared successfully before, so a persistent failure is too rare to work around.
         let problem = || {
             format!(
                 "two thumbnails cannot be compared: delete {:?} or {:?}",
-                own.id, other.id
+                representative.id, candidate.id
             )
         };
-        let look = compared.map_err(|_| ApiError::new(Reason::Internal, problem()))?;
-        Ok((pair(own.identity, other.identity), look.map(|look| look.relation)))
+        let comparison = result.map_err(|_| ApiError::new(Reason::Internal, problem()))?;
+        Ok((
+            pair(representative.identity, candidate.identity),
+            comparison.map(|comparison| comparison.relation),
+        ))
     });
     relations.collect()
 }
 
-/// Reads the images of the last page of `ids`, and removes that page.
-pub(super) async fn read_last(finder: &Finder<'_>, ids: &mut Vec<String>) -> Result<Vec<Entry>, ApiError> {
-    let rest = ids.len().saturating_sub(PAGE);
-    let found = entries(finder, finder.collection.get(ids[rest..].to_vec(), &FIELDS).await?).await?;
-    ids.truncate(rest);
-    Ok(found)
+/// Reads the images for the last page of `ids`, and then removes that page from `ids`.
+pub(super) async fn read_last_page(finder: &Finder<'_>, ids: &mut Vec<String>) -> Result<Vec<Entry>, ApiError> {
+    let start = ids.len().saturating_sub(PAGE_SIZE);
+    let images = load_entries(
+        finder,
+        finder.collection.get(ids[start..].to_vec(), &GROUPING_FIELDS).await?,
+    )
+    .await?;
+    ids.truncate(start);
+    Ok(images)
 }
 
-/// The entries of images that were read with [`FIELDS`].
-pub(super) async fn entries(finder: &Finder<'_>, found: Vec<GroupImage>) -> Result<Vec<Entry>, ApiError> {
-    // Only the identity of an image without a picture needs its embedding.
-    let (mut found, bare): (Vec<_>, Vec<_>) = found.into_iter().partition(|image| !image.content_digest.is_empty());
+/// Converts images that were read with [`GROUPING_FIELDS`] into graph entries.
+pub(super) async fn load_entries(finder: &Finder<'_>, images: Vec<GroupImage>) -> Result<Vec<Entry>, ApiError> {
+    // An image without an image file is identified by its embedding, so read it again with that field.
+    let (mut images, without_content): (Vec<_>, Vec<_>) =
+        images.into_iter().partition(|image| !image.content_digest.is_empty());
     let field = finder.field();
-    let ids = bare.into_iter().map(|image| image.id).collect();
-    found.extend(finder.collection.get(ids, &[&FIELDS[..], &[field]].concat()).await?);
+    let ids = without_content.into_iter().map(|image| image.id).collect();
+    images.extend(
+        finder
+            .collection
+            .get(ids, &[&GROUPING_FIELDS[..], &[field]].concat())
+            .await?,
+    );
+
     let entry = move |image: GroupImage| {
-        let Subject { identity, .. } = Subject::of(&image, field);
+        let Subject { identity, .. } = Subject::from_image(&image, field);
         let GroupImage { id, etag, values, .. } = image;
         let quality = FileQuality::new(&id, &values::attributes_value(&values, FILE).attributes);
         let mut matches = state::read_matches(&values);
         let mut state = state::read(&values);
-        // Only a forged backup has more, which would take far more memory than bytes.
+        // Only a forged backup can exceed these limits. Its entries would take far more memory than their encoded size.
         matches.matches.truncate(4 * MAX_COPIES);
         state.separations.truncate(MAX_SEPARATIONS);
         Entry {
@@ -211,14 +238,15 @@ pub(super) async fn entries(finder: &Finder<'_>, found: Vec<GroupImage>) -> Resu
             etag,
             identity,
             quality,
-            matches: detached(&matches),
-            state: detached(&state),
+            matches: deep_copy(&matches),
+            state: deep_copy(&state),
         }
     };
-    Ok(blocking(move || found.into_iter().map(entry).collect()).await)
+    Ok(blocking(move || images.into_iter().map(entry).collect()).await)
 }
 
-/// A copy that does not keep the whole answer in memory, from which `message` was decoded.
-fn detached<M: Message + Default>(message: &M) -> M {
+/// Returns a deep copy of `message`. A decoded message shares the buffer of its response, which keeps all of it in
+/// memory.
+fn deep_copy<M: Message + Default>(message: &M) -> M {
     M::decode(&message.encode_to_vec()[..]).unwrap_or_default()
 }

@@ -1,4 +1,5 @@
-//! Stores changes of what is known and decided about duplicates. The leader reads each state, and proposes the changed one.
+//! Updates the duplicate state of images. The leader reads each state and proposes the modified one, with optimistic
+//! concurrency control.
 
 use std::sync::Arc;
 
@@ -12,10 +13,11 @@ use prost::Message;
 
 use crate::group::state_machine::StateError;
 use crate::images::Snapshot;
-use crate::node::propose::{command_for, put_of};
-use crate::node::{LocalReplica, Node};
+use crate::node::Node;
+use crate::replicas::LocalReplica;
+use crate::replicas::propose::{command_for, upsert_records};
 
-/// Returns the log index of the changes.
+/// Applies `changes`, retrying after conflicts, and returns the log index of the write.
 pub(crate) async fn store(
     node: &Node,
     shard: &LocalReplica,
@@ -29,33 +31,35 @@ pub(crate) async fn store(
     loop {
         let images = shard.state.clone();
         let changes = changes.clone();
-        let records = node.compute(node.accounts.client_of(uid), move || {
+        let records = node.compute(node.admission.accounts.client_of(uid), move || {
             let snapshot = images.snapshot_of(uid)?;
             changes
                 .iter()
-                .map(|change| record(&snapshot, change))
+                .map(|change| build_record(&snapshot, change))
                 .collect::<Result<_, _>>()
         });
-        let put = command_for(header, request_id, Command::Upsert(put_of(header, records.await?)));
-        if let Some((_, index)) = shard.try_propose(put, deadline).await? {
+
+        let command = command_for(
+            header,
+            request_id,
+            Command::Upsert(upsert_records(header, records.await?)),
+        );
+        if let Some((_, index)) = shard.try_propose(command, deadline).await? {
             return Ok(index);
         }
     }
 }
 
-fn record(snapshot: &Snapshot, change: &DuplicateChange) -> Result<UpsertRecord, StateError> {
-    let stored = snapshot.document(&change.id, [DUPLICATES])?.unwrap_or_default();
+fn build_record(snapshot: &Snapshot, change: &DuplicateChange) -> Result<UpsertRecord, StateError> {
+    let document = snapshot.document(&change.id, [DUPLICATES])?.unwrap_or_default();
+    let new_state = state::changed(state::read(&document.values), change);
     Ok(UpsertRecord {
         id: change.id.clone(),
         mode: UpsertMode::Update.into(),
-        values: [(
-            DUPLICATES,
-            state::to_value(&state::changed(state::read(&stored.values), change)),
-        )]
-        .into(),
+        values: [(DUPLICATES, state::to_value(&new_state))].into(),
         expected_etag: change.expected_etag.clone(),
-        expected_versions: [(DUPLICATES, stored.versions.get(&DUPLICATES).copied().unwrap_or(0))].into(),
-        // A retry may choose another image to stand in.
+        expected_versions: [(DUPLICATES, document.versions.get(&DUPLICATES).copied().unwrap_or(0))].into(),
+        // A retry may choose a different kept copy, but must still be recognized as the same request.
         intent: DuplicateChange {
             kept_copy: 0,
             ..change.clone()

@@ -1,5 +1,5 @@
-//! Divides images into the connected components of their matches, by union-find. No group reaches beyond one, so that groups can be
-//! formed for a few components at a time. Pure.
+//! Partitions images into the connected components of their match graph, using union-find. A duplicate group never
+//! spans two components, so groups can be formed for a few components at a time.
 
 use std::collections::BTreeMap;
 
@@ -8,85 +8,96 @@ use prost::Message;
 
 use super::grouping::Entry;
 
-/// Memory of a picture here, and of an image without its id.
+/// The estimated memory of one [`Vertex`], or of one [`Image`] without its ID.
 const ENTRY_BYTES: usize = 80;
-/// Memory of an image in a batch, and of each of its matches, besides so many times their encoded bytes.
-const BATCH_BYTES: (usize, usize, usize) = (1500, 400, 3);
+/// The estimated fixed memory of an image in a batch.
+const BATCH_BYTES_PER_IMAGE: usize = 1500;
+/// The estimated fixed memory of a match in a batch.
+const BATCH_BYTES_PER_MATCH: usize = 400;
+/// The estimated memory in a batch for each byte of an image's ID, encoded matches and encoded state.
+const BATCH_BYTES_PER_ENCODED_BYTE: usize = 3;
 
-/// What is kept of all images that have a match, are one, or are in a group. Trees grow evenly, whereas hash tables would double.
+/// A compact summary of all images that take part in a match or belong to a group. It uses B-trees because their memory
+/// grows smoothly, whereas a hash table doubles.
 #[derive(Default)]
 pub(super) struct Components {
-    /// Positions in `pictures`, by the first bytes of their identities. A collision only joins two components.
-    positions: BTreeMap<u64, usize>,
-    pictures: Vec<Picture>,
-    /// `None` if it is only named so far.
+    /// Indexes into `vertices`, keyed by the first 8 bytes of the identity. A collision merely merges two components.
+    vertex_indexes: BTreeMap<u64, usize>,
+    vertices: Vec<Vertex>,
+    /// The images by ID. `None` marks an image that is referenced by a match, but has not been added yet.
     images: BTreeMap<Box<str>, Option<Image>>,
     id_bytes: usize,
-    /// An image of each picture that has too many for their matches to name them all.
-    pub(super) crowds: Vec<String>,
+    /// One image ID from each set of identical images that is too large for their matches to list all members.
+    pub(super) large_identical_sets: Vec<String>,
 }
 
-struct Picture {
-    /// Its own position, if it is the root of its component.
+/// A vertex of the match graph, which stands for all images with the same identity.
+struct Vertex {
+    /// The index of the parent in the union-find forest. A root is its own parent.
     parent: usize,
     image_count: usize,
 }
 
 struct Image {
-    picture: usize,
-    /// Its memory in a batch.
+    vertex: usize,
+    /// The estimated memory of this image in a batch.
     bytes: usize,
     is_in_group: bool,
 }
 
-/// Whole components.
+/// The images of one batch, which consists of whole components.
 #[derive(Debug, Default)]
-pub(super) struct Members {
+pub(super) struct BatchPlan {
     pub(super) ids: Vec<String>,
-    /// Estimated memory for forming their groups.
+    /// The estimated memory needed to form their groups.
     pub(super) bytes: usize,
 }
 
 impl Components {
-    /// Estimated memory of this.
+    /// Returns the estimated memory of this structure, in bytes.
     pub(super) fn bytes(&self) -> usize {
-        (self.pictures.len() + self.images.len()) * ENTRY_BYTES + self.id_bytes
+        (self.vertices.len() + self.images.len()) * ENTRY_BYTES + self.id_bytes
     }
 
     pub(super) fn add(&mut self, image: &Entry) {
-        let picture = self.position(&image.identity);
-        for found in image.matches.matches.iter().filter(|found| found.relation.is_some()) {
-            let other = self.position(&found.identity);
-            let own = self.root(picture);
-            let other = self.root(other);
-            self.pictures[own.max(other)].parent = own.min(other);
-            self.name(&found.id);
+        let vertex = self.vertex_index(&image.identity);
+        for edge in image.matches.matches.iter().filter(|edge| edge.relation.is_some()) {
+            let other = self.vertex_index(&edge.identity);
+            let root = self.find_root(vertex);
+            let other_root = self.find_root(other);
+            self.vertices[root.max(other_root)].parent = root.min(other_root);
+            self.add_reference(&edge.id);
         }
-        self.pictures[picture].image_count += 1;
-        self.crowds
-            .extend((self.pictures[picture].image_count == MAX_COPIES).then(|| image.id.clone()));
-        let encoded = image.id.len() + image.matches.encoded_len() + image.state.encoded_len();
-        let bytes = BATCH_BYTES.0 + BATCH_BYTES.1 * image.matches.matches.len() + BATCH_BYTES.2 * encoded;
-        let added = Image {
-            picture,
+
+        self.vertices[vertex].image_count += 1;
+        if self.vertices[vertex].image_count == MAX_COPIES {
+            self.large_identical_sets.push(image.id.clone());
+        }
+
+        let encoded_len = image.id.len() + image.matches.encoded_len() + image.state.encoded_len();
+        let bytes = BATCH_BYTES_PER_IMAGE
+            + BATCH_BYTES_PER_MATCH * image.matches.matches.len()
+            + BATCH_BYTES_PER_ENCODED_BYTE * encoded_len;
+        let summary = Image {
+            vertex,
             bytes,
             is_in_group: image.state.membership.is_some(),
         };
-        if self.images.insert(image.id.as_str().into(), Some(added)).is_none() {
+        if self.images.insert(image.id.as_str().into(), Some(summary)).is_none() {
             self.id_bytes += image.id.len();
         }
     }
 
-    /// Notes an image that must be added, if it exists.
-    pub(super) fn name(&mut self, id: &str) {
+    /// Records a reference to an image, which must be added later if it exists.
+    pub(super) fn add_reference(&mut self, id: &str) {
         if !self.images.contains_key(id) {
             self.images.insert(id.into(), None);
             self.id_bytes += id.len();
         }
     }
 
-    /// The images that are named, and not added.
-    pub(super) fn only_named(&self) -> Vec<String> {
+    /// Returns the IDs of the images that are referenced, but have not been added.
+    pub(super) fn missing_ids(&self) -> Vec<String> {
         self.images
             .iter()
             .filter(|(_, image)| image.is_none())
@@ -94,52 +105,59 @@ impl Components {
             .collect()
     }
 
-    /// Batches that take at most `bytes`, unless one component takes more. Images that were and stay alone are left out. The
-    /// largest batch comes first.
-    pub(super) fn into_batches(mut self, bytes: usize) -> Vec<Members> {
-        self.positions.clear();
-        let added = std::mem::take(&mut self.images)
+    /// Packs the components into batches of at most `max_bytes`, largest batch first. A larger component gets its own
+    /// batch. Images that have no match and no previous group are omitted.
+    pub(super) fn into_batches(mut self, max_bytes: usize) -> Vec<BatchPlan> {
+        self.vertex_indexes.clear();
+        let added_images = std::mem::take(&mut self.images)
             .into_iter()
             .filter_map(|(id, image)| Some((id, image?)));
-        let mut images: Vec<_> = added.map(|(id, image)| (self.root(image.picture), id, image)).collect();
+        let mut images: Vec<_> = added_images
+            .map(|(id, image)| (self.find_root(image.vertex), id, image))
+            .collect();
         images.sort_unstable_by_key(|(root, ..)| *root);
+
         let mut batches = Vec::new();
-        let mut open = Members::default();
+        let mut batch = BatchPlan::default();
         for component in images.chunk_by_mut(|a, b| a.0 == b.0) {
-            if matches!(component, [(.., only)] if !only.is_in_group) {
+            if matches!(component, [(.., image)] if !image.is_in_group) {
                 continue;
             }
             let size: usize = component.iter().map(|(.., image)| image.bytes).sum();
-            if open.bytes + size > bytes {
-                batches.push(std::mem::take(&mut open));
+            if batch.bytes + size > max_bytes {
+                batches.push(std::mem::take(&mut batch));
             }
-            open.ids
+            batch
+                .ids
                 .extend(component.iter_mut().map(|(_, id, _)| std::mem::take(id).into_string()));
-            open.bytes += size;
+            batch.bytes += size;
         }
-        batches.push(open);
+        batches.push(batch);
+
         batches.retain(|batch| !batch.ids.is_empty());
         batches.sort_by_key(|batch| std::cmp::Reverse(batch.bytes));
         batches
     }
 
-    fn position(&mut self, identity: &[u8]) -> usize {
+    /// Returns the index of the vertex for `identity`, and creates the vertex if necessary.
+    fn vertex_index(&mut self, identity: &[u8]) -> usize {
         let key = identity.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes));
-        *self.positions.entry(key).or_insert_with(|| {
-            self.pictures.push(Picture {
-                parent: self.pictures.len(),
+        *self.vertex_indexes.entry(key).or_insert_with(|| {
+            self.vertices.push(Vertex {
+                parent: self.vertices.len(),
                 image_count: 0,
             });
-            self.pictures.len() - 1
+            self.vertices.len() - 1
         })
     }
 
-    fn root(&mut self, mut at: usize) -> usize {
-        while self.pictures[at].parent != at {
-            self.pictures[at].parent = self.pictures[self.pictures[at].parent].parent;
-            at = self.pictures[at].parent;
+    /// Returns the root of a vertex's component, using path halving.
+    fn find_root(&mut self, mut index: usize) -> usize {
+        while self.vertices[index].parent != index {
+            self.vertices[index].parent = self.vertices[self.vertices[index].parent].parent;
+            index = self.vertices[index].parent;
         }
-        at
+        index
     }
 }
 
@@ -150,15 +168,18 @@ mod tests {
     #[test]
     fn batches_are_bounded_and_have_only_the_images_whose_groups_may_change() {
         let mut components = Components::default();
-        let image = |id: u8, picture| Entry {
+        let image = |id: u8, identity| Entry {
             id: id.to_string(),
-            identity: [picture; 16],
+            identity: [identity; 16],
             ..Entry::default()
         };
-        (0..=100).for_each(|id| components.add(&image(id, id / 2)));
-        let mut left_over = image(200, 200);
-        left_over.state.membership = Some(Default::default());
-        components.add(&left_over);
+        for id in 0..=100 {
+            components.add(&image(id, id / 2));
+        }
+        let mut former_member = image(200, 200);
+        former_member.state.membership = Some(Default::default());
+        components.add(&former_member);
+
         let batches = components.into_batches(10_000);
         assert!(batches.iter().all(|batch| batch.bytes <= 10_000));
         let ids: Vec<_> = batches

@@ -1,5 +1,5 @@
-//! Finds the copies of pictures: the index names candidates, digests tell the identical ones, and verification of the
-//! thumbnails decides about the others.
+//! Finds the duplicates of images. A vector search retrieves candidates, content digests identify the exact copies, and
+//! geometric verification of the thumbnails decides about the rest.
 
 use std::collections::{HashMap, HashSet};
 
@@ -19,50 +19,51 @@ use omma_encoder::{BUILT_IN_NAME, Candidate, Compared, Comparison, NotCompared};
 use omma_proto::internal::v1::{EncodeImageRequest, GroupHit, GroupRequestHeader, Match, Matches};
 use omma_proto::v1::{Duplicate, DuplicatesOfImage, SkipReason};
 
-use super::subject::{Identity, Subject, seen_from};
+use super::subject::{Identity, Subject, directed_relation};
+use crate::cluster::remote_collection::{Purpose, RemoteCollection};
 use crate::group::state_machine::StateError;
 use crate::node::Node;
-use crate::node::remote::{Purpose, RemoteCollection};
 use crate::runtime::cores;
 
-/// Hits of a subject, which may be one of them.
-const HITS: usize = MAX_COPIES + 1;
-/// Hits of a subject whose usual ones are all the same few pictures.
-const HITS_IN_A_CROWD: usize = 256;
-/// Candidates that are looked at together. Further ones follow as long as these have a copy. A job needs fewer, because it
-/// looks from both sides of a pair.
-const ROUND: usize = 10;
-const ROUND_OF_JOB: usize = 2;
-/// Candidates with a higher score are look-alikes, such as pages of text, whose order says little. So even a job looks at up
-/// to `ROUND` of them.
-const ALIKE_SCORE: f32 = 0.8;
-/// Identical pictures score at least this, whichever machines have encoded them.
+/// The number of hits to retrieve for a subject. One of them may be the subject itself.
+const SEARCH_LIMIT: usize = MAX_COPIES + 1;
+/// The number of hits to retrieve if the first search returns only copies of very few distinct images.
+const DEEP_SEARCH_LIMIT: usize = 256;
+/// The number of candidates that are verified in one round. Rounds continue until one of them finds no duplicate.
+const ROUND_SIZE: usize = 10;
+/// The round size for jobs. It is smaller because a job examines each pair from both sides.
+const JOB_ROUND_SIZE: usize = 2;
+/// Above this score, the order of candidates says little about which ones are duplicates, as with pages of text. Even a
+/// job therefore verifies up to [`ROUND_SIZE`] of them.
+const HIGH_SIMILARITY_SCORE: f32 = 0.8;
+/// The minimum score of identical images, regardless of which machines embedded them.
 const IDENTICAL_SCORE: f32 = 0.9999;
-/// The scores of identical pictures differ by less than this.
-const SCORE_NOISE: f32 = 1e-6;
+/// The scores of identical candidates differ by less than this.
+const SCORE_EPSILON: f32 = 1e-6;
 
-/// Finds copies in one collection.
+/// Finds duplicates in one collection.
 pub(crate) struct Finder<'a> {
+    pub(super) node: &'a Node,
     pub(crate) collection: RemoteCollection<'a>,
-    /// It names the candidates.
+    /// The vector field that is searched for candidates.
     field: FieldId,
 }
 
-/// A stored image that has something in common with a subject.
-struct Found {
+/// A candidate that verification has found to be related to the subject.
+struct VerifiedHit {
     hit: GroupHit,
     identity: Identity,
     has_matches: bool,
-    /// As in a `Match`.
+    /// The relation is from the lower identity to the higher one, as in a [`Match`].
     comparison: Comparison,
 }
 
-/// The search for the copies of one subject.
+/// The results of the duplicate search for one subject.
 #[derive(Default)]
 struct Findings {
-    found: Vec<Found>,
-    /// The result for each picture that was looked at.
-    seen: HashMap<Identity, Compared>,
+    verified_hits: Vec<VerifiedHit>,
+    /// The verification result for each identity that has been examined.
+    comparisons: HashMap<Identity, Compared>,
     /// Whether a thumbnail or an embedding that the search needed was missing.
     lacks_input: bool,
 }
@@ -70,12 +71,20 @@ struct Findings {
 impl Findings {
     /// Converts the findings for the image `subject` into a response, without its id.
     fn into_duplicates(self, subject: Identity) -> DuplicatesOfImage {
-        let incomplete = self.lacks_input || self.seen.values().any(Result::is_err);
-        let duplicates = self.found.into_iter().take(MAX_COPIES).map(|found| Duplicate {
-            id: found.hit.id,
-            score: found.hit.score,
-            relation: Some(seen_from(found.identity, subject, &found.comparison.relation)),
-        });
+        let incomplete = self.lacks_input || self.comparisons.values().any(Result::is_err);
+        let duplicates = self
+            .verified_hits
+            .into_iter()
+            .take(MAX_COPIES)
+            .map(|candidate| Duplicate {
+                id: candidate.hit.id,
+                score: candidate.hit.score,
+                relation: Some(directed_relation(
+                    candidate.identity,
+                    subject,
+                    &candidate.comparison.relation,
+                )),
+            });
 
         DuplicatesOfImage {
             id: String::new(),
@@ -84,37 +93,33 @@ impl Findings {
         }
     }
 
-    /// What a job stores for the picture `own`: each other picture once.
-    fn into_matches(self, own: Identity) -> Matches {
-        let mut pictures = HashSet::new();
-        let stored = self
-            .found
-            .into_iter()
-            .filter(|found| is_close(&found.comparison.relation))
-            .filter(|found| {
-                let is_first = pictures.len() < MAX_COPIES && pictures.insert(found.identity);
-                // An image that was alone when a job looked at it is only known from the matches of others.
-                is_first || (found.identity == own && !found.has_matches)
-            });
-        let matches = stored.map(
-            |Found {
-                 hit,
-                 identity,
-                 comparison,
-                 ..
-             }| Match {
-                id: hit.id,
-                identity: identity.to_vec().into(),
-                relation: Some(comparison.relation),
-            },
-        );
-        let skip_reason = if self.seen.values().all(Result::is_ok) {
+    /// Converts the findings for `subject` into the matches that a job stores, normally one for each identity.
+    fn into_matches(self, subject: Identity) -> Matches {
+        let mut identities = HashSet::new();
+        let mut matches = Vec::new();
+        for candidate in self.verified_hits {
+            if !is_close(&candidate.comparison.relation) {
+                continue;
+            }
+
+            let is_first = identities.len() < MAX_COPIES && identities.insert(candidate.identity);
+            // Grouping finds an image that has no matches of its own only through the matches of other images.
+            if is_first || (candidate.identity == subject && !candidate.has_matches) {
+                matches.push(Match {
+                    id: candidate.hit.id,
+                    identity: candidate.identity.to_vec().into(),
+                    relation: Some(candidate.comparison.relation),
+                });
+            }
+        }
+
+        let skip_reason = if self.comparisons.values().all(Result::is_ok) {
             SkipReason::Unspecified
         } else {
             SkipReason::Unusable
         };
         Matches {
-            matches: matches.collect(),
+            matches,
             skip_reason: skip_reason.into(),
         }
     }
@@ -132,17 +137,30 @@ impl<'a> Finder<'a> {
             .ok_or(StateError::FieldDropped)?
             .id;
         Ok(Self {
-            collection: RemoteCollection::new(node, header, purpose, deadline),
+            node,
+            collection: RemoteCollection::new(&node.cluster, header, purpose, deadline),
             field,
         })
     }
 
-    /// The field that names the candidates.
+    /// Returns the client that is charged for encoding and comparing images.
+    fn client(&self) -> u64 {
+        match self.collection.purpose {
+            Purpose::Request { client } => client,
+            Purpose::Job => self
+                .node
+                .admission
+                .accounts
+                .client_of(self.collection.header.collection_uid),
+        }
+    }
+
+    /// Returns the vector field that is searched for candidates.
     pub(crate) fn field(&self) -> FieldId {
         self.field
     }
 
-    /// The vector space of that field, if it has a model.
+    /// Returns the vector space of [`Self::field`], or `None` if the field has no model.
     pub(crate) fn model_space(&self) -> Option<&str> {
         Schema::from(&self.collection.header)
             .get(self.field)
@@ -150,56 +168,74 @@ impl<'a> Finder<'a> {
             .map(FieldView::space_id)
     }
 
-    /// Returns the copies and other shots of each subject, closest first. The `id` of each result is empty.
-    pub(crate) async fn copies(&self, mut subjects: Vec<Subject>) -> Result<Vec<DuplicatesOfImage>, ApiError> {
+    /// Returns the duplicates and similar shots of each subject, closest first. The `id` of each result is empty.
+    pub(crate) async fn find_duplicates(&self, mut subjects: Vec<Subject>) -> Result<Vec<DuplicatesOfImage>, ApiError> {
         // Images that a backfill has not reached yet are not among the candidates.
         let schema = Schema::from(&self.collection.header);
         let is_backfilling = schema.get(self.field).is_some_and(|field| !field.is_ready());
 
-        let found: Vec<_> = self.find(&mut subjects).await?.try_collect().await?;
-        let results = found.into_iter().map(|(subject, mut findings)| {
+        let all_findings: Vec<_> = self.search_all(&mut subjects).await?.try_collect().await?;
+        let results = all_findings.into_iter().map(|(subject, mut findings)| {
             findings.lacks_input |= is_backfilling;
             findings.into_duplicates(subject)
         });
         Ok(results.collect())
     }
 
-    /// Adds the matches of each subject to `all`, in the form that a job stores. After an error, `all` has the matches of the subjects before the one that failed.
-    pub(crate) async fn matches(&self, subjects: Vec<Subject>, all: &mut Vec<Matches>) -> Result<(), ApiError> {
+    /// Appends the matches of each subject to `results`, in the form that a job stores. After an error, `results`
+    /// contains the matches of all subjects before the one that failed.
+    pub(crate) async fn find_matches(
+        &self,
+        subjects: Vec<Subject>,
+        results: &mut Vec<Matches>,
+    ) -> Result<(), ApiError> {
         // Identical images have the same matches.
         let mut positions = HashMap::new();
-        let mut different = Vec::new();
-        let mut wanted = Vec::new();
+        let mut distinct_subjects = Vec::new();
+        let mut subject_positions = Vec::new();
         for subject in subjects {
             let key = (
                 subject.identity,
                 subject.embedding.is_empty(),
                 subject.thumbnail.clone(),
             );
-            wanted.push(*positions.entry(key).or_insert_with(|| {
-                different.push(subject);
-                different.len() - 1
-            }));
-        }
-        let mut findings = self.find(&mut different).await?;
-        let mut known = Vec::new();
-        for position in wanted {
-            if position == known.len() {
-                let next = findings.try_next().await?;
-                known.extend(next.map(|(own, found)| found.into_matches(own)));
+            let position = *positions.entry(key).or_insert(distinct_subjects.len());
+            if position == distinct_subjects.len() {
+                distinct_subjects.push(subject);
             }
-            all.extend(known.get(position).cloned());
+            subject_positions.push(position);
+        }
+
+        let mut searches = self.search_all(&mut distinct_subjects).await?;
+        let mut distinct_matches = Vec::new();
+        for position in subject_positions {
+            if position == distinct_matches.len()
+                && let Some((identity, findings)) = searches.try_next().await?
+            {
+                distinct_matches.push(findings.into_matches(identity));
+            }
+            if let Some(matches) = distinct_matches.get(position) {
+                results.push(matches.clone());
+            }
         }
         Ok(())
     }
 
-    /// Ids of images without matches that may be identical to the image `id`. In a crowd, they may be among nobody's hits.
-    pub(super) async fn unmatched_twins(&self, id: &str) -> Result<Vec<String>, ApiError> {
-        let subject = self.subjects(vec![id.to_owned()], true).await?.remove(id);
-        let embedding = Vec::from_iter(subject.map(|subject| subject.embedding).filter(|own| !own.is_empty()));
+    /// Returns the IDs of images that have no matches, but may be identical to the image `id`. In a large set of
+    /// identical images, they may not appear in the hits of any other image.
+    pub(super) async fn find_unmatched_copies(&self, id: &str) -> Result<Vec<String>, ApiError> {
+        let subject = self.load_subjects(vec![id.to_owned()], true).await?.remove(id);
+        let embedding = subject
+            .map(|subject| subject.embedding)
+            .filter(|embedding| !embedding.is_empty());
         let hits = self
             .collection
-            .search(self.field, &embedding, HITS, Some(&not(exists(MATCHED))))
+            .search(
+                self.field,
+                embedding.as_slice(),
+                SEARCH_LIMIT,
+                Some(&not(exists(MATCHED))),
+            )
             .await?
             .concat();
         Ok(hits
@@ -209,107 +245,100 @@ impl<'a> Finder<'a> {
             .collect())
     }
 
-    /// Number of subjects that keep the cores busy.
-    pub(super) fn at_once() -> usize {
+    /// Returns the number of subjects to process concurrently, which is enough to keep all cores busy.
+    pub(super) fn concurrency() -> usize {
         2 * cores()
     }
 
-    async fn find(
+    /// Retrieves candidates for all subjects, and returns a stream that verifies them, in the order of `subjects`.
+    async fn search_all(
         &self,
         subjects: &mut [Subject],
     ) -> Result<impl Stream<Item = Result<(Identity, Findings), ApiError>> + Unpin, ApiError> {
         for subject in subjects.iter_mut().filter(|subject| subject.embedding.is_empty()) {
-            subject.embedding = self.encode(&subject.thumbnail).await?;
+            subject.embedding = self.embed_thumbnail(&subject.thumbnail).await?;
         }
+
         let embeddings: Vec<_> = subjects
             .iter()
-            .map(|s| s.embedding.clone())
-            .filter(|e| !e.is_empty())
+            .map(|subject| subject.embedding.clone())
+            .filter(|embedding| !embedding.is_empty())
             .collect();
         let mut hits = self
             .collection
-            .search(self.field, &embeddings, HITS, None)
+            .search(self.field, &embeddings, SEARCH_LIMIT, None)
             .await?
             .into_iter();
-        let each = subjects.iter().map(|subject| {
-            self.find_one(
-                subject,
-                if subject.embedding.is_empty() {
-                    Vec::new()
-                } else {
-                    hits.next().unwrap_or_default()
-                },
-            )
+
+        let verifications = subjects.iter().map(|subject| {
+            let candidates = if subject.embedding.is_empty() {
+                Vec::new()
+            } else {
+                hits.next().unwrap_or_default()
+            };
+            self.verify_subject(subject, candidates)
         });
-        Ok(futures::stream::iter(each.collect::<Vec<_>>()).buffered(Self::at_once()))
+        Ok(futures::stream::iter(verifications.collect::<Vec<_>>()).buffered(Self::concurrency()))
     }
 
-    /// The embedding of a thumbnail; empty if there can be none.
-    async fn encode(&self, thumbnail: &Bytes) -> Result<Bytes, ApiError> {
+    /// Embeds a thumbnail. Returns empty bytes if the field has no model, or if the thumbnail is missing or invalid.
+    async fn embed_thumbnail(&self, thumbnail: &Bytes) -> Result<Bytes, ApiError> {
         let Some(space_id) = self.model_space().filter(|_| !thumbnail.is_empty()) else {
             return Ok(Bytes::new());
         };
-        let RemoteCollection {
-            node,
-            purpose,
-            deadline,
-            ..
-        } = self.collection;
-        let vector_space_id = space_id.to_owned();
-        let picture = thumbnail.clone();
-        let client = self.collection.tenant();
-        let background = purpose == Purpose::Job;
-        match node
-            .encode_anywhere(
-                EncodeImageRequest {
-                    content: picture,
-                    vector_space_id,
-                    client,
-                    background,
-                    ..Default::default()
-                },
-                deadline,
-            )
+
+        let request = EncodeImageRequest {
+            content: thumbnail.clone(),
+            vector_space_id: space_id.to_owned(),
+            client: self.client(),
+            background: self.collection.purpose == Purpose::Job,
+            ..Default::default()
+        };
+        match self
+            .node
+            .inference
+            .encode_anywhere(request, self.collection.deadline)
             .await
         {
             Err(error) if error.reason.code() == tonic::Code::InvalidArgument => Ok(Bytes::new()),
-            encoded => Ok(to_bytes(&encoded?.whole)),
+            result => Ok(to_bytes(&result?.whole)),
         }
     }
 
-    async fn find_one(&self, subject: &Subject, hits: Vec<GroupHit>) -> Result<(Identity, Findings), ApiError> {
+    /// Verifies the hits of one subject, and sorts the related ones by closeness.
+    async fn verify_subject(&self, subject: &Subject, hits: Vec<GroupHit>) -> Result<(Identity, Findings), ApiError> {
         let mut findings = Findings::default();
-        let is_full = hits.len() == HITS;
+        let is_full = hits.len() == SEARCH_LIMIT;
         findings.lacks_input = subject.thumbnail.is_empty() || subject.embedding.is_empty();
-        let lowest = hits.last().map_or(0.0, |hit| hit.score);
-        let has_ended = self.go_through(subject, hits, &mut findings).await?;
-        if !has_ended && is_full && findings.seen.len() <= ROUND_OF_JOB && !subject.thumbnail.is_empty() {
+        let lowest_score = hits.last().map_or(0.0, |hit| hit.score);
+        let stopped_early = self.verify_in_rounds(subject, hits, &mut findings).await?;
+
+        // If copies of a few images fill all hits, search deeper, and take one candidate for each distinct score.
+        if !stopped_early && is_full && findings.comparisons.len() <= JOB_ROUND_SIZE && !subject.thumbnail.is_empty() {
             let embedding = std::slice::from_ref(&subject.embedding);
-            let mut more = self
+            let mut deeper_hits = self
                 .collection
-                .search(self.field, embedding, HITS_IN_A_CROWD, None)
+                .search(self.field, embedding, DEEP_SEARCH_LIMIT, None)
                 .await?
                 .concat();
-            more.retain(|hit| hit.score < lowest - SCORE_NOISE);
-            more.dedup_by(|later, earlier| earlier.score - later.score < SCORE_NOISE);
-            more.truncate(HITS);
-            self.go_through(subject, more, &mut findings).await?;
+            deeper_hits.retain(|hit| hit.score < lowest_score - SCORE_EPSILON);
+            deeper_hits.dedup_by(|later, earlier| earlier.score - later.score < SCORE_EPSILON);
+            deeper_hits.truncate(SEARCH_LIMIT);
+            self.verify_in_rounds(subject, deeper_hits, &mut findings).await?;
         }
-        findings.found.sort_by(|a, b| {
-            let x = &a.comparison;
-            let y = &b.comparison;
-            let closer = x
-                .relation
-                .kind
-                .cmp(&y.relation.kind)
-                .then(y.agreement.total_cmp(&x.agreement));
-            closer.then_with(|| (a.identity, &a.hit.id).cmp(&(b.identity, &b.hit.id)))
+
+        findings.verified_hits.sort_by(|a, b| {
+            let by_kind = a.comparison.relation.kind.cmp(&b.comparison.relation.kind);
+            let by_agreement = b.comparison.agreement.total_cmp(&a.comparison.agreement);
+            by_kind
+                .then(by_agreement)
+                .then_with(|| (a.identity, &a.hit.id).cmp(&(b.identity, &b.hit.id)))
         });
         Ok((subject.identity, findings))
     }
 
-    /// Looks at the hits in rounds. Returns whether one had no copy.
-    async fn go_through(
+    /// Verifies the hits in rounds. Returns `true` if it stopped because a round found no duplicate.
+    async fn verify_in_rounds(
         &self,
         subject: &Subject,
         mut hits: Vec<GroupHit>,
@@ -317,24 +346,29 @@ impl<'a> Finder<'a> {
     ) -> Result<bool, ApiError> {
         let may_be_identical = |hit: &GroupHit| hit.score >= IDENTICAL_SCORE;
         hits.retain(|hit| hit.id != subject.id && (!subject.thumbnail.is_empty() || may_be_identical(hit)));
-        let size = if self.collection.purpose == Purpose::Job {
-            ROUND_OF_JOB
+
+        let round_size = if self.collection.purpose == Purpose::Job {
+            JOB_ROUND_SIZE
         } else {
-            ROUND
+            ROUND_SIZE
         };
-        let first = hits
+        let first_round_size = hits
             .iter()
-            .take(ROUND)
-            .filter(|hit| hit.score > ALIKE_SCORE)
+            .take(ROUND_SIZE)
+            .filter(|hit| hit.score > HIGH_SIMILARITY_SCORE)
             .count()
-            .max(size)
+            .max(round_size)
             .min(hits.len());
-        for round in hits[..first].chunks(ROUND).chain(hits[first..].chunks(size)) {
-            let before = findings.found.len();
-            self.look_at(subject, round, findings).await?;
-            let has_copy = findings.found[before..]
+
+        for round in hits[..first_round_size]
+            .chunks(ROUND_SIZE)
+            .chain(hits[first_round_size..].chunks(round_size))
+        {
+            let previous_count = findings.verified_hits.len();
+            self.verify_round(subject, round, findings).await?;
+            let has_copy = findings.verified_hits[previous_count..]
                 .iter()
-                .any(|found| is_copy(found.comparison.relation.kind()));
+                .any(|candidate| is_copy(candidate.comparison.relation.kind()));
             if !has_copy && !round.iter().all(may_be_identical) {
                 return Ok(true);
             }
@@ -342,111 +376,118 @@ impl<'a> Finder<'a> {
         Ok(false)
     }
 
-    async fn look_at(&self, subject: &Subject, hits: &[GroupHit], findings: &mut Findings) -> Result<(), ApiError> {
+    /// Compares `subject` with each hit whose identity has not been examined yet, and records the related hits.
+    async fn verify_round(
+        &self,
+        subject: &Subject,
+        hits: &[GroupHit],
+        findings: &mut Findings,
+    ) -> Result<(), ApiError> {
         let candidates = self
-            .subjects(hits.iter().map(|hit| hit.id.clone()).collect(), !subject.has_digest)
+            .load_subjects(hits.iter().map(|hit| hit.id.clone()).collect(), !subject.has_digest)
             .await?;
         findings.lacks_input |= candidates
             .values()
             .any(|candidate| candidate.thumbnail.is_empty() && candidate.identity != subject.identity);
 
-        let new = candidates.values().filter(|c| !findings.seen.contains_key(&c.identity));
-        let new: Vec<_> = new
-            .map(|c| (c.identity, c))
-            .collect::<HashMap<_, _>>()
-            .into_values()
-            .collect();
-        findings.seen.extend(
-            new.iter()
-                .map(|candidate| candidate.identity)
-                .zip(self.compare(subject, &new).await?),
-        );
+        let mut by_identity = HashMap::new();
+        for candidate in candidates.values() {
+            if !findings.comparisons.contains_key(&candidate.identity) {
+                by_identity.insert(candidate.identity, candidate);
+            }
+        }
+        let (identities, new_candidates): (Vec<_>, Vec<_>) = by_identity.into_iter().unzip();
+        let results = self.compare(subject, &new_candidates).await?;
+        findings.comparisons.extend(identities.into_iter().zip(results));
+
         for hit in hits {
-            let Some(&Subject {
-                identity, has_matches, ..
-            }) = candidates.get(&hit.id)
-            else {
-                continue;
-            };
-            let comparison = findings.seen.get(&identity).cloned().and_then(Result::ok).flatten();
-            findings.found.extend(comparison.map(|comparison| Found {
-                hit: hit.clone(),
-                identity,
-                has_matches,
-                comparison,
-            }));
+            if let Some(candidate) = candidates.get(&hit.id)
+                && let Some(Ok(Some(comparison))) = findings.comparisons.get(&candidate.identity)
+            {
+                findings.verified_hits.push(VerifiedHit {
+                    hit: hit.clone(),
+                    identity: candidate.identity,
+                    has_matches: candidate.has_matches,
+                    comparison: comparison.clone(),
+                });
+            }
         }
         Ok(())
     }
 
-    /// Stored images with their thumbnails, by their ids.
-    pub(super) async fn subjects(
+    /// Reads stored images with their thumbnails, and returns them by ID.
+    pub(super) async fn load_subjects(
         &self,
         ids: Vec<String>,
         include_embeddings: bool,
     ) -> Result<HashMap<String, Subject>, ApiError> {
-        let fields = [FILE, THUMBNAIL, MATCHES]
-            .into_iter()
-            .chain(include_embeddings.then_some(self.field));
-        let images = self.collection.get(ids, &Vec::from_iter(fields)).await?.into_iter();
+        let mut fields = vec![FILE, THUMBNAIL, MATCHES];
+        if include_embeddings {
+            fields.push(self.field);
+        }
+
+        let images = self.collection.get(ids, &fields).await?.into_iter();
         Ok(images
-            .map(|image| (image.id.clone(), Subject::of(&image, self.field)))
+            .map(|image| (image.id.clone(), Subject::from_image(&image, self.field)))
             .collect())
     }
 
-    /// What `subject` has in common with each candidate, as in a `Match`.
+    /// Compares `subject` with each candidate. Each relation is from the lower identity to the higher one.
     pub(super) async fn compare(&self, subject: &Subject, candidates: &[&Subject]) -> Result<Vec<Compared>, ApiError> {
-        let mut all = self.compare_together(subject, candidates).await?;
-        // One pair that crashes the child takes the others of its call along.
-        for (compared, candidate) in all.iter_mut().zip(candidates) {
-            if compared.is_err()
-                && let Some(alone) = self.compare_together(subject, &[candidate]).await?.pop()
+        let mut results = self.compare_batch(subject, candidates).await?;
+        // A pair that crashes the sandbox fails its whole batch, so retry the failed pairs individually.
+        for (result, candidate) in results.iter_mut().zip(candidates) {
+            if result.is_err()
+                && let Some(retry) = self.compare_batch(subject, &[candidate]).await?.pop()
             {
-                *compared = alone;
+                *result = retry;
             }
         }
-        Ok(all)
+        Ok(results)
     }
 
-    async fn compare_together(&self, subject: &Subject, candidates: &[&Subject]) -> Result<Vec<Compared>, ApiError> {
-        let RemoteCollection {
-            node,
-            purpose,
-            deadline,
-            ..
-        } = self.collection;
-        let is_in_doubt =
-            |c: &Subject| c.identity != subject.identity && !c.thumbnail.is_empty() && !subject.thumbnail.is_empty();
-        let in_doubt = candidates.iter().filter(|candidate| is_in_doubt(candidate));
-        let pair = |c: &&Subject| Candidate {
-            thumbnail: c.thumbnail.clone(),
-            is_first: c.identity < subject.identity,
+    async fn compare_batch(&self, subject: &Subject, candidates: &[&Subject]) -> Result<Vec<Compared>, ApiError> {
+        let RemoteCollection { purpose, deadline, .. } = self.collection;
+        let needs_verification = |candidate: &Subject| {
+            candidate.identity != subject.identity && !candidate.thumbnail.is_empty() && !subject.thumbnail.is_empty()
         };
-        let pairs: Vec<_> = in_doubt.map(pair).collect();
+        let to_verify = candidates.iter().filter(|candidate| needs_verification(candidate));
+        let pair = |candidate: &&Subject| Candidate {
+            thumbnail: candidate.thumbnail.clone(),
+            is_first: candidate.identity < subject.identity,
+        };
+        let pairs: Vec<_> = to_verify.map(pair).collect();
+
+        let inference = &self.node.inference;
         let comparer = if purpose == Purpose::Job {
-            &node.job_comparer
+            &inference.job_comparer
         } else {
-            &node.comparer
+            &inference.comparer
         };
-        let mut looks = match pairs.is_empty() {
-            true => Vec::new().into_iter(),
-            false => comparer
-                .compare(subject.thumbnail.clone(), pairs, self.collection.tenant(), deadline)
+        let results = if pairs.is_empty() {
+            Vec::new()
+        } else {
+            comparer
+                .compare(subject.thumbnail.clone(), pairs, self.client(), deadline)
                 .await?
-                .into_iter(),
         };
-        let result = |candidate: &&Subject| match is_in_doubt(candidate) {
-            true => {
-                let look = looks.next().ok_or(NotCompared)??;
-                Ok(look.map(|look| Comparison {
-                    relation: subject.corrected(candidate, look.relation),
-                    ..look
+
+        let mut results = results.into_iter();
+        let result = |candidate: &&Subject| {
+            if needs_verification(candidate) {
+                let comparison = results.next().ok_or(NotCompared)??;
+                Ok(comparison.map(|comparison| Comparison {
+                    relation: subject.refine_relation(candidate, comparison.relation),
+                    ..comparison
                 }))
+            } else if candidate.identity == subject.identity {
+                Ok(Some(Comparison {
+                    relation: identical(),
+                    agreement: 1.0,
+                }))
+            } else {
+                Ok(None)
             }
-            false => Ok((candidate.identity == subject.identity).then(|| Comparison {
-                relation: identical(),
-                agreement: 1.0,
-            })),
         };
         Ok(candidates.iter().map(result).collect())
     }

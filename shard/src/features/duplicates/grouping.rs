@@ -1,8 +1,10 @@
-//! Forms groups of duplicates from what is known about pairs of pictures. Pure, and independent of the order of its input.
+//! Forms groups of duplicates from the relations between pairs of images. The result does not depend on the input
+//! order.
 //!
-//! The best image that is in no group yet becomes a representative, and takes those that are copies of itself: greedy star clustering
-//! (Aslam, Pelekhov and Rus, 2004). Matches only lead to candidates, so no group is a chain. Images that are still alone then
-//! join a representative of which they are another shot.
+//! The algorithm is greedy star clustering (Aslam, Pelekhov and Rus, 2004): the best ungrouped image becomes a
+//! representative, and its duplicates join its group. Matches only suggest candidates. Every member is verified against
+//! the representative itself, so groups never form transitive chains. In a second pass, the remaining images join a
+//! representative of which they are a similar shot.
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 
@@ -12,13 +14,13 @@ use omma_common::limits::MAX_GROUP_IMAGES;
 use omma_proto::internal::v1::{DuplicateState, Matches};
 use omma_proto::v1::{DuplicateKind, Relation};
 
-use super::marks::Marks;
-use super::subject::{Identity, seen_from};
+use super::signals::QualitySignals;
+use super::subject::{Identity, directed_relation};
 
-/// Most pictures that one representative considers.
+/// The maximum number of distinct identities that are considered for one representative.
 const MAX_CANDIDATES: usize = 2 * MAX_GROUP_IMAGES;
 
-/// An image that has a match, or is one.
+/// An image that takes part in a match.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Entry {
     pub(super) id: String,
@@ -29,37 +31,37 @@ pub(super) struct Entry {
     pub(super) state: DuplicateState,
 }
 
-/// Two pictures, the lower identity first.
+/// Two identities in ascending order.
 pub(super) type Pair = (Identity, Identity);
 
 pub(super) fn pair(a: Identity, b: Identity) -> Pair {
     (a.min(b), a.max(b))
 }
 
-/// The images and their pictures.
+/// The match graph. Identical images share one vertex.
 pub(super) struct Graph {
-    /// The best first.
+    /// The images, ordered from the best representative to the worst.
     pub(super) images: Vec<Entry>,
-    pictures: HashMap<Identity, Picture>,
-    /// As in a `Match`; `None`: the pictures are unrelated.
+    vertices: HashMap<Identity, Vertex>,
+    /// The relation from the lower identity of each verified pair to the higher one, or `None` if they are unrelated.
     pub(super) relations: HashMap<Pair, Option<Relation>>,
 }
 
 #[derive(Default)]
-struct Picture {
-    /// Positions of the images that have it.
+struct Vertex {
+    /// The indexes of the images that have this identity.
     images: Vec<usize>,
-    /// The pictures that it has matches with.
-    linked: BTreeSet<Identity>,
+    /// The identities that share a match with this one.
+    neighbors: BTreeSet<Identity>,
 }
 
-/// The groups, as far as the known relations tell.
+/// The groups that follow from the relations verified so far.
 #[derive(Debug, Default)]
 pub(super) struct Groups {
-    /// For each image the position of its representative, which may be its own; `None` if it is alone.
+    /// The index of each image's representative, which may be the image itself, or `None` if it is in no group.
     pub(super) representatives: Vec<Option<usize>>,
-    /// Positions of a representative and of an image whose relation could change the groups, and is not known.
-    pub(super) in_doubt: Vec<(usize, usize)>,
+    /// The indexes of representatives and candidates whose relation is unknown, but could change the groups.
+    pub(super) unverified_pairs: Vec<(usize, usize)>,
 }
 
 impl Graph {
@@ -71,151 +73,172 @@ impl Graph {
                 .and_modify(|best| *best = image.quality.max(*best))
                 .or_insert(image.quality);
         }
-        let mut pictures: HashMap<_, _> = best_quality
+
+        let mut vertices: HashMap<_, _> = best_quality
             .keys()
-            .map(|identity| (*identity, Picture::default()))
+            .map(|identity| (*identity, Vertex::default()))
             .collect();
         let mut relations = HashMap::new();
-        let mut marks = HashMap::<_, Marks>::new();
+        let mut signals = HashMap::<_, QualitySignals>::new();
         for image in &mut images {
-            for found in std::mem::take(&mut image.matches).matches {
-                let other = Identity::try_from(&found.identity[..])
+            for edge in std::mem::take(&mut image.matches).matches {
+                let other = Identity::try_from(&edge.identity[..])
                     .ok()
                     .filter(|other| best_quality.contains_key(other));
-                let (Some(other), Some(relation)) = (other, found.relation) else {
+                let (Some(other), Some(relation)) = (other, edge.relation) else {
                     continue;
                 };
+
                 let (low, high) = pair(image.identity, other);
-                for (own, other, seen) in [(low, high, relation.clone()), (high, low, reversed(&relation))] {
-                    marks
-                        .entry(own)
-                        .or_default()
-                        .add(&best_quality[&own], &best_quality[&other], &seen);
+                for (identity, other, directed) in [(low, high, relation.clone()), (high, low, reversed(&relation))] {
+                    signals.entry(identity).or_default().add(
+                        &best_quality[&identity],
+                        &best_quality[&other],
+                        &directed,
+                    );
                 }
-                pictures.entry(low).or_default().linked.insert(high);
-                pictures.entry(high).or_default().linked.insert(low);
+                vertices.entry(low).or_default().neighbors.insert(high);
+                vertices.entry(high).or_default().neighbors.insert(low);
                 relations.insert((low, high), Some(relation));
             }
         }
+
         let rank = |image: &Entry| {
-            marks
+            signals
                 .get(&image.identity)
                 .copied()
                 .unwrap_or_default()
                 .rank(image.quality)
         };
         images.sort_by_cached_key(|image| (rank(image), image.id.len(), image.id.clone()));
-        images
-            .iter()
-            .enumerate()
-            .for_each(|(at, image)| pictures.entry(image.identity).or_default().images.push(at));
+        for (index, image) in images.iter().enumerate() {
+            vertices.entry(image.identity).or_default().images.push(index);
+        }
+
         Self {
             images,
-            pictures,
+            vertices,
             relations,
         }
     }
 
-    /// How one image relates to another; `None` if they are unrelated, or that is not known.
-    pub(super) fn relation(&self, of: usize, to: usize) -> Option<Relation> {
-        let of = self.images[of].identity;
+    /// Returns the relation between the images at two indexes, or `None` if they are unrelated or unverified.
+    pub(super) fn relation(&self, from: usize, to: usize) -> Option<Relation> {
+        let from = self.images[from].identity;
         let to = self.images[to].identity;
-        if of == to {
+        if from == to {
             Some(identical())
         } else {
-            Some(seen_from(of, to, self.relations.get(&pair(of, to))?.as_ref()?))
+            Some(directed_relation(
+                from,
+                to,
+                self.relations.get(&pair(from, to))?.as_ref()?,
+            ))
         }
     }
 
-    /// The best images of those pictures that a match shows to be plain copies of an image's.
-    pub(super) fn plain_copies(&self, of: usize) -> impl Iterator<Item = usize> {
-        let own = self.images[of].identity;
-        let is_wanted = move |other: &&Identity| {
+    /// Returns the unaltered copies of the image at `index`, as the index of the best image for each identity.
+    pub(super) fn plain_copies(&self, index: usize) -> impl Iterator<Item = usize> {
+        let identity = self.images[index].identity;
+        let is_unaltered = move |other: &&Identity| {
             self.relations
-                .get(&pair(own, **other))
-                .is_some_and(|known| known.as_ref().is_some_and(is_plain))
+                .get(&pair(identity, **other))
+                .is_some_and(|relation| relation.as_ref().is_some_and(is_plain))
         };
-        self.pictures[&own]
-            .linked
+        self.vertices[&center]
+            .neighbors
             .iter()
-            .filter(is_wanted)
-            .filter_map(|other| self.pictures[other].images.first().copied())
+            .filter(accepts_kind)
+            .filter_map(|other| self.vertices[other].images.first().copied())
     }
 
+    /// Clusters the images: duplicates first, then similar shots.
     pub(super) fn groups(&self) -> Groups {
         let mut groups = Groups {
             representatives: vec![None; self.images.len()],
-            in_doubt: Vec::new(),
+            unverified_pairs: Vec::new(),
         };
-        for is_wanted in [is_copy, |kind| kind == DuplicateKind::SimilarShot] {
+        for accepts_kind in [is_copy, |kind| kind == DuplicateKind::SimilarShot] {
             for representative in 0..self.images.len() {
-                if groups.representatives[representative].is_none_or(|own| own == representative) {
-                    self.gather(representative, is_wanted, &mut groups);
+                if groups.representatives[representative].is_none_or(|current| current == representative) {
+                    self.grow_group(representative, accepts_kind, &mut groups);
                 }
             }
         }
         groups
     }
 
-    /// Adds to the group of `representative` the images that are alone, and of a kind that `is_wanted`.
-    fn gather(&self, representative: usize, is_wanted: fn(DuplicateKind) -> bool, groups: &mut Groups) {
-        let own = self.images[representative].identity;
-        // Of copies, a better image has had its turn.
-        let is_free = |at: &usize| {
-            groups.representatives[*at].is_none()
-                && (*at > representative || *at < representative && !is_wanted(DuplicateKind::Identical))
+    /// Extends the group of `representative` with the ungrouped images whose relation to it satisfies `accepts_kind`.
+    /// Candidates are found by a breadth-first search that continues only through members.
+    fn grow_group(&self, representative: usize, accepts_kind: fn(DuplicateKind) -> bool, groups: &mut Groups) {
+        let center = self.images[representative].identity;
+        // In the pass for duplicates, the better images have already been tried as representatives.
+        let is_available = |index: &usize| {
+            groups.representatives[*index].is_none()
+                && (*index > representative || *index < representative && !accepts_kind(DuplicateKind::Identical))
         };
-        let mut seen = HashSet::from([own]);
-        let mut waiting = VecDeque::from([own]);
+
+        let mut visited = HashSet::from([center]);
+        let mut queue = VecDeque::from([center]);
         let mut members = vec![representative];
-        let mut joining = Vec::new();
-        let mut in_doubt = Vec::new();
-        while let Some(identity) = waiting.pop_front() {
-            let picture = &self.pictures[&identity];
-            let size = members.len();
+        let mut candidates = Vec::new();
+        let mut unverified_pairs = Vec::new();
+        while let Some(identity) = queue.pop_front() {
+            let vertex = &self.vertices[&identity];
+            let previous_len = members.len();
             members.extend(
-                picture
-                    .images
-                    .iter()
-                    .filter(|at| **at != representative && groups.representatives[**at] == Some(representative)),
+                vertex.images.iter().filter(|index| {
+                    **index != representative && groups.representatives[**index] == Some(representative)
+                }),
             );
-            let mut free = picture.images.iter().copied().filter(is_free).peekable();
-            let is_member = members.len() > size;
-            let kind = match self.relations.get(&pair(identity, own)) {
-                _ if identity == own => Some(DuplicateKind::Identical),
+            let mut available = vertex.images.iter().copied().filter(is_available).peekable();
+            let is_member = members.len() > previous_len;
+
+            let kind = match self.relations.get(&pair(identity, center)) {
+                _ if identity == center => Some(DuplicateKind::Identical),
                 Some(relation) => relation
                     .as_ref()
                     .filter(|relation| is_close(relation))
                     .map(Relation::kind),
                 None => {
-                    in_doubt.extend(free.peek().map(|at| (representative, *at)));
+                    if let Some(index) = available.peek() {
+                        unverified_pairs.push((representative, *index));
+                    }
                     None
                 }
             };
-            let joins = kind.is_some_and(is_wanted) && free.peek().is_some();
-            joining.extend(free.filter(|_| joins));
-            if joins || is_member || identity == own {
-                waiting.extend(
-                    picture
-                        .linked
-                        .iter()
-                        .filter(|next| seen.len() < MAX_CANDIDATES && seen.insert(**next)),
-                );
+
+            let joins = kind.is_some_and(accepts_kind) && available.peek().is_some();
+            if joins {
+                candidates.extend(available);
+            }
+            if joins || is_member || identity == center {
+                for neighbor in &vertex.neighbors {
+                    if visited.len() < MAX_CANDIDATES && visited.insert(*neighbor) {
+                        queue.push_back(*neighbor);
+                    }
+                }
             }
         }
-        groups.in_doubt.extend(in_doubt);
-        joining.sort_unstable();
+        groups.unverified_pairs.extend(unverified_pairs);
+
+        // Add the best candidates first. Skip images that a user has marked as not being duplicates of a member.
+        candidates.sort_unstable();
         let mut separations: HashSet<_> = members
             .iter()
-            .flat_map(|at| &self.images[*at].state.separations)
+            .flat_map(|index| &self.images[*index].state.separations)
             .collect();
-        for at in joining {
-            let own = &self.images[at].state.separations;
-            if members.len() < MAX_GROUP_IMAGES && !own.iter().any(|separation| separations.contains(separation)) {
-                separations.extend(own);
-                members.push(at);
-                (groups.representatives[at], groups.representatives[representative]) =
-                    (Some(representative), Some(representative));
+        for index in candidates {
+            let image_separations = &self.images[index].state.separations;
+            if members.len() < MAX_GROUP_IMAGES
+                && !image_separations
+                    .iter()
+                    .any(|separation| separations.contains(separation))
+            {
+                separations.extend(image_separations);
+                members.push(index);
+                groups.representatives[index] = Some(representative);
+                groups.representatives[representative] = Some(representative);
             }
         }
     }

@@ -15,8 +15,8 @@ use crate::group::state_machine::StateError;
 use crate::images::slots::slot_set;
 use crate::images::{Expiry, ImageState, Selecting, Snapshot, image_count_of};
 
-/// The lowest keyword score that counts as a match. Weaker matches, such as "backup" for "back", happen by chance and are no
-/// reason to show a hidden image.
+/// The lowest keyword score that counts as a match. Weaker matches, such as "backup" for "back", happen by chance and
+/// are no reason to show a hidden image.
 const MIN_KEYWORD_SCORE: f32 = 0.3;
 
 /// The members of duplicate groups that satisfy a request.
@@ -38,14 +38,15 @@ pub(crate) fn find(
 ) -> Result<GetKeptCopiesResponse, StateError> {
     let expiry = Expiry::from_header(header);
     let slots = slot_set(&request.slots);
-    let (snapshot, (members, mut selections)) = state.snapshot_with(header.collection_uid, Some(&slots), |now| {
-        let members = Members::select(now, request, expiry.as_ref());
-        let mut selections = vec![members.keys(now.index)];
-        if let Some(words) = &request.words {
-            selections.extend(members.keys_by_word(now.index, words));
-        }
-        (members, selections)
-    })?;
+    let (snapshot, (members, mut selections)) =
+        state.snapshot_with(header.collection_uid, Some(&slots), |context| {
+            let members = Members::select(context, request, expiry.as_ref());
+            let mut selections = vec![members.keys(context.index)];
+            if let Some(words) = &request.words {
+                selections.extend(members.keys_by_word(context.index, words));
+            }
+            (members, selections)
+        })?;
 
     if !all_images_have_one_of(&snapshot, &request.field_ids) {
         selections[0].kept = keys_with_a_value(&snapshot, &members.kept, &request.field_ids)?;
@@ -54,14 +55,14 @@ pub(crate) fn find(
 }
 
 impl Members {
-    fn select(now: Selecting, request: &GetKeptCopiesRequest, expiry: Option<&Expiry>) -> Self {
+    fn select(context: Selecting, request: &GetKeptCopiesRequest, expiry: Option<&Expiry>) -> Self {
         let filter = all_of(request.filter.iter().cloned().chain([exists(GROUP)]));
-        let members = now.select(&filter, expiry);
-        let marked = members.intersection(&now.index.select(&exists(STAND_IN)));
+        let members = context.select(&filter, expiry);
+        let marked = members.intersection(&context.index.select(&exists(STAND_IN)));
 
         let mut kept = members;
         kept.remove_all(&marked);
-        if let Some(without_file) = now.index.select_any(&equals(MISSING, boolean(true))) {
+        if let Some(without_file) = context.index.select_any(&equals(MISSING, boolean(true))) {
             kept.remove_all(&without_file);
         }
         Self { marked, kept }
@@ -81,8 +82,8 @@ impl Members {
         }
     }
 
-    /// For each word of a query, returns the keys of the members that match it. A marked image counts only if it also matches
-    /// the query as a whole.
+    /// For each word of a query, returns the keys of the members that match it. A marked image counts only if it also
+    /// matches the query as a whole.
     fn keys_by_word(&self, index: &AttributeIndex, query: &Words) -> Vec<ContentKeys> {
         let marked = self.marked.intersection(&index.matching(query, MIN_KEYWORD_SCORE));
 

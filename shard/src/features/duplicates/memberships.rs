@@ -1,4 +1,4 @@
-//! Turns groups into changes of their images. Pure.
+//! Converts computed groups into changes to the duplicate state of their images.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -8,48 +8,53 @@ use omma_proto::v1::{Decision, DuplicateKind};
 
 use super::grouping::{Entry, Graph, pair};
 
-/// The changes that give each image the membership that `representatives` say, if it has another one. An image only stays hidden
-/// if its group has one that stands in for it.
+/// Returns a change for each image whose stored membership differs from `representatives`. A hidden image stays hidden
+/// only if its new group has a kept copy for it.
 pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<DuplicateChange> {
     let memberships = memberships(graph, representatives);
-    let mut shown = HashSet::new();
-    let mut best_shown = HashMap::new();
-    let mut unseen = HashSet::new();
+    let mut visible_keys = HashSet::new();
+    let mut best_kept_copies = HashMap::new();
+    let mut unreviewed_representatives = HashSet::new();
     let old_group = |image: &Entry| image.state.membership.as_ref().map(|old| old.group_id.clone());
-    for ((image, representative), own) in graph.images.iter().zip(representatives).zip(&memberships) {
-        let (Some(group), Some(own), decision) = (*representative, own, image.state.decision()) else {
+    for ((image, representative), membership) in graph.images.iter().zip(representatives).zip(&memberships) {
+        let (Some(group), Some(membership)) = (*representative, membership) else {
             continue;
         };
-        let shows_all = own
+        let decision = image.state.decision();
+        let shows_whole_image = membership
             .relation
             .as_ref()
-            .is_none_or(|to| to.is_whole || to.kind <= DuplicateKind::SameImage as i32);
-        // Whoever hides a representative has chosen one of the others, be it a crop or another shot.
+            .is_none_or(|relation| relation.is_whole || relation.kind <= DuplicateKind::SameImage as i32);
+        // A user who hid the representative chose one of the other members, even if it is a crop or a similar shot.
         let was_representative = graph.images[group]
             .state
             .membership
             .as_ref()
             .is_some_and(|old| old.relation.is_none());
+
         if decision != Decision::Hidden {
-            shown.insert((group, own.picture));
+            visible_keys.insert((group, membership.picture));
         }
-        if decision == Decision::Kept || (decision != Decision::Hidden && (shows_all || was_representative)) {
-            best_shown.entry(group).or_insert(own.picture);
+        if decision == Decision::Kept || (decision != Decision::Hidden && (shows_whole_image || was_representative)) {
+            best_kept_copies.entry(group).or_insert(membership.picture);
         }
-        // A choice among other images does not count against a better one that comes later.
+        // A user's choice among other images must not count against a better image that is added later.
         if decision == Decision::Kept && old_group(image) != old_group(&graph.images[group]) {
-            unseen.insert(group);
+            unreviewed_representatives.insert(group);
         }
     }
-    let change = |(at, (image, membership)): (usize, (&Entry, Option<Membership>))| {
-        let (decision, stand_in) = match (image.state.decision(), representatives[at]) {
-            (Decision::Hidden, Some(group)) if shown.contains(&(group, image.state.kept_copy)) => (None, 0),
-            (Decision::Hidden, Some(group)) if let Some(best) = best_shown.get(&group) => {
+
+    let change = |(index, (image, membership)): (usize, (&Entry, Option<Membership>))| {
+        let (decision, kept_copy) = match (image.state.decision(), representatives[index]) {
+            (Decision::Hidden, Some(group)) if visible_keys.contains(&(group, image.state.kept_copy)) => (None, 0),
+            (Decision::Hidden, Some(group)) if let Some(best) = best_kept_copies.get(&group) => {
                 (Some(Decision::Hidden), *best)
             }
-            (Decision::Hidden, Some(group)) if group != at => (Some(Decision::Hidden), picture(&graph.images[group])),
+            (Decision::Hidden, Some(group)) if group != index => {
+                (Some(Decision::Hidden), content_key(&graph.images[group]))
+            }
             (Decision::Hidden, _) => (Some(Decision::Unspecified), 0),
-            (Decision::Unspecified, _) if unseen.contains(&at) => (Some(Decision::Kept), 0),
+            (Decision::Unspecified, _) if unreviewed_representatives.contains(&index) => (Some(Decision::Kept), 0),
             _ => (None, 0),
         };
         (membership != image.state.membership || decision.is_some()).then(|| DuplicateChange {
@@ -57,7 +62,7 @@ pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<D
             expected_etag: Some(image.etag.clone()),
             membership: Some(membership.unwrap_or_default()),
             decision: decision.map(Into::into),
-            kept_copy: stand_in,
+            kept_copy,
             ..DuplicateChange::default()
         })
     };
@@ -70,8 +75,8 @@ pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<D
         .collect()
 }
 
-/// See `Membership.picture`.
-fn picture(image: &Entry) -> i64 {
+/// Returns the nonzero key by which hidden images refer to this image's content.
+fn content_key(image: &Entry) -> i64 {
     image
         .identity
         .first_chunk()
@@ -79,45 +84,47 @@ fn picture(image: &Entry) -> i64 {
         | 1
 }
 
+/// Returns the new membership of each image, or `None` if it is in no group.
 fn memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Option<Membership>> {
-    let mut seen = HashSet::new();
+    let mut seen_identities = HashSet::new();
     let mut kinds = HashMap::<_, BTreeSet<_>>::new();
-    let of = |(at, image): (usize, &Entry)| {
-        let representative = representatives[at]?;
+    let build_membership = |(index, image): (usize, &Entry)| {
+        let representative = representatives[index]?;
         let Entry { id, identity, .. } = &graph.images[representative];
-        let picture = picture(image);
-        let mut plain = Vec::from_iter(
-            graph
-                .plain_copies(at)
-                .filter(|other| representatives[*other] == Some(representative)),
-        );
-        plain.sort_unstable();
-        let plain_copies = plain
+        let mut copy_indexes: Vec<_> = graph
+            .plain_copies(index)
+            .filter(|other| representatives[*other] == Some(representative))
+            .collect();
+        copy_indexes.sort_unstable();
+        let plain_copies = copy_indexes
             .iter()
             .take(MAX_PLAIN_COPIES)
-            .map(|other| self::picture(&graph.images[*other]))
+            .map(|other| content_key(&graph.images[*other]))
             .collect();
-        if representative == at {
+        if representative == index {
             return Some(Membership {
                 group_id: id.clone(),
-                picture,
+                picture: content_key(image),
                 plain_copies,
                 ..Membership::default()
             });
         }
-        let relation = graph.relation(at, representative)?;
-        let is_twin = !seen.insert((image.identity, representative));
-        kinds.entry(representative).or_default().insert(if is_twin {
+
+        let relation = graph.relation(index, representative)?;
+        let is_twin = !seen_identities.insert((image.identity, representative));
+        let kind = if is_twin {
             DuplicateKind::Identical.into()
         } else {
             relation.kind
-        });
-        let stored = graph.relations.get(&pair(image.identity, *identity)).cloned().flatten();
-        let stored = stored.filter(|_| image.identity != *identity);
+        };
+        kinds.entry(representative).or_default().insert(kind);
+
+        let stored_relation = graph.relations.get(&pair(image.identity, *identity)).cloned().flatten();
+        let stored_relation = stored_relation.filter(|_| image.identity != *identity);
         let representative = Some(Match {
             id: String::new(),
             identity: identity.to_vec().into(),
-            relation: stored,
+            relation: stored_relation,
         });
         Some(Membership {
             group_id: id.clone(),
@@ -125,17 +132,18 @@ fn memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Option<M
             relation: Some(relation),
             is_twin,
             kinds: Vec::new(),
-            picture,
+            picture: content_key(image),
             plain_copies,
         })
     };
-    let mut all: Vec<_> = graph.images.iter().enumerate().map(of).collect();
+
+    let mut memberships: Vec<_> = graph.images.iter().enumerate().map(build_membership).collect();
     for (representative, kinds) in kinds {
-        all[representative]
-            .iter_mut()
-            .for_each(|membership| membership.kinds.extend(&kinds));
+        if let Some(membership) = &mut memberships[representative] {
+            membership.kinds.extend(&kinds);
+        }
     }
-    all
+    memberships
 }
 
 #[cfg(test)]
@@ -151,7 +159,8 @@ mod tests {
             id: id.into(),
             ..Entry::default()
         });
-        (images[1].state.decision, images[1].state.membership) = (Decision::Kept.into(), Some(Membership::default()));
+        images[1].state.decision = Decision::Kept.into();
+        images[1].state.membership = Some(Membership::default());
         let first = changes(&Graph::new(images.into()), &[Some(0); 2]).remove(0);
         assert_eq!(first.decision(), Decision::Kept);
     }

@@ -1,9 +1,12 @@
-//! Finds copies of pictures, and puts them into groups.
+//! Finds duplicate images, and clusters them into groups.
 //!
-//! `finder` asks the index for the candidates of a `subject`, and verifies them. A job does that for each image, and stores the
-//! matches in the field `omma.matches`. Then `regroup` divides the images into `components`, and for one `batch` of these at a time
-//! `changes` the field `omma.duplicates` to the `memberships` of the groups that `grouping` forms. `kept_copies` tells readers which
-//! images are really hidden.
+//! A duplicate detection job has two phases:
+//!
+//! 1. [`finder`] retrieves and verifies candidates for each image. The matches are stored in the field `omma.matches`.
+//! 2. [`regroup`] partitions the match graph into connected components, and processes them in batches. [`grouping`]
+//!    clusters each batch, and the resulting memberships are stored in the field `omma.duplicates`.
+//!
+//! Reads use [`kept_copies`] to check that an image that is marked as hidden still has a visible copy.
 
 mod batch;
 pub(crate) mod changes;
@@ -11,8 +14,8 @@ mod components;
 mod finder;
 mod grouping;
 pub(crate) mod kept_copies;
-mod marks;
 mod memberships;
+mod quality_signals;
 mod regroup;
 mod subject;
 
@@ -20,4 +23,4 @@ pub(crate) use finder::Finder;
 pub(crate) use regroup::Regrouping;
 pub(crate) use subject::Subject;
 
-pub(super) const SOURCE: super::deriver::Source = super::deriver::Source::of_job("duplicates");
+pub(super) const SOURCE: super::deriver::Source = super::deriver::Source::without_deriver("duplicates");

@@ -1,5 +1,8 @@
-//! The last stage of a job: reads all matches of a collection to find their components, and then stores the groups of one batch of
-//! these at a time. It works in small pieces, each of which can be tried again. Another node begins anew, and comes to the same result.
+//! The grouping phase of a duplicate detection job. It reads all matches of a collection to find the connected
+//! components, and then forms and stores the groups for one batch of components at a time.
+//!
+//! The work is divided into small steps that can be retried. After a failover, the new node starts over and reaches the
+//! same result.
 
 use std::mem::take;
 
@@ -10,15 +13,15 @@ use omma_common::filter::{any_of, exists};
 use omma_proto::internal::v1::{Group, ListGroupRequest};
 
 use super::Finder;
-use super::batch::{Batch, FIELDS, PAGE, entries, read_last};
-use super::components::{Components, Members};
+use super::batch::{Batch, GROUPING_FIELDS, PAGE_SIZE, load_entries, read_last_page};
+use super::components::{BatchPlan, Components};
 use super::grouping::Entry;
 use crate::runtime::blocking;
 
-/// Memory of a batch, unless one component takes more.
-const BATCH_BYTES: usize = 8 << 20;
+/// The memory limit of a batch. A single component may exceed it.
+const MAX_BATCH_BYTES: usize = 8 << 20;
 
-/// How far the grouping of one collection is.
+/// The progress of the grouping phase for one collection.
 #[derive(Default)]
 pub(crate) struct Regrouping {
     stage: Stage,
@@ -29,12 +32,14 @@ pub(crate) struct Regrouping {
 enum Stage {
     #[default]
     New,
-    /// Lists the images that have matches or a group: in the last of these shard groups, after this sort key.
+    /// Lists the images that have matches or belong to a group. Holds the remaining shard groups, and the pagination
+    /// cursor within the last of them.
     Listing(Vec<Group>, Bytes),
-    /// Reads those that are only named by others.
+    /// Reads the images that are only referenced by the matches of other images.
     Reading(Vec<String>),
-    /// The batches that follow, and the current one. The largest comes last, so that the others are done even if it does not fit.
-    Grouping(Vec<Members>, Box<Batch>),
+    /// Forms the groups. Holds the remaining batches and the current one. The largest batch runs last, so that the
+    /// others complete even if it does not fit into memory.
+    Grouping(Vec<BatchPlan>, Box<Batch>),
     Done,
 }
 
@@ -43,77 +48,85 @@ impl Regrouping {
         matches!(self.stage, Stage::Done)
     }
 
-    /// Fails unless as much memory is free as the work has taken, or is about to. So it leaves about half to others.
+    /// Checks that the free memory is at least as large as the job's estimated usage, so that about half of the
+    /// available memory remains for other work.
     pub(crate) fn check_memory(&self, finder: &Finder<'_>) -> Result<(), ApiError> {
         let bytes = if let Stage::Grouping(_, batch) = &self.stage {
             batch.bytes()
         } else {
             self.components.bytes()
         };
-        let config = &finder.collection.node.config;
-        config.images.memory.check_for_job(bytes).map_err(|why| {
+        let config = &finder.node.config;
+        config.images.memory.check_for_job(bytes).map_err(|error| {
             let problem = format!(
-                "the node {} has too little memory to form the groups ({why}): give it more, or divide the collection",
+                "the node {} has too little memory to form the groups ({error}): add memory, or split the collection",
                 config.advertise
             );
             ApiError::new(Reason::MemoryFull, problem)
         })
     }
 
-    /// Does the next piece of the work. After an error, that piece is still to do.
+    /// Performs the next step. A step that fails can be retried.
     pub(crate) async fn advance(&mut self, finder: &Finder<'_>) -> Result<(), ApiError> {
         let Self { stage, components } = self;
-        let now = finder.collection.groups();
+        let current_groups = finder.collection.groups();
         match stage {
-            Stage::New => *stage = Stage::Listing(now.into_iter().cloned().collect(), Bytes::new()),
-            Stage::Listing(groups, after) if let Some(old) = groups.last() => {
-                // Its images may have moved to a group that is listed already.
-                let Some(group) = now
+            Stage::New => *stage = Stage::Listing(current_groups.into_iter().cloned().collect(), Bytes::new()),
+            Stage::Listing(groups, after) if let Some(expected) = groups.last() => {
+                // If the group's slots have changed, start over: its images may have moved to a group that was already
+                // listed.
+                let Some(group) = current_groups
                     .iter()
-                    .find(|group| (group.group_id, &group.slots) == (old.group_id, &old.slots))
+                    .find(|group| (group.group_id, &group.slots) == (expected.group_id, &expected.slots))
                 else {
                     *stage = Stage::New;
                     return Ok(());
                 };
+
                 let filter = Some(any_of([MATCHED, GROUP].map(exists)));
-                let count = 4 * PAGE as u32;
+                let count = 4 * PAGE_SIZE as u32;
                 let request = ListGroupRequest {
                     filter,
                     count,
-                    field_ids: FIELDS.into(),
+                    field_ids: GROUPING_FIELDS.into(),
                     after: after.clone(),
                     ..Default::default()
                 };
                 let page = finder.collection.list(group, request).await?;
-                let next = page
+
+                let next_cursor = page
                     .images
                     .last()
                     .filter(|_| page.more)
                     .map(|last| last.sort_key.clone());
-                let images = page.images.into_iter().filter_map(|listed| listed.image).collect();
-                add(components, entries(finder, images).await?).await;
-                groups.pop_if(|_| next.is_none());
-                *after = next.unwrap_or_default();
+                let images = page.images.into_iter().filter_map(|entry| entry.image).collect();
+                add_images(components, load_entries(finder, images).await?).await;
+                if next_cursor.is_none() {
+                    groups.pop();
+                }
+                *after = next_cursor.unwrap_or_default();
             }
-            Stage::Listing(..) if let Some(id) = components.crowds.last() => {
-                finder
-                    .unmatched_twins(id)
-                    .await?
-                    .iter()
-                    .for_each(|twin| components.name(twin));
-                components.crowds.pop();
+            Stage::Listing(..) if let Some(id) = components.large_identical_sets.last() => {
+                for copy_id in finder.find_unmatched_copies(id).await? {
+                    components.add_reference(&copy_id);
+                }
+                components.large_identical_sets.pop();
             }
             Stage::Listing(..) => {
-                let all = take(components);
-                (*stage, *components) = blocking(move || (Stage::Reading(all.only_named()), all)).await;
+                let owned_components = take(components);
+                (*stage, *components) =
+                    blocking(move || (Stage::Reading(owned_components.missing_ids()), owned_components)).await;
             }
-            Stage::Reading(ids) if !ids.is_empty() => add(components, read_last(finder, ids).await?).await,
+            Stage::Reading(ids) if !ids.is_empty() => add_images(components, read_last_page(finder, ids).await?).await,
             Stage::Reading(_) => {
-                let all = take(components);
-                *stage = Stage::Grouping(blocking(move || all.into_batches(BATCH_BYTES)).await, Box::default());
+                let owned_components = take(components);
+                *stage = Stage::Grouping(
+                    blocking(move || owned_components.into_batches(MAX_BATCH_BYTES)).await,
+                    Box::default(),
+                );
             }
             Stage::Grouping(_, batch) if !batch.is_done() => batch.advance(finder).await?,
-            Stage::Grouping(following, batch) => match following.pop() {
+            Stage::Grouping(remaining, batch) => match remaining.pop() {
                 Some(next) => **batch = Batch::new(next),
                 None => *stage = Stage::Done,
             },
@@ -123,11 +136,14 @@ impl Regrouping {
     }
 }
 
-async fn add(components: &mut Components, images: Vec<Entry>) {
-    let mut all = take(components);
+/// Adds `images` to `components` on a blocking thread.
+async fn add_images(components: &mut Components, images: Vec<Entry>) {
+    let mut owned_components = take(components);
     *components = blocking(move || {
-        images.iter().for_each(|image| all.add(image));
-        all
+        for image in &images {
+            owned_components.add(image);
+        }
+        owned_components
     })
     .await;
 }

@@ -1,4 +1,4 @@
-//! A picture whose copies are looked for, or that may be one. Pure.
+//! The data that duplicate detection needs about an image.
 
 use bytes::Bytes;
 use omma_common::duplicates::File;
@@ -12,40 +12,40 @@ use omma_common::vector::to_bytes;
 use omma_proto::internal::v1::GroupImage;
 use omma_proto::v1::{DuplicateKind, Relation};
 
-/// Pictures that were taken up to this many seconds apart are shots of a burst, however alike they look. So are all that one camera
-/// took at different times.
+/// Photos taken up to this many seconds apart are separate shots of a burst, no matter how similar they look. Photos
+/// that the same camera took at different times are always separate shots.
 const BURST_SECONDS: u64 = 60;
 
-/// See `Match.identity`.
+/// A 16-byte digest of an image's content. Identical images have the same identity.
 pub(super) type Identity = [u8; 16];
 
-/// What a comparison needs of a picture.
+/// An image whose duplicates are being searched, or a candidate for being a duplicate.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Subject {
-    /// The image that has it; empty if it is not of the collection.
+    /// The image ID. Empty if the image is not stored in the searched collection.
     pub(crate) id: String,
     pub(super) identity: Identity,
-    /// It is a picture, and not just an embedding.
+    /// Whether the image was stored with an image file, rather than only with an embedding.
     pub(super) has_digest: bool,
-    /// Packed; empty if the image lacks the field.
+    /// The encoded embedding. Empty if the image has no value for the field.
     pub(super) embedding: Bytes,
-    /// May be empty.
+    /// The thumbnail. Empty if the image has none.
     pub(super) thumbnail: Bytes,
-    /// Grouping finds it, even if no match of another image names it.
+    /// Whether the image has stored matches. Grouping then finds it even if no other image refers to it.
     pub(super) has_matches: bool,
-    /// Those of its file's attributes that tell shots apart.
-    shot: Attributes,
+    /// The file metadata that distinguishes separate shots.
+    shot_metadata: Attributes,
 }
 
 impl Subject {
-    /// The image with these `values`. The embeddings of `field` name its candidates.
+    /// Creates a subject from an image's field values. `field` is the vector field that is searched for candidates.
     pub(crate) fn new(id: &str, digest: &[u8], values: &Values, field: FieldId) -> Self {
         let embedding = values::whole_embedding(values, field)
             .map(|whole| to_bytes(&whole))
             .unwrap_or_default();
         let thumbnail = values.get(&THUMBNAIL).cloned().unwrap_or_default();
-        let mut shot = values::attributes_value(values, FILE).attributes;
-        // Images that have neither are not identical.
+
+        // Without a content digest, hash the embedding. Without either, hash the ID, which makes the identity unique.
         let hash = || {
             blake3::hash(if embedding.is_empty() {
                 id.as_bytes()
@@ -57,7 +57,9 @@ impl Subject {
             .first_chunk()
             .copied()
             .or_else(|| hash().as_bytes().first_chunk().copied());
-        shot.retain(|name, _| [TAKEN, SOURCE, "camera", "exposure", "format"].contains(&name.as_str()));
+
+        let mut shot_metadata = values::attributes_value(values, FILE).attributes;
+        shot_metadata.retain(|name, _| [TAKEN, SOURCE, "camera", "exposure", "format"].contains(&name.as_str()));
         let has_matches = values::attributes_value(values, MATCHES)
             .attributes
             .contains_key(MATCHED);
@@ -68,22 +70,29 @@ impl Subject {
             embedding,
             thumbnail,
             has_matches,
-            shot,
+            shot_metadata,
         }
     }
 
-    pub(crate) fn of(image: &GroupImage, field: FieldId) -> Self {
+    pub(crate) fn from_image(image: &GroupImage, field: FieldId) -> Self {
         Self::new(&image.id, &image.content_digest, &image.values, field)
     }
 
-    /// Corrects what the thumbnails of two pictures show by what their files know.
-    pub(super) fn corrected(&self, other: &Self, relation: Relation) -> Relation {
-        let files = [File(&self.shot), File(&other.shot)];
-        let are = |format| files.map(|file| file.text("format") == Some(format));
-        let kind = match is_copy(relation.kind()) {
-            true if are("DICOM") == [true; 2] || are_other_shots(files) => DuplicateKind::SimilarShot,
-            true if are("RAW")[0] != are("RAW")[1] => DuplicateKind::RawPair,
-            _ => return relation,
+    /// Refines a relation between two thumbnails using file metadata. Burst shots, DICOM slices and RAW+JPEG pairs can
+    /// look identical, but are not redundant.
+    pub(super) fn refine_relation(&self, other: &Self, relation: Relation) -> Relation {
+        if !is_copy(relation.kind()) {
+            return relation;
+        }
+
+        let files = [File(&self.shot_metadata), File(&other.shot_metadata)];
+        let count_format = |format| files.iter().filter(|file| file.text("format") == Some(format)).count();
+        let kind = if count_format("DICOM") == 2 || are_separate_shots(files) {
+            DuplicateKind::SimilarShot
+        } else if count_format("RAW") == 1 {
+            DuplicateKind::RawPair
+        } else {
+            return relation;
         };
         Relation {
             kind: kind.into(),
@@ -94,26 +103,27 @@ impl Subject {
     }
 }
 
-fn are_other_shots(files: [File<'_>; 2]) -> bool {
-    let [Some(one), Some(other)] = files.map(|file| file.taken().filter(|_| file.text(SOURCE).is_none())) else {
+/// Returns whether the capture times and camera settings show that two files are separate shots.
+fn are_separate_shots(files: [File<'_>; 2]) -> bool {
+    let [Some(first), Some(second)] = files.map(|file| file.taken().filter(|_| file.text(SOURCE).is_none())) else {
         return false;
     };
     let are_equal = |name| {
         files[0]
             .text(name)
             .zip(files[1].text(name))
-            .map(|(one, other)| one == other)
+            .map(|(first, second)| first == second)
     };
-    match one.seconds.abs_diff(other.seconds) {
+    match first.seconds.abs_diff(second.seconds) {
         // Many programs drop the fraction of a second.
-        0 => (one.nanos != other.nanos && one.nanos.min(other.nanos) > 0) || are_equal("exposure") == Some(false),
-        apart => apart <= BURST_SECONDS || are_equal("camera") == Some(true),
+        0 => (first.nanos != second.nanos && first.nanos.min(second.nanos) > 0) || are_equal("exposure") == Some(false),
+        seconds => seconds <= BURST_SECONDS || are_equal("camera") == Some(true),
     }
 }
 
-/// How the picture `of` relates to the picture `to`, from the relation that a `Match` has.
-pub(super) fn seen_from(of: Identity, to: Identity, stored: &Relation) -> Relation {
-    if of <= to { stored.clone() } else { reversed(stored) }
+/// Returns the relation of `from` to `to`, given the `stored` relation of the lower identity to the higher one.
+pub(super) fn directed_relation(from: Identity, to: Identity, stored: &Relation) -> Relation {
+    if from <= to { stored.clone() } else { reversed(stored) }
 }
 
 #[cfg(test)]
@@ -124,11 +134,11 @@ mod tests {
 
     #[test]
     fn bursts_and_raw_files_are_no_copies() {
-        let of = |file: serde_json::Value| {
+        let subject_with = |file: serde_json::Value| {
             let file = omma_common::file_attributes::from_json(file.as_object().unwrap());
             Subject::new("", &[], &[(FILE, values::of_attributes(file, Bytes::new()))].into(), 0)
         };
-        let shot = of(json!({ "taken": "2020-01-01T10:00:00.2Z", "camera": "X", "exposure": "f/2.0" }));
+        let shot = subject_with(json!({ "taken": "2020-01-01T10:00:00.2Z", "camera": "X", "exposure": "f/2.0" }));
         let same = Relation {
             kind: DuplicateKind::SameImage.into(),
             ..Relation::default()
@@ -157,7 +167,7 @@ mod tests {
             (json!({ "format": "RAW" }), DuplicateKind::RawPair),
         ] {
             assert_eq!(
-                shot.corrected(&of(other.clone()), same.clone()).kind(),
+                shot.refine_relation(&subject_with(other.clone()), same.clone()).kind(),
                 expected,
                 "{other}"
             );

@@ -1,4 +1,4 @@
-//! A model's embedding of the whole picture, and of the views of a long one.
+//! Embeds the whole image with a model. A very wide or tall image also gets embeddings of several crops, called views.
 
 use omma_common::schema::{FieldView, source};
 use omma_proto::internal::v1::ImageParts;
@@ -11,7 +11,7 @@ struct Embedder;
 
 impl Deriver for Embedder {
     fn input(&self) -> Input {
-        Input::Picture
+        Input::OriginalOrThumbnail
     }
 
     fn parts(&self) -> Option<ImageParts> {

@@ -1,4 +1,4 @@
-//! Labels that the neighbors contradict. The nearest labeled images vote, the nearer ones with more weight (Dudani, 1976).
+//! Detects labels that disagree with the nearest labeled images, by distance-weighted k-NN voting (Dudani, 1976).
 
 use std::collections::HashMap;
 
@@ -14,48 +14,58 @@ use super::deriver::{Deriver, Draft, Input, Source, ValueFuture, attributes_of};
 pub(super) const SOURCE: Source = Source {
     attributes: &["score", "label"],
     has_labels: true,
-    ..Source::new("mislabeled", &Vote).addable(FieldKind::Attributes, "how much the nearest images contradict a label")
+    ..Source::new("mislabeled", &NeighborVote)
+        .addable(FieldKind::Attributes, "how much the nearest images contradict a label")
 };
 
 const NEIGHBORS: usize = 20;
-/// The share of the votes that each label has in advance. Where the neighbors agree on nothing, the score stays near a half.
+/// The share of votes that is added to each label for smoothing. It keeps the score near 0.5 if the neighbors disagree.
 const PRIOR: f32 = 0.02;
 
-struct Vote;
+struct NeighborVote;
 
-impl Deriver for Vote {
+impl Deriver for NeighborVote {
     fn input(&self) -> Input {
         Input::Neighbors
     }
 
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
         Box::pin(async move {
-            let near = image
+            let neighbors = image
                 .neighbors(field, NEIGHBORS, Some(&exists(&field.label_attribute)))
                 .await?;
-            let (collection, id) = image.stored()?;
-            let ids = near.iter().map(|hit| hit.id.clone()).chain([id.to_owned()]);
+
+            let (collection, id) = image.collection_and_id()?;
+            let ids = neighbors.iter().map(|hit| hit.id.clone()).chain([id.to_owned()]);
             let schema = stored::of(&collection.header);
             let mut labels = HashMap::new();
-            for one in collection
-                .get(ids.collect(), &Vec::from_iter(stored::filterable(&schema)))
-                .await?
-            {
-                let value = values::filterable(&schema, &one.values).remove(&field.label_attribute);
-                labels.extend(value.and_then(label).map(|label| (one.id, label)));
+            let fields: Vec<_> = stored::filterable(&schema).collect();
+            for entry in collection.get(ids.collect(), &fields).await? {
+                let value = values::filterable(&schema, &entry.values).remove(&field.label_attribute);
+                if let Some(label) = value.and_then(normalize_label) {
+                    labels.insert(entry.id, label);
+                }
             }
-            let votes = Vec::from_iter(near.iter().filter_map(|hit| Some((labels.get(&hit.id)?, hit.score))));
-            let (score, likeliest) = judge(labels.get(id), &votes);
-            Ok(attributes_of(field, [Some(float(score.into())), likeliest.cloned()]))
+
+            let votes: Vec<_> = neighbors
+                .iter()
+                .filter_map(|hit| Some((labels.get(&hit.id)?, hit.score)))
+                .collect();
+            let (score, suggested_label) = score_label(labels.get(id), &votes);
+            Ok(attributes_of(
+                field,
+                [Some(float(score.into())), suggested_label.cloned()],
+            ))
         })
     }
 }
 
-fn label(value: AttributeValue) -> Option<AttributeValue> {
+/// Converts an attribute value into a label, or returns `None` if it cannot be used as one.
+fn normalize_label(value: AttributeValue) -> Option<AttributeValue> {
     match value.kind? {
-        Kind::StringListValue(list) => label(string(list.values.first()?)),
+        Kind::StringListValue(list) => normalize_label(string(list.values.first()?)),
         Kind::StringValue(text) => (1..=MAX_ID_BYTES).contains(&text.len()).then(|| string(text)),
-        // Tables turn integers into floats where a cell is empty.
+        // Data frames convert an integer column to floats if it has missing values.
         Kind::FloatValue(number) if number == (number as i64) as f64 => Some(integer(number as i64)),
         kind @ (Kind::IntegerValue(_) | Kind::FloatValue(_) | Kind::BoolValue(_)) => {
             Some(AttributeValue { kind: Some(kind) })
@@ -64,12 +74,14 @@ fn label(value: AttributeValue) -> Option<AttributeValue> {
     }
 }
 
-/// How much the best other label outweighs the `own` one, from 0 to 1, and the label with the most weight. Each vote has the score of
-/// its neighbor. Without a label or without votes, nothing is contradicted.
-fn judge<L: PartialEq + Copy>(own: Option<L>, votes: &[(L, f32)]) -> (f32, Option<L>) {
+/// Returns a mislabeling score from 0 to 1, and the label with the most weight. Each vote is a neighbor's label and
+/// similarity.
+///
+/// The score measures how much the best other label outweighs `current_label`. It is 0 if there is no label or no vote.
+fn score_label<L: PartialEq + Copy>(current_label: Option<L>, votes: &[(L, f32)]) -> (f32, Option<L>) {
     let weight = |(_, score): &(L, f32)| (1.01 - score.min(1.0)).powi(-3);
-    let all: f32 = votes.iter().map(weight).sum();
-    let share = |label: L| votes.iter().filter(|vote| vote.0 == label).map(weight).sum::<f32>() / all;
+    let total_weight: f32 = votes.iter().map(weight).sum();
+    let share = |label: L| votes.iter().filter(|vote| vote.0 == label).map(weight).sum::<f32>() / total_weight;
     let best = |except: Option<L>| {
         let labels = votes
             .iter()
@@ -77,12 +89,13 @@ fn judge<L: PartialEq + Copy>(own: Option<L>, votes: &[(L, f32)]) -> (f32, Optio
             .filter(|label| Some(*label) != except);
         labels.max_by(|a, b| share(*a).total_cmp(&share(*b)))
     };
-    let other = best(own).map_or(0.0, share) + PRIOR;
-    (
-        own.filter(|_| !votes.is_empty())
-            .map_or(0.0, |own| other / (other + share(own) + PRIOR)),
-        best(None),
-    )
+
+    let rival_share = best(current_label).map_or(0.0, share) + PRIOR;
+    let score = match current_label {
+        Some(label) if !votes.is_empty() => rival_share / (rival_share + share(label) + PRIOR),
+        _ => 0.0,
+    };
+    (score, best(None))
 }
 
 #[cfg(test)]
@@ -98,13 +111,14 @@ mod tests {
             ("hat", 0.6),
             ("hat", 0.6),
         ];
-        let [(right, _), (wrong, likelier)] = ["shirt", "hat"].map(|own| judge(Some(own), &votes));
+        let [(right, _), (wrong, suggested_label)] =
+            ["shirt", "hat"].map(|current_label| score_label(Some(current_label), &votes));
         assert!(
-            right < 0.05 && wrong > 0.95 && likelier == Some("shirt"),
+            right < 0.05 && wrong > 0.95 && suggested_label == Some("shirt"),
             "{right}, {wrong}"
         );
         assert_eq!(
-            [judge(None, &votes), judge(Some("hat"), &[])],
+            [score_label(None, &votes), score_label(Some("hat"), &[])],
             [(0.0, Some("shirt")), (0.0, None)]
         );
     }

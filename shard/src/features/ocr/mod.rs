@@ -1,4 +1,4 @@
-//! The text in a picture, which a model of [`omma_ocr`] reads.
+//! Recognizes the text in an image with an [`omma_ocr`] model.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes::TEXT;
@@ -8,13 +8,13 @@ use omma_common::words;
 use omma_proto::v1::FieldKind;
 
 use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
-use crate::runtime::blocking;
+use crate::runtime::{blocking, blocking_with_permit};
 
 pub(super) const SOURCE: Source =
-    Source::new("ocr", &Ocr).addable(FieldKind::Text, "the text in the picture; it needs a model");
+    Source::new("ocr", &Ocr).addable(FieldKind::Text, "the text in the image; requires an OCR model");
 
-/// A document with so many bytes of its own text is not read. Less may be just the mark of a scanner.
-const OWN_TEXT_BYTES: usize = 100;
+/// OCR is skipped for documents with at least this much embedded text. Less text may be just a scanner's watermark.
+const MIN_EMBEDDED_TEXT_BYTES: usize = 100;
 
 struct Ocr;
 
@@ -25,16 +25,17 @@ impl Deriver for Ocr {
 
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
         Box::pin(async move {
-            let own_text = values::attributes_value(&image.values, FILE)
+            let embedded_text = values::attributes_value(&image.values, FILE)
                 .attributes
                 .remove(TEXT)
                 .unwrap_or_default();
-            if words::strings(&own_text)
+            if words::strings(&embedded_text)
                 .iter()
-                .any(|text| text.len() >= OWN_TEXT_BYTES)
+                .any(|text| text.len() >= MIN_EMBEDDED_TEXT_BYTES)
             {
                 return Ok(values::of_lines([]));
             }
+
             let not_loaded = || {
                 let problem = format!(
                     "the node {} has not loaded the model {}",
@@ -44,23 +45,27 @@ impl Deriver for Ocr {
             };
             let reader = image.node.models.reader(&field.model).ok_or_else(not_loaded)?;
             let deadline = image.deadline;
-            // Before any pixels are in memory. The blocking work keeps it, even if the caller goes away.
-            let mut turn = reader.acquire_permit(image.flow.client, deadline).await?;
+
+            // Acquire the permit before decoding any pixels. The blocking tasks hold it even if the request is
+            // cancelled.
+            let mut permit = reader.acquire_permit(image.flow.client, deadline).await?;
             if field.gated && !image.thumbnail().is_empty() {
                 let reader = reader.clone();
                 let thumbnail = image.pixels().await?;
-                let seen;
-                (seen, turn) = blocking(move || (reader.has_text(&thumbnail), turn)).await;
-                if !seen? {
+                let has_text;
+                (has_text, permit) = blocking(move || (reader.has_text(&thumbnail), permit)).await;
+                if !has_text? {
                     return Ok(values::of_lines([]));
                 }
             }
+
             let pixels = image
                 .node
+                .inference
                 .encoder
-                .large_pixels(image.picture.clone(), image.flow, deadline)
+                .large_pixels(image.content.clone(), image.flow, deadline)
                 .await?;
-            blocking(move || (reader.read_text(&pixels, deadline), turn).0)
+            blocking_with_permit(permit, move || reader.read_text(&pixels, deadline))
                 .await
                 .map(values::of_lines)
         })

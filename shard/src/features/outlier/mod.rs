@@ -1,4 +1,4 @@
-//! How odd an image is: its mean cosine distance to its nearest neighbors (Angiulli and Pizzuti, 2002).
+//! Scores outliers by their mean cosine distance to their nearest neighbors (Angiulli and Pizzuti, 2002).
 
 use omma_common::schema::{FieldView, values};
 use omma_proto::attributes::float;
@@ -8,7 +8,7 @@ use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
 pub(super) const SOURCE: Source =
     Source::number("outlier", "the distance to the nearest images, from 0 to 2", &Outlier);
 
-/// Strangers often come in numbers. With only ten neighbors, they would vouch for each other.
+/// The number of neighbors. Outliers often come in small clusters, which would look normal with only ten neighbors.
 const NEIGHBORS: usize = 64;
 
 struct Outlier;
@@ -20,11 +20,13 @@ impl Deriver for Outlier {
 
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
         Box::pin(async move {
-            let near = image.neighbors(field, NEIGHBORS, None).await?;
-            let distances = near
+            let neighbors = image.neighbors(field, NEIGHBORS, None).await?;
+            let total_distance = neighbors
                 .iter()
                 .fold(0.0, |sum, hit| sum + f64::from(1.0 - hit.score).clamp(0.0, 2.0));
-            Ok(values::of_scalar(&float(distances / near.len().max(1) as f64)))
+            Ok(values::of_scalar(&float(
+                total_distance / neighbors.len().max(1) as f64,
+            )))
         })
     }
 }

@@ -1,35 +1,38 @@
-//! How much of a picture is blown out: the share of its pixels in which a channel is clipped.
+//! Measures overexposure: the fraction of pixels in which at least one channel is clipped.
 
 use omma_encoder::RgbImage;
 
-use super::deriver::{OfPixels, Source};
+use super::deriver::{PixelMetric, Source};
 
 pub(super) const SOURCE: Source = Source::number(
     "overexposure",
-    "the share that is blown out, from 0 to 1",
-    &OfPixels(overexposure),
+    "the fraction of the area that is overexposed, from 0 to 1",
+    &PixelMetric(overexposure),
 );
 
-/// A channel is clipped from this level on, and a pixel is white if all have the next. Compression moves them a little.
-const CLIPPED: u8 = 250;
-const WHITE: u8 = 245;
-/// So many white pixels count as one, because white is often paper or a backdrop.
-const WHITE_PER_PIXEL: u64 = 10;
+/// A channel counts as clipped at or above this level. It is below 255 to allow for compression artifacts.
+const CLIPPED_LEVEL: u8 = 250;
+/// A pixel counts as white if all channels are at or above this level.
+const WHITE_LEVEL: u8 = 245;
+/// The weight of a non-white pixel relative to a white one. White areas are often just paper or a backdrop.
+const NON_WHITE_WEIGHT: u64 = 10;
 
-/// From 0 to 1.
+/// Returns the weighted fraction of clipped pixels, from 0 to 1.
 fn overexposure(pixels: &RgbImage) -> f64 {
-    let mut clipped = 0;
-    let mut all = 0;
+    let mut clipped_weight = 0;
+    let mut total_weight = 0;
     for pixel in pixels.pixels() {
-        let weight = if pixel.0.iter().all(|level| *level >= WHITE) {
+        let weight = if pixel.0.iter().all(|level| *level >= WHITE_LEVEL) {
             1
         } else {
-            WHITE_PER_PIXEL
+            NON_WHITE_WEIGHT
         };
-        all += weight;
-        clipped += weight * u64::from(pixel.0.iter().any(|level| *level >= CLIPPED));
+        total_weight += weight;
+        if pixel.0.iter().any(|level| *level >= CLIPPED_LEVEL) {
+            clipped_weight += weight;
+        }
     }
-    clipped as f64 / all as f64
+    clipped_weight as f64 / total_weight as f64
 }
 
 #[cfg(test)]
@@ -40,15 +43,15 @@ mod tests {
 
     #[test]
     fn a_white_backdrop_counts_less_than_a_clipped_color() {
-        let with = |rows, color| {
+        let measure = |rows, color| {
             overexposure(&RgbImage::from_fn(1, 10, |_, y| {
                 Rgb(if y < rows { color } else { [90, 120, 249] })
             }))
         };
         assert_eq!(
-            [with(0, [255; 3]), with(5, [255, 220, 180]), with(10, [255; 3])],
+            [measure(0, [255; 3]), measure(5, [255, 220, 180]), measure(10, [255; 3])],
             [0.0, 0.5, 1.0]
         );
-        assert_eq!(with(5, [255; 3]), 1.0 / 11.0);
+        assert_eq!(measure(5, [255; 3]), 1.0 / 11.0);
     }
 }

@@ -1,4 +1,4 @@
-//! A model's embeddings of parts of the picture: of a grid, or of the boxes that its sender has named.
+//! Embeds regions of an image: either the cells of a grid, or the bounding boxes that the client supplied.
 
 use omma_common::schema::{FieldView, source};
 use omma_proto::internal::v1::ImageParts;
@@ -11,7 +11,7 @@ struct Regions;
 
 impl Deriver for Regions {
     fn input(&self) -> Input {
-        Input::Picture
+        Input::OriginalOrThumbnail
     }
 
     fn parts(&self) -> Option<ImageParts> {

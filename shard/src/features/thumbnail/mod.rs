@@ -1,4 +1,4 @@
-//! A small JPEG of the picture. Omma keeps no original, so backfills and verification work on it.
+//! A small JPEG version of the image. Omma does not store originals, so backfills and geometric verification use it.
 
 use omma_common::schema::FieldView;
 

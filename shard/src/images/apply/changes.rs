@@ -101,7 +101,7 @@ impl<'a> PendingChanges<'a> {
             ControlFlow::Continue(known_effects) => known_effects,
         };
 
-        let is_partial = matches!(&operation, Command::Upsert(put) if put.is_partial)
+        let is_partial = matches!(&operation, Command::Upsert(upsert) if upsert.is_partial)
             || matches!(&operation, Command::Delete(delete) if delete.is_partial);
         let is_delete = matches!(operation, Command::Delete(_));
         let mut outcome = self.execute_remaining(uid, index, operation, &stored, &known_effects)?;
@@ -160,7 +160,7 @@ impl<'a> PendingChanges<'a> {
     /// Executes an operation without checking for retries.
     fn execute(&mut self, uid: u64, index: u64, operation: Command) -> Result<ImageOutcome, StateError> {
         match operation {
-            Command::Upsert(put) => self.put(uid, index, put),
+            Command::Upsert(upsert) => self.upsert(uid, index, upsert),
             Command::SetFields(set) => self.set_fields(uid, index, set),
             Command::Delete(delete) => self.delete(uid, index, delete),
             Command::Drop(_) => Ok(self.drop_collection(uid)),

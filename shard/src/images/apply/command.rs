@@ -44,10 +44,10 @@ pub fn decode_outcome(outcome: &Bytes) -> ImageOutcome {
 pub(in crate::images) fn fingerprint(command: &Command) -> Bytes {
     let mut hasher = blake3::Hasher::new();
     match command {
-        Command::Upsert(put) => {
+        Command::Upsert(upsert) => {
             hash_bytes(&mut hasher, b"put");
-            for record in &put.records {
-                hash_write(&mut hasher, put, record);
+            for record in &upsert.records {
+                hash_write(&mut hasher, upsert, record);
             }
         }
         Command::Delete(delete) => {
@@ -73,14 +73,14 @@ fn hash_deletion(hasher: &mut blake3::Hasher, delete: &DeleteRecords, id: &str) 
 }
 
 /// Hashes the write of one image. If the record has an `intent`, that replaces the hash of its contents.
-fn hash_write(hasher: &mut blake3::Hasher, put: &UpsertRecords, record: &UpsertRecord) {
+fn hash_write(hasher: &mut blake3::Hasher, upsert: &UpsertRecords, record: &UpsertRecord) {
     hash_bytes(hasher, record.id.as_bytes());
     if !record.intent.is_empty() {
         hash_bytes(hasher, &record.intent);
         return;
     }
 
-    if let Some(schema) = &put.schema {
+    if let Some(schema) = &upsert.schema {
         hash_client_data(hasher, schema, &record.content_digest, &record.values);
     }
     if record.mode() == UpsertMode::Update {
@@ -102,9 +102,9 @@ pub(in crate::images) fn slot_of_part(part: u64) -> u16 {
 /// Parts let a group recognize a retry even if a slot move has changed how the request is split across groups.
 pub(in crate::images) fn parts(command: &Command) -> Vec<u64> {
     match command {
-        Command::Upsert(put) => {
-            let to_part = |record: &UpsertRecord| part(b"put", &record.id, |hasher| hash_write(hasher, put, record));
-            put.records.iter().map(to_part).collect()
+        Command::Upsert(upsert) => {
+            let to_part = |record: &UpsertRecord| part(b"put", &record.id, |hasher| hash_write(hasher, upsert, record));
+            upsert.records.iter().map(to_part).collect()
         }
         Command::Delete(delete) => {
             let to_part = |id: &String| part(b"delete", id, |hasher| hash_deletion(hasher, delete, id));
@@ -141,7 +141,7 @@ mod tests {
     use omma_common::schema::built_in::{ATTRIBUTES, THUMBNAIL};
 
     use super::*;
-    use crate::images::tests::support::{FIRST, one_vector, put_in};
+    use crate::images::tests::support::{FIRST, one_vector, upsert_in};
 
     /// The fingerprint of a write after `change` has modified its record.
     fn fingerprint_with(change: impl FnOnce(&mut UpsertRecord)) -> Bytes {
@@ -153,7 +153,7 @@ mod tests {
             ..UpsertRecord::default()
         };
         change(&mut record);
-        fingerprint(&put_in(one_vector(1), vec![record]))
+        fingerprint(&upsert_in(one_vector(1), vec![record]))
     }
 
     fn overwrite_value(record: &mut UpsertRecord, field: u32) {

@@ -7,7 +7,7 @@ use omma_proto::internal::v1::{
 
 use super::changes::PendingChanges;
 use super::command::RECORDS_PER_COMMAND;
-use super::put::is_malformed;
+use super::upsert::is_malformed;
 use super::writer::Writer;
 use crate::group::state_machine::StateError;
 use crate::images::apply::command::rejected;

@@ -11,7 +11,7 @@ use omma_proto::v1::WriteEffect;
 
 use super::changes::PendingChanges;
 use super::command::rejected;
-use super::put::is_malformed;
+use super::upsert::is_malformed;
 use super::writer::Writer;
 use crate::broken;
 use crate::group::state_machine::StateError;

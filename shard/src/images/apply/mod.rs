@@ -10,9 +10,9 @@ pub mod command;
 mod delete;
 mod events;
 mod fields;
-mod put;
 pub(super) mod retry;
 mod slots;
+mod upsert;
 mod writer;
 
 use std::collections::BTreeSet;

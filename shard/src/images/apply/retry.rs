@@ -82,8 +82,8 @@ pub(in crate::images) fn known_effects(stored: &[StoredOutcome], parts: &[u64]) 
 ///
 /// The result is sorted by image id. If an image appears in both, the stored report takes precedence.
 pub(in crate::images) fn duplicates(stored: &[StoredOutcome], remaining: Option<&Command>) -> Vec<DuplicatesOfImage> {
-    let records = if let Some(Command::Upsert(put)) = remaining {
-        &put.records[..]
+    let records = if let Some(Command::Upsert(upsert)) = remaining {
+        &upsert.records[..]
     } else {
         &[]
     };
@@ -111,10 +111,10 @@ pub(in crate::images) fn remarks(stored: &[StoredOutcome]) -> BTreeMap<String, R
         .collect()
 }
 
-/// The ids of the images that `command` writes. Empty for any command other than a put.
+/// The ids of the images that `command` writes. Empty for any command other than an upsert.
 pub(super) fn written_ids(command: &Command) -> HashSet<String> {
     match command {
-        Command::Upsert(put) => put.records.iter().map(|record| record.id.clone()).collect(),
+        Command::Upsert(upsert) => upsert.records.iter().map(|record| record.id.clone()).collect(),
         _ => HashSet::new(),
     }
 }
@@ -122,7 +122,7 @@ pub(super) fn written_ids(command: &Command) -> HashSet<String> {
 /// The parts of a stored outcome and the effect on each, or `None` if the outcome cannot be decoded.
 fn parts_and_effects(stored: &StoredOutcome) -> Option<(&[u64], Vec<Effect>)> {
     let outcome = ImageOutcome::decode(stored.outcome.clone()).ok()?;
-    // A put fills only `effects`, and a delete fills only `existed`.
+    // An upsert fills only `effects`, and a delete fills only `existed`.
     let mut effects = outcome.effects;
     effects.extend(outcome.existed.into_iter().map(Effect::from));
     Some((stored.parts.as_slice(), effects))
@@ -135,7 +135,7 @@ pub(super) fn remaining(mut command: Command, known: &[Option<Effect>]) -> Optio
     }
 
     match &mut command {
-        Command::Upsert(put) => retain_new(&mut put.records, known),
+        Command::Upsert(upsert) => retain_new(&mut upsert.records, known),
         Command::Delete(delete) => {
             retain_new(&mut delete.ids, known);
             retain_new(&mut delete.versions, known);

@@ -8,7 +8,7 @@ use omma_proto::internal::v1::{
 };
 
 use super::changes::PendingChanges;
-use super::put::is_malformed;
+use super::upsert::is_malformed;
 use crate::format::message_with_checksum;
 use crate::group::state_machine::StateError;
 use crate::images::Expiry;
@@ -78,7 +78,7 @@ impl PendingChanges<'_> {
                 // since.
                 self.delete_id(uid, &record.id)?;
                 self.writer(uid)
-                    .put(keys::version(index, position), &record, 0, &Expiry::default())?;
+                    .upsert(keys::version(index, position), &record, 0, &Expiry::default())?;
             }
         }
 

@@ -16,7 +16,7 @@ use prost::Message;
 use super::command::encode;
 use super::*;
 use crate::images::replica::Replica;
-use crate::images::tests::support::{FIRST, embedded, embedding_value, one_vector, put_in, with_value};
+use crate::images::tests::support::{FIRST, embedded, embedding_value, one_vector, upsert_in, with_value};
 use crate::images::{Document, ImagesConfig};
 use crate::store::Store;
 
@@ -31,11 +31,11 @@ fn empty() -> (tempfile::TempDir, Arc<ReplicaData>) {
 }
 
 /// Encodes a command that gives each of `ids` the embedding `[x, 0]`.
-fn put(request_id: &str, ids: &[&str], x: f32) -> Bytes {
+fn upsert(request_id: &str, ids: &[&str], x: f32) -> Bytes {
     encode(
         request_id,
         1,
-        put_in(one_vector(2), ids.iter().map(|id| embedded(id, &[x, 0.0])).collect()),
+        upsert_in(one_vector(2), ids.iter().map(|id| embedded(id, &[x, 0.0])).collect()),
     )
 }
 
@@ -49,7 +49,7 @@ fn upsert_image(mode: UpsertMode, x: f32, thumbnail: &'static str) -> Bytes {
     encode(
         "",
         1,
-        put_in(one_vector(2), vec![with_value(record, THUMBNAIL, thumbnail)]),
+        upsert_in(one_vector(2), vec![with_value(record, THUMBNAIL, thumbnail)]),
     )
 }
 
@@ -83,15 +83,15 @@ fn puts_are_created_replaced_or_unchanged() {
     let mut changes = PendingChanges::new(&data);
     let effects = |outcome: ImageOutcome| outcome.effects().collect::<Vec<_>>();
     assert_eq!(
-        effects(run(&mut changes, 1, &put("", &["a", "b"], 1.0))),
+        effects(run(&mut changes, 1, &upsert("", &["a", "b"], 1.0))),
         [WriteEffect::Created; 2]
     );
     assert_eq!(
-        effects(run(&mut changes, 2, &put("", &["a"], 1.0))),
+        effects(run(&mut changes, 2, &upsert("", &["a"], 1.0))),
         [WriteEffect::Unchanged]
     );
     assert_eq!(
-        effects(run(&mut changes, 3, &put("", &["a"], -1.0))),
+        effects(run(&mut changes, 3, &upsert("", &["a"], -1.0))),
         [WriteEffect::Updated]
     );
     assert_eq!(run(&mut changes, 4, &delete(&["a", "x"])).deleted_count, 1);
@@ -125,13 +125,13 @@ fn reencoding_adds_or_replaces_the_thumbnail() {
     let (_dir, data) = empty();
     let mut changes = PendingChanges::new(&data);
     // An image that only gains a computed value counts as unchanged.
-    let puts = [
+    let upserts = [
         ("", WriteEffect::Created),
         ("old", WriteEffect::Unchanged),
         ("new", WriteEffect::Updated),
         ("new", WriteEffect::Unchanged),
     ];
-    for (index, (thumbnail, effect)) in (1..).zip(puts) {
+    for (index, (thumbnail, effect)) in (1..).zip(upserts) {
         assert_eq!(
             run(&mut changes, index, &upsert_image(UpsertMode::Reencode, 1.0, thumbnail))
                 .effects()
@@ -154,7 +154,7 @@ fn an_update_of_attributes_touches_no_vector_index() {
         1,
         &upsert_image(UpsertMode::Unspecified, 1.0, "thumbnail"),
     );
-    run(&mut changes, 2, &put("", &["b"], 1.0));
+    run(&mut changes, 2, &upsert("", &["b"], 1.0));
     for (index, id) in [(3, "a"), (4, "b")] {
         let before = stored(&mut changes, id);
         let staged_keys = changes.staged.batch.len();
@@ -173,14 +173,14 @@ fn an_update_of_attributes_touches_no_vector_index() {
             bytes: 100,
             list_strings: 0,
         });
-        let put = UpsertRecords {
+        let upsert = UpsertRecords {
             schema: one_vector(2),
             records,
             limits,
             ..Default::default()
         };
 
-        run(&mut changes, index, &encode("", 1, Command::Upsert(put)));
+        run(&mut changes, index, &encode("", 1, Command::Upsert(upsert)));
 
         assert!(matches!(changes.index_changes[&1][..], [IndexChange::Update { .. }]));
         assert_eq!(changes.staged.batch.len(), staged_keys + 1);
@@ -194,9 +194,9 @@ fn an_update_of_attributes_touches_no_vector_index() {
 fn a_retry_has_no_second_effect() {
     let (_dir, data) = empty();
     let mut changes = PendingChanges::new(&data);
-    let first = run(&mut changes, 1, &put("r", &["a"], 1.0));
+    let first = run(&mut changes, 1, &upsert("r", &["a"], 1.0));
     run(&mut changes, 2, &delete(&["a"]));
-    assert_eq!(run(&mut changes, 3, &put("r", &["a"], 1.0)), first);
+    assert_eq!(run(&mut changes, 3, &upsert("r", &["a"], 1.0)), first);
     assert_eq!(changes.collections[&1].image_count, 0);
 }
 
@@ -204,12 +204,16 @@ fn a_retry_has_no_second_effect() {
 fn a_request_id_cannot_be_reused_for_a_different_request() {
     let (_dir, data) = empty();
     let mut changes = PendingChanges::new(&data);
-    run(&mut changes, 1, &put("r", &["a"], 1.0));
+    run(&mut changes, 1, &upsert("r", &["a"], 1.0));
     let delete = Command::Delete(DeleteRecords {
         ids: vec!["a".into()],
         ..Default::default()
     });
-    let others = [put("r", &["b"], 1.0), put("r", &["a"], -1.0), encode("r", 1, delete)];
+    let others = [
+        upsert("r", &["b"], 1.0),
+        upsert("r", &["a"], -1.0),
+        encode("r", 1, delete),
+    ];
     for (other, index) in others.iter().zip(2..) {
         assert_eq!(
             run(&mut changes, index, other).rejection(),
@@ -224,10 +228,10 @@ fn replaying_the_log_is_idempotent() {
     let (_dir, data) = empty();
     let mut changes = PendingChanges::new(&data);
     let log = [
-        put("", &["a"], 1.0),
-        put("", &["a", "b"], -1.0),
+        upsert("", &["a"], 1.0),
+        upsert("", &["a", "b"], -1.0),
         delete(&["b"]),
-        put("", &["b"], 1.0),
+        upsert("", &["b"], 1.0),
     ];
     for (index, command) in (1..).zip(&log) {
         run(&mut changes, index, command);
@@ -254,7 +258,7 @@ fn replaying_the_log_is_idempotent() {
 fn a_dropped_collection_rejects_all_later_writes() {
     let (_dir, data) = empty();
     let mut changes = PendingChanges::new(&data);
-    run(&mut changes, 1, &put("", &["a"], 1.0));
+    run(&mut changes, 1, &upsert("", &["a"], 1.0));
     let command = Some(Command::Drop(DropRecords {}));
     let drop = ImageCommand {
         collection_uid: 1,
@@ -265,7 +269,7 @@ fn a_dropped_collection_rejects_all_later_writes() {
     .into();
     assert_eq!(run(&mut changes, 2, &drop).deleted_count, 1);
     assert_eq!(
-        run(&mut changes, 3, &put("", &["a"], 1.0)).rejection(),
+        run(&mut changes, 3, &upsert("", &["a"], 1.0)).rejection(),
         ImageRejection::CollectionDropped
     );
     assert_eq!(
@@ -278,7 +282,7 @@ fn a_dropped_collection_rejects_all_later_writes() {
 fn a_failed_publish_leaves_counts_and_digest_unchanged() {
     let (_dir, data) = empty();
     let mut changes = PendingChanges::new(&data);
-    run(&mut changes, 1, &put("", &["a", "b"], 1.0));
+    run(&mut changes, 1, &upsert("", &["a", "b"], 1.0));
     let PendingChanges {
         staged,
         collections,
@@ -321,18 +325,18 @@ fn malformed_commands_are_rejected() {
         ImageRejection::Invalid
     );
     assert_eq!(run(&mut changes, 2, &Bytes::new()).rejection(), ImageRejection::Invalid);
-    run(&mut changes, 3, &put("", &["a"], 1.0));
-    let put_one_dimension = |schema| encode("", 1, put_in(schema, vec![embedded("a", &[1.0])]));
+    run(&mut changes, 3, &upsert("", &["a"], 1.0));
+    let upsert_one_dimension = |schema| encode("", 1, upsert_in(schema, vec![embedded("a", &[1.0])]));
     assert_eq!(
-        run(&mut changes, 4, &put_one_dimension(one_vector(1))).rejection(),
+        run(&mut changes, 4, &upsert_one_dimension(one_vector(1))).rejection(),
         ImageRejection::Dimension
     );
     assert_eq!(
-        run(&mut changes, 5, &put_one_dimension(one_vector(2))).rejection(),
+        run(&mut changes, 5, &upsert_one_dimension(one_vector(2))).rejection(),
         ImageRejection::Invalid
     );
     assert_eq!(
-        run(&mut changes, 6, &put_one_dimension(None)).rejection(),
+        run(&mut changes, 6, &upsert_one_dimension(None)).rejection(),
         ImageRejection::Invalid
     );
 }

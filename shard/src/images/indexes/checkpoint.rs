@@ -13,7 +13,7 @@ use omma_index::Exported;
 use omma_proto::internal::v1::{CheckpointGraph, CheckpointManifest, StoredCollection};
 
 use super::checkpoint_store::{self, PartReader};
-use crate::format::{damaged, message_with_checksum, open_message};
+use crate::format::{damaged, message_with_checksum, read_message};
 use crate::group::state_machine::StateError;
 use crate::images::store::keys::Version;
 use crate::store::StoreError;
@@ -178,7 +178,7 @@ pub(in crate::images) fn read(folder: &Path, uid: u64) -> Result<Option<Checkpoi
         };
 
         let name = path.display().to_string();
-        let manifest: CheckpointManifest = open_message(&name, &encoded)?;
+        let manifest: CheckpointManifest = read_message(&name, &encoded)?;
         let parts = checkpoint_store::read(&path.join(FILES), &manifest.files.unwrap_or_default());
         let mut parts = parts.map_err(|error| damaged(&name, error.to_string()))?.into_iter();
         let attributes = parts.next().filter(|_| parts.len() == manifest.graphs.len());

@@ -101,7 +101,7 @@ mod tests {
 
     use super::*;
     use crate::images::ImageState;
-    use crate::images::tests::{DIMENSION, apply, open, put, seed, unit, until};
+    use crate::images::tests::{DIMENSION, apply, open, seed, unit, until, upsert};
 
     #[test]
     fn a_compaction_is_due_once_a_third_of_the_table_is_removed() {
@@ -124,8 +124,8 @@ mod tests {
 
         // Each command, with the number of images that it removes.
         let commands = [
-            (put(&images(10)), 0),
-            (put(&images(4)), 4),
+            (upsert(&images(10)), 0),
+            (upsert(&images(4)), 4),
             (delete, 1),
             (drop_collection, 9),
         ];

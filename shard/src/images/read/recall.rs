@@ -17,7 +17,7 @@ use crate::store::Table;
 
 /// A query, with the hits that were returned for it.
 #[derive(Debug, Clone)]
-pub struct AnsweredQuery {
+pub struct RecallSample {
     /// The collection that was searched.
     pub uid: u64,
     /// The field that was searched.
@@ -54,7 +54,7 @@ impl ImageState {
     /// Fails if the collection or the field is dropped, or if the table cannot be read.
     pub fn recall(
         &self,
-        answered: &AnsweredQuery,
+        answered: &RecallSample,
         mut may_continue: impl FnMut() -> bool,
     ) -> Result<Option<Recall>, StateError> {
         let data = self.data();
@@ -87,7 +87,7 @@ impl ImageState {
     /// The scores of the `(id, score)` hits whose embeddings still exist and were written before the query.
     fn unchanged_scores<'a>(
         &self,
-        answered: &AnsweredQuery,
+        answered: &RecallSample,
         hits: impl Iterator<Item = (&'a str, f32)>,
     ) -> Result<Vec<f32>, StateError> {
         let mut scores = Vec::new();
@@ -111,7 +111,7 @@ impl ImageState {
 /// [`Table::view`]).
 fn exact_scores(
     table: &Table,
-    answered: &AnsweredQuery,
+    answered: &RecallSample,
     mut may_continue: impl FnMut() -> bool,
 ) -> Result<Option<Vec<f32>>, StateError> {
     let mut top = TopK::new(answered.k);

@@ -14,7 +14,7 @@ use super::digest_history::DigestHistory;
 use super::generations::{checkpoint_dir, state_table};
 use super::preload::Preloaded;
 use super::recent_events::RecentEvents;
-use crate::format::{open_message, open_u64, with_checksum};
+use crate::format::{read_message, read_u64, with_checksum};
 use crate::group::state_machine::StateError;
 use crate::images::ImagesConfig;
 use crate::images::indexes::cache::{CachePart, ValuePlace};
@@ -80,13 +80,13 @@ impl ReplicaData {
         let table = state_table(store, group, generation)?;
         let applied = table
             .get(keys::APPLIED)?
-            .map_or(Ok(0), |value| open_u64("index", &value))?;
+            .map_or(Ok(0), |value| read_u64("index", &value))?;
         let slots = table
             .get(keys::SLOTS)?
-            .map_or(Ok(StoredSlots::default()), |value| open_message("slots", &value))?;
+            .map_or(Ok(StoredSlots::default()), |value| read_message("slots", &value))?;
         let removed = table
             .get(keys::REMOVED)?
-            .map_or(Ok(0), |value| open_u64("size of removed data", &value))?;
+            .map_or(Ok(0), |value| read_u64("size of removed data", &value))?;
         let slots = Arc::new(Slots::from_stored(slots));
 
         let data = Self {
@@ -112,7 +112,7 @@ impl ReplicaData {
 
         checkpoint::remove_leftovers(&data.checkpoints)?;
         for entry in data.table.prefix(keys::COLLECTIONS) {
-            let stored: StoredCollection = open_message("collection", &entry?.1)?;
+            let stored: StoredCollection = read_message("collection", &entry?.1)?;
             if stored.dropped {
                 drop(data.collections.update([stored]));
             } else {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use omma_common::ids::GroupId;
 
-use crate::format::{open_u64, with_checksum};
+use crate::format::{read_u64, with_checksum};
 use crate::group::state_machine::StateError;
 use crate::images::indexes::checkpoint;
 use crate::store::{Store, Table};
@@ -32,7 +32,7 @@ pub(in crate::images) fn checkpoint_dir(store: &Path, group: GroupId, generation
 /// The current generation of `group`, which is 0 until a snapshot has been installed.
 pub(in crate::images) fn current_generation(store: &Store, group: GroupId) -> Result<u64, StateError> {
     let value = store.table(CATALOG)?.get(group.to_be_bytes())?;
-    value.map_or(Ok(0), |value| open_u64("catalog entry", &value))
+    value.map_or(Ok(0), |value| read_u64("catalog entry", &value))
 }
 
 /// Durably makes `generation` the current one. Its data is flushed first, so the catalog never points to incomplete

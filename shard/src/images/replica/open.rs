@@ -9,7 +9,7 @@ use omma_index::attributes::AttributeIndex;
 use omma_proto::internal::v1::{ChangedDocuments, StoredCollection, StoredValue};
 
 use super::data::ReplicaData;
-use crate::format::{damaged, open_message, open_u64};
+use crate::format::{damaged, read_message, read_u64};
 use crate::group::state_machine::StateError;
 use crate::images::indexes::checkpoint;
 use crate::images::indexes::collection::{Indexes, inserted};
@@ -104,7 +104,7 @@ impl ReplicaData {
         for entry in table.range(keys::later_version(uid, field, 0)..=keys::later_version(uid, field, Version::MAX)) {
             let (key, value) = entry?;
             let version = keys::trailing_key(&key)?;
-            let doc = open_u64("document of a version", &value)?;
+            let doc = read_u64("document of a version", &value)?;
             vector.note(doc, version);
             if version >= watermark {
                 later_versions.push_back((version, doc));
@@ -153,7 +153,7 @@ fn catch_up_attributes(images: &Images<TableView>, index: &mut AttributeIndex) -
         .table
         .range(keys::changed_documents(uid, 0)..=keys::changed_documents(uid, u64::MAX))
     {
-        let changed: ChangedDocuments = open_message("changed documents", &entry?.1)?;
+        let changed: ChangedDocuments = read_message("changed documents", &entry?.1)?;
         change_count += (changed.updated.len() + changed.removed.len()) as u64;
         updated.extend(delta_decode(changed.updated).filter(|doc| Some(*doc) <= index.last_key()));
         for doc in delta_decode(changed.removed) {

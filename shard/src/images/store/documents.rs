@@ -16,7 +16,7 @@ use omma_proto::internal::v1::{StoredCollection, StoredRecord, StoredSchema, Sto
 use prost::encoding::decode_varint;
 
 use super::keys::{self, DocId, Version};
-use crate::format::{damaged, open, open_message, open_u64};
+use crate::format::{damaged, read_message, read_payload, read_u64};
 use crate::group::state_machine::StateError;
 use crate::store::{Lookup, TableView};
 
@@ -69,7 +69,7 @@ impl Document {
     }
 
     /// Converts the document to a write that restores it. All of its values must be loaded.
-    pub(in crate::images) fn into_put(self) -> UpsertRecord {
+    pub(in crate::images) fn into_upsert(self) -> UpsertRecord {
         let StoredRecord {
             id,
             content_digest,
@@ -126,7 +126,7 @@ impl<'a, T: Lookup> Images<'a, T> {
         }
         self.table
             .look_up(&keys::id(self.collection.uid, id))?
-            .map(|value| open_u64("id entry", &value))
+            .map(|value| read_u64("id entry", &value))
             .transpose()
     }
 
@@ -134,7 +134,7 @@ impl<'a, T: Lookup> Images<'a, T> {
     pub(in crate::images) fn record(&self, doc: DocId) -> Result<Option<StoredRecord>, StateError> {
         self.table
             .look_up(&keys::record(self.collection.uid, doc))?
-            .map(|value| open_message("record", &value))
+            .map(|value| read_message("record", &value))
             .transpose()
     }
 
@@ -215,7 +215,7 @@ impl Images<'_, TableView> {
         Box::new(records.map(move |entry| {
             let (key, record) = entry?;
             let doc = keys::trailing_key(&key)?;
-            let record = open_message("record", &record)?;
+            let record = read_message("record", &record)?;
             let mut document = Document {
                 doc,
                 record,
@@ -241,7 +241,7 @@ impl Images<'_, TableView> {
             let (key, record) = entry?;
             Ok(Document {
                 doc: keys::trailing_key(&key)?,
-                record: open_message("record", &record)?,
+                record: read_message("record", &record)?,
                 ..Document::default()
             })
         }))
@@ -269,7 +269,7 @@ pub(in crate::images) fn values_from(
 
 /// Verifies and decodes a stored value: a varint with the offset of its version from `doc`, followed by its bytes.
 pub(in crate::images) fn open_value(doc: DocId, stored: &[u8]) -> Result<StoredValue, StateError> {
-    let mut rest = open("value", stored)?;
+    let mut rest = read_payload("value", stored)?;
     let version = decode_varint(&mut rest).ok().and_then(|offset| doc.checked_add(offset));
     Ok(StoredValue {
         version: version.ok_or_else(|| damaged("value", "it has no version"))?,
@@ -286,6 +286,6 @@ pub(in crate::images) fn open_embeddings(value: &Bytes) -> Result<Embeddings, St
 pub(in crate::images) fn payload(table: &TableView, key: &[u8], what: &str) -> Result<Option<Bytes>, StateError> {
     table
         .get(key)?
-        .map(|value| open(what, &value).map(Bytes::copy_from_slice))
+        .map(|value| read_payload(what, &value).map(Bytes::copy_from_slice))
         .transpose()
 }

@@ -8,7 +8,7 @@ use omma_proto::internal::v1::{EventPlace, StoredCollection, StoredEvent};
 use prost::Message;
 
 use super::{digest, keys};
-use crate::format::{message_with_checksum, open_message};
+use crate::format::{message_with_checksum, read_message};
 use crate::group::state_machine::StateError;
 use crate::store::{Batch, Lookup, TableView};
 
@@ -58,7 +58,7 @@ pub(in crate::images) fn event(
 ) -> Result<Option<StoredEvent>, StateError> {
     table
         .look_up(&keys::event(uid, place))?
-        .map(|value| open_message("event", &value))
+        .map(|value| read_message("event", &value))
         .transpose()
 }
 
@@ -71,5 +71,5 @@ pub(in crate::images) fn events_between(
 ) -> impl Iterator<Item = Result<StoredEvent, StateError>> + Send + use<> {
     table
         .range(keys::event(uid, first)..=keys::event(uid, last))
-        .map(|entry| open_message("event", &entry?.1))
+        .map(|entry| read_message("event", &entry?.1))
 }

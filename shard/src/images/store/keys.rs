@@ -22,7 +22,7 @@
 use omma_common::ids::FieldId;
 use omma_proto::internal::v1::EventPlace;
 
-use crate::format::{damaged, open_u64};
+use crate::format::{damaged, read_u64};
 use crate::group::state_machine::StateError;
 
 /// The position of a write in the Raft log: log index × 4096 + position within the command.
@@ -101,7 +101,7 @@ pub(in crate::images) fn open_id(table_key: &[u8], value: &[u8]) -> Result<(Stri
         .get(HEADER_BYTES..)
         .and_then(|bytes| std::str::from_utf8(bytes).ok())
         .ok_or_else(|| damaged("id entry", "its key is not an id"))?;
-    let doc = open_u64("id entry", value)?;
+    let doc = read_u64("id entry", value)?;
     Ok((image_id.to_owned(), doc))
 }
 

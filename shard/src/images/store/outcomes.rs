@@ -9,7 +9,7 @@ use omma_proto::internal::v1::StoredOutcome;
 
 use super::keys;
 use crate::broken;
-use crate::format::{damaged, message_with_checksum, open, open_message, open_u64, with_checksum};
+use crate::format::{damaged, message_with_checksum, read_message, read_payload, read_u64, with_checksum};
 use crate::group::state_machine::StateError;
 use crate::store::{Batch, Lookup, Table, TableView};
 
@@ -38,11 +38,11 @@ pub(in crate::images) fn find_by_request(
 ) -> Result<Vec<StoredOutcome>, StateError> {
     let entry = table
         .look_up(&keys::request(scope, request_id))?
-        .filter(|_| !broken::forgets_answer(request_id));
+        .filter(|_| !broken::forgets_outcome(request_id));
     let Some(entry) = entry else { return Ok(Vec::new()) };
 
     let mut outcomes = Vec::new();
-    let (locations, _) = open("request", &entry)?.as_chunks();
+    let (locations, _) = read_payload("request", &entry)?.as_chunks();
     for location in locations {
         // See `add` for the layout.
         let location = u128::from_be_bytes(*location);
@@ -55,7 +55,7 @@ pub(in crate::images) fn find_by_request(
         let Some(value) = table.look_up(&keys::outcome(index, position))? else {
             return Err(damaged("request", "its outcome is missing"));
         };
-        outcomes.push(open_message("outcome", &value)?);
+        outcomes.push(read_message("outcome", &value)?);
     }
     Ok(outcomes)
 }
@@ -88,7 +88,7 @@ pub(in crate::images) fn between(
     until: u64,
 ) -> impl Iterator<Item = Result<StoredOutcome, StateError>> + Send + use<> {
     let [first, end] = [after, until.max(after)].map(|index| keys::outcome(index.saturating_add(1), 0));
-    table.range(first..end).map(|entry| open_message("outcome", &entry?.1))
+    table.range(first..end).map(|entry| read_message("outcome", &entry?.1))
 }
 
 /// Prepares the outcomes in `table` for use, and returns the log index up to which they have been forgotten.
@@ -97,7 +97,7 @@ pub(in crate::images) fn between(
 /// so these are rebuilt here.
 pub(in crate::images) fn open_table(table: &Table) -> Result<u64, StateError> {
     if let Some(value) = table.get(keys::FORGOTTEN)? {
-        return open_u64("index", &value);
+        return read_u64("index", &value);
     }
 
     for outcome in between(&table.view(), 0, u64::MAX) {

@@ -5,7 +5,7 @@ use omma_common::vector::normalise;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::eight_bits::{WIDE_DIMENSION, near, put_in_eight_bits};
+use super::eight_bits::{WIDE_DIMENSION, near, upsert_in_eight_bits};
 use super::*;
 
 /// A vector with uniformly random values, not normalized.
@@ -37,7 +37,7 @@ fn recall_is_high_for_image_and_text_queries() {
     };
     let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
     for (index, chunk) in (1..).zip(items.chunks(1_000)) {
-        put_in_eight_bits(&state, index, chunk);
+        upsert_in_eight_bits(&state, index, chunk);
     }
     wait_until_quantized(&state);
 
@@ -80,7 +80,7 @@ fn an_image_among_thousands_of_nearly_equal_ones_is_found_by_its_embedding() {
             .map(|i| (format!("i{i}"), near(rng, centers, 0.03, |x, _| x)))
             .collect()
     };
-    put_in_eight_bits(&state, 1, &generate(0, 200, &others));
+    upsert_in_eight_bits(&state, 1, &generate(0, 200, &others));
     wait_until_quantized(&state);
 
     let mut frames = generate(200, 4_000, &scene);
@@ -89,7 +89,7 @@ fn an_image_among_thousands_of_nearly_equal_ones_is_found_by_its_embedding() {
         *value = (*value * 32_767.0).round() / 32_767.0;
     }
     for (index, chunk) in (2..).zip(frames.chunks(1_000)) {
-        put_in_eight_bits(&state, index, chunk);
+        upsert_in_eight_bits(&state, index, chunk);
     }
 
     for (id, embedding) in frames.iter().rev().step_by(200) {
@@ -119,7 +119,7 @@ fn write_during_dequantization(segment_rows: usize) {
     let mut items: Vec<_> = (0..1_500)
         .map(|i| (format!("i{i}"), near(rng, &center, 1.0, |x, _| x)))
         .collect();
-    put_in_eight_bits(&state, 1, &items);
+    upsert_in_eight_bits(&state, 1, &items);
     until("the index is quantized, as if memory were low", || {
         vector().index.shorten_if_due(true)
     });
@@ -133,7 +133,7 @@ fn write_during_dequantization(segment_rows: usize) {
         );
         let position = rng.random_range(0..items.len());
         items[position].1 = near(rng, &center, 1.0, |x, _| x);
-        put_in_eight_bits(&state, index, &items[position..=position]);
+        upsert_in_eight_bits(&state, index, &items[position..=position]);
     }
     until("the index has no other images", || {
         let stats = vector().index.stats();

@@ -8,11 +8,11 @@ use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 
 use super::support::{FIRST, nearest};
-use super::{History, UID, apply, open, put, seed, unit, until};
+use super::{History, UID, apply, open, seed, unit, until, upsert};
 use crate::group::state_machine::{CommittedEntry, StateMachine};
 use crate::images::apply::command::encode;
 use crate::images::digest_history::compare;
-use crate::images::read::recall::{AnsweredQuery, Recall};
+use crate::images::read::recall::{Recall, RecallSample};
 use crate::images::{ImageState, ImagesConfig};
 use crate::store::Store;
 use crate::store::tests::max_retained_versions;
@@ -59,7 +59,7 @@ fn replicas_are_compared_at_equal_indexes() {
         .iter()
         .position(|(index, command)| *index > 130 && matches!(command, Command::Upsert(_)))
         .unwrap();
-    other[changed].1 = put(&[("odd".to_owned(), unit(&mut rng))]);
+    other[changed].1 = upsert(&[("odd".to_owned(), unit(&mut rng))]);
     apply_in_chunks(&states[2], &other[..250], &mut rng);
     assert_eq!(
         compare(&states[0].digest_history(), &states[2].digest_history()),
@@ -73,9 +73,9 @@ fn measuring_recall_retains_no_old_versions_of_the_store_while_paused() {
     let mut rng = StdRng::seed_from_u64(seed());
     let state = open(&dir);
     let items: Vec<_> = (0..600).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
-    apply(&state, 1, put(&items));
+    apply(&state, 1, upsert(&items));
 
-    let answered = AnsweredQuery {
+    let answered = RecallSample {
         uid: UID,
         field: FIRST,
         query: unit(&mut rng),
@@ -116,7 +116,7 @@ fn measure_recall(has_codes: bool) {
     };
     let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
     let items: Vec<_> = (0..600).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
-    apply(&state, 1, put(&items));
+    apply(&state, 1, upsert(&items));
     let vector = state.data().collections.live(UID).unwrap().vector(FIRST).unwrap();
     until("the index has the expected quantization", || {
         vector.index.has_codes() == has_codes
@@ -128,7 +128,7 @@ fn measure_recall(has_codes: bool) {
         ..nearest(FIRST, &query, 10)
     };
     let hits = state.find(high_accuracy, None).unwrap();
-    let answered = AnsweredQuery {
+    let answered = RecallSample {
         uid: UID,
         field: FIRST,
         query,
@@ -136,7 +136,7 @@ fn measure_recall(has_codes: bool) {
         hits,
         applied: 1,
     };
-    let measured = |answered: &AnsweredQuery| state.recall(answered, || true).unwrap().unwrap();
+    let measured = |answered: &RecallSample| state.recall(answered, || true).unwrap().unwrap();
     assert_eq!(
         measured(&answered),
         Recall {
@@ -159,6 +159,6 @@ fn measure_recall(has_codes: bool) {
             ..Default::default()
         }),
     );
-    apply(&state, 3, put(&[("new".to_owned(), answered.query.clone())]));
+    apply(&state, 3, upsert(&[("new".to_owned(), answered.query.clone())]));
     assert_eq!(measured(&answered), Recall { expected: 9, found: 9 });
 }

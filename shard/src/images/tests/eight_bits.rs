@@ -20,7 +20,7 @@ pub(super) fn near(rng: &mut StdRng, centers: &[Vec<f32>], spread: f32, transfor
 }
 
 /// Writes `items` to a collection that uses int8 quantization.
-pub(super) fn put_in_eight_bits(state: &ImageState, index: u64, items: &[(String, Vec<f32>)]) {
+pub(super) fn upsert_in_eight_bits(state: &ImageState, index: u64, items: &[(String, Vec<f32>)]) {
     let schema = one_vector(WIDE_DIMENSION).map(|schema| StoredSchema {
         quantization: Quantization::I8.into(),
         ..schema
@@ -28,7 +28,7 @@ pub(super) fn put_in_eight_bits(state: &ImageState, index: u64, items: &[(String
     apply(
         state,
         index,
-        put_in(
+        upsert_in(
             schema,
             items.iter().map(|(id, embedding)| embedded(id, embedding)).collect(),
         ),
@@ -48,10 +48,10 @@ fn recall(spread: f32, transform: fn(f32, usize) -> f32) -> f64 {
     let state = open(&dir);
     let (first, rest) = items.split_at(3_000);
     for (index, chunk) in (1..).zip(first.chunks(100)) {
-        put_in_eight_bits(&state, index, chunk);
+        upsert_in_eight_bits(&state, index, chunk);
     }
     until("the graph has all images", || state.stats().unindexed == 0);
-    put_in_eight_bits(&state, 31, rest);
+    upsert_in_eight_bits(&state, 31, rest);
 
     let mut found = 0;
     let queries = 60;

@@ -138,12 +138,12 @@ fn a_backfilled_field_survives_concurrent_writes_restarts_snapshots_and_the_drop
     let mut state = open(&dir);
     run(
         &state,
-        put_in(
+        upsert_in(
             schema(FIRST, &[FIRST]),
             contents.iter().map(|(id, n)| upsert_record(id, *n, &[FIRST])).collect(),
         ),
     );
-    run(&state, put_in(both_fields(), Vec::new()));
+    run(&state, upsert_in(both_fields(), Vec::new()));
 
     // Backfill the second field, while images change between computing their values and storing them.
     for round in 1..=24 {
@@ -163,7 +163,7 @@ fn a_backfilled_field_survives_concurrent_writes_restarts_snapshots_and_the_drop
                 contents.remove(&id);
                 run(&state, delete(vec![id]));
             } else {
-                run(&state, put_in(both_fields(), vec![upsert_record(&id, new, fields)]));
+                run(&state, upsert_in(both_fields(), vec![upsert_record(&id, new, fields)]));
                 contents.insert(id, new);
             }
         }
@@ -189,7 +189,7 @@ fn a_backfilled_field_survives_concurrent_writes_restarts_snapshots_and_the_drop
     check(&follower, &contents, &[FIRST, SECOND]);
 
     // Drop the first field.
-    run(&state, put_in(schema(SECOND, &[SECOND]), Vec::new()));
+    run(&state, upsert_in(schema(SECOND, &[SECOND]), Vec::new()));
     assert!(matches!(
         state.search(&embed(FIRST, 1), 1),
         Err(StateError::FieldDropped)
@@ -225,7 +225,7 @@ fn a_backfilled_embedding_keeps_its_document_and_is_exported_by_a_slot_move() {
     apply(
         &state,
         1,
-        put_in(
+        upsert_in(
             both_fields(),
             vec![upsert_record("a", 1, &[FIRST]), upsert_record("b", 2, &[FIRST])],
         ),
@@ -269,14 +269,14 @@ fn a_stale_schema_rejects_a_put_and_never_restores_a_dropped_field() {
     apply(
         &state,
         1,
-        put_in(schema(SECOND, &[SECOND]), vec![upsert_record("a", 1, &[SECOND])]),
+        upsert_in(schema(SECOND, &[SECOND]), vec![upsert_record("a", 1, &[SECOND])]),
     );
-    let late = put_in(schema(FIRST, &[FIRST]), vec![upsert_record("b", 2, &[FIRST])]);
+    let late = upsert_in(schema(FIRST, &[FIRST]), vec![upsert_record("b", 2, &[FIRST])]);
     assert_eq!(apply(&state, 2, late).rejection(), ImageRejection::StaleSchema);
     apply(
         &state,
         3,
-        put_in(both_fields(), vec![upsert_record("c", 3, &[FIRST, SECOND])]),
+        upsert_in(both_fields(), vec![upsert_record("c", 3, &[FIRST, SECOND])]),
     );
     let stored = state.collection(UID).unwrap();
     let added: Vec<_> = schema_of(&stored).fields.range(FIRST..).map(|(id, _)| *id).collect();
@@ -292,8 +292,8 @@ fn an_image_keeps_its_embeddings_until_its_content_is_replaced() {
     let state = open(&dir);
     let mut index = 1..;
     let mut effect = |record| {
-        let put = put_in(schema(SUPPLIED, &[FIRST, SECOND, SUPPLIED]), vec![record]);
-        apply(&state, index.next().unwrap(), put).effects().next().unwrap()
+        let upsert = upsert_in(schema(SUPPLIED, &[FIRST, SECOND, SUPPLIED]), vec![record]);
+        apply(&state, index.next().unwrap(), upsert).effects().next().unwrap()
     };
     let fields = || image(&state, "a").values.into_keys().collect::<Vec<_>>();
     let supplied = || values::whole_embedding(&image(&state, "a").values, SUPPLIED);
@@ -354,7 +354,7 @@ fn repeatedly_updated_embeddings_are_found_once_across_restarts() {
     const IMAGES: u64 = 2_000;
     let dir = tempfile::tempdir().unwrap();
     let mut rng = StdRng::seed_from_u64(seed());
-    let write = |records| put_in(schema(SUPPLIED, &[SUPPLIED]), records);
+    let write = |records| upsert_in(schema(SUPPLIED, &[SUPPLIED]), records);
     let mut contents: BTreeMap<_, _> = (0..IMAGES).map(|n| (format!("i{n:04}"), n)).collect();
     let mut state = open(&dir);
     apply(

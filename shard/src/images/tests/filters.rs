@@ -27,7 +27,7 @@ type Attributes = BTreeMap<String, AttributeValue>;
 
 const K: usize = 5;
 
-fn put(items: &[(String, Vec<f32>, Attributes)], write_micros: i64) -> Command {
+fn upsert(items: &[(String, Vec<f32>, Attributes)], write_micros: i64) -> Command {
     let record = |(id, embedding, attributes): &(String, Vec<f32>, Attributes)| {
         with_attributes(embedded(id, embedding), attributes.clone())
     };
@@ -104,7 +104,7 @@ impl History {
         for (position, (id, _, _)) in (0..).zip(&items) {
             self.created.entry(id.clone()).or_insert(now + position);
         }
-        (self.index, put(&items, now))
+        (self.index, upsert(&items, now))
     }
 
     /// Asserts that searches with 30 random filters return the same hits as a brute-force search of the model.
@@ -199,7 +199,7 @@ fn filters_work_after_restarting_from_an_intact_or_corrupt_checkpoint() {
         .map(|i| (format!("i{i}"), unit(&mut rng), numbered(i % 40)))
         .collect();
     for (index, chunk) in (1..).zip(items.chunks(100)) {
-        apply(&state, index, put(chunk, 0));
+        apply(&state, index, upsert(chunk, 0));
     }
     until("a checkpoint is written", || state.stats().checkpoint > 0);
     until("the graph has all images", || state.stats().unindexed == 0);
@@ -216,7 +216,7 @@ fn filters_work_after_restarting_from_an_intact_or_corrupt_checkpoint() {
     apply(
         &state,
         42,
-        put(
+        upsert(
             &[
                 ("i43".into(), items[43].1.clone(), numbered(4)),
                 ("new".into(), items[0].1.clone(), numbered(3)),
@@ -265,7 +265,11 @@ fn searches_never_miss_an_image_that_is_being_replaced() {
     let state = open(&dir);
     let target = unit(&mut rng);
     let with_other = |n: i64| Attributes::from([("n".to_owned(), integer(1)), ("other".to_owned(), integer(n))]);
-    apply(&state, 1, put(&[("target".into(), target.clone(), with_other(0))], 0));
+    apply(
+        &state,
+        1,
+        upsert(&[("target".into(), target.clone(), with_other(0))], 0),
+    );
     let stop = AtomicBool::new(false);
     std::thread::scope(|threads| {
         for _ in 0..2 {
@@ -282,7 +286,7 @@ fn searches_never_miss_an_image_that_is_being_replaced() {
             apply(
                 &state,
                 index,
-                put(&[("target".into(), target.clone(), with_other(index as i64))], 0),
+                upsert(&[("target".into(), target.clone(), with_other(index as i64))], 0),
             );
         }
         stop.store(true, Ordering::Relaxed);

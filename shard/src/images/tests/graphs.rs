@@ -10,7 +10,7 @@ use rand::rngs::StdRng;
 use tempfile::TempDir;
 
 use super::support::FIRST;
-use super::{DIMENSION, UID, apply, open, put, seed, unit, until};
+use super::{DIMENSION, UID, apply, open, seed, unit, until, upsert};
 use crate::group::state_machine::StateMachine;
 use crate::images::indexes::checkpoint;
 use crate::images::replica::Replica;
@@ -33,7 +33,7 @@ fn a_search_of_nearly_equal_images_finds_k_hits() {
     };
     let items: Vec<_> = (0..IMAGES).map(|n| (format!("i{n}"), embedding(n))).collect();
     for (index, chunk) in (1..).zip(items.chunks(100)) {
-        apply(&state, index, put(chunk));
+        apply(&state, index, upsert(chunk));
     }
     until("the graph has all images", || state.stats().unindexed == 0);
     for k in [10, 1_000, IMAGES] {
@@ -51,7 +51,7 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
     let state = open(&dir);
     let items: Vec<_> = (0..4_000).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
     for (index, chunk) in (1..).zip(items.chunks(100)) {
-        apply(&state, index, put(chunk));
+        apply(&state, index, upsert(chunk));
     }
     until("a checkpoint is written", || state.stats().checkpoint > 0);
     until("the graph has all images", || state.stats().unindexed == 0);
@@ -109,7 +109,7 @@ async fn a_preloaded_checkpoint_is_used_only_if_its_configuration_matches() {
     let items: Vec<_> = (0..2_100).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
     let state = open(&dir);
     for (index, chunk) in (1..).zip(items.chunks(100)) {
-        apply(&state, index, put(chunk));
+        apply(&state, index, upsert(chunk));
     }
     until("a checkpoint is written", || state.stats().checkpoint > 0);
     apply(
@@ -191,7 +191,7 @@ fn deleted_images_are_removed_from_the_checkpoint() {
     };
     let state = open(&dir);
     for (index, chunk) in (1..).zip(items.chunks(100)) {
-        apply(&state, index, put(chunk));
+        apply(&state, index, upsert(chunk));
     }
     until("a checkpoint is written", || state.stats().checkpoint > 0);
     until("the graph has all images", || state.stats().unindexed == 0);
@@ -219,7 +219,7 @@ fn a_small_collection_that_is_overwritten_keeps_few_tombstones() {
     let mut items = Vec::new();
     for index in 1..=10 {
         items = (0..100).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
-        apply(&state, index, put(&items));
+        apply(&state, index, upsert(&items));
     }
     until("most tombstones are deleted", || tombstones(&state) < FEW_TOMBSTONES);
     reopen(state, &dir, &items, 100);
@@ -230,13 +230,13 @@ fn graphs_use_the_quantization_of_the_collection() {
     let dir = tempfile::tempdir().unwrap();
     let mut rng = StdRng::seed_from_u64(seed());
     let items: Vec<_> = (0..2_500).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
-    let quantized = |items: &[(String, Vec<f32>)], quantization: Quantization| match put(items) {
-        Command::Upsert(put) => {
-            let schema = put.schema.map(|schema| StoredSchema {
+    let quantized = |items: &[(String, Vec<f32>)], quantization: Quantization| match upsert(items) {
+        Command::Upsert(upsert) => {
+            let schema = upsert.schema.map(|schema| StoredSchema {
                 quantization: quantization.into(),
                 ..schema
             });
-            Command::Upsert(UpsertRecords { schema, ..put })
+            Command::Upsert(UpsertRecords { schema, ..upsert })
         }
         other => other,
     };

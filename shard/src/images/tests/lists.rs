@@ -19,7 +19,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::filters::{History, numbered};
-use super::support::{FIRST, attributes_value, embedded, nearest, one_vector, put_in, update, with_attributes};
+use super::support::{FIRST, attributes_value, embedded, nearest, one_vector, update, upsert_in, with_attributes};
 use super::{DIMENSION, UID, apply, open, seed, unit};
 use crate::group::state_machine::StateMachine;
 use crate::images::{ImageState, ListOptions};
@@ -236,9 +236,9 @@ fn lists_and_counts_match_brute_force_across_a_restart() {
     }
 }
 
-fn put(ids: impl Iterator<Item = u64>, n: i64, rng: &mut StdRng) -> Command {
+fn upsert(ids: impl Iterator<Item = u64>, n: i64, rng: &mut StdRng) -> Command {
     let record = |i| with_attributes(embedded(&format!("i{i:03}"), &unit(rng)), numbered(n));
-    put_in(one_vector(DIMENSION), ids.map(record).collect())
+    upsert_in(one_vector(DIMENSION), ids.map(record).collect())
 }
 
 /// All images exist throughout the test, but each is replaced repeatedly.
@@ -248,7 +248,7 @@ fn concurrently_replaced_images_are_listed_and_counted_once() {
     let dir = tempfile::tempdir().unwrap();
     let mut rng = StdRng::seed_from_u64(seed());
     let state = open(&dir);
-    apply(&state, 1, put(0..IMAGES, 0, &mut rng));
+    apply(&state, 1, upsert(0..IMAGES, 0, &mut rng));
     let done = AtomicBool::new(false);
     let order = ImageOrder {
         attribute: "n".to_owned(),
@@ -266,7 +266,7 @@ fn concurrently_replaced_images_are_listed_and_counted_once() {
         scope.spawn(|| {
             for index in 2..600 {
                 let from = rng.random_range(0..IMAGES - 20);
-                apply(&state, index, put(from..from + 20, 0, &mut rng));
+                apply(&state, index, upsert(from..from + 20, 0, &mut rng));
             }
             done.store(true, Ordering::Relaxed);
         });
@@ -291,11 +291,11 @@ fn a_delete_keeps_images_that_were_replaced_since() {
     let dir = tempfile::tempdir().unwrap();
     let mut rng = StdRng::seed_from_u64(seed());
     let state = open(&dir);
-    apply(&state, 1, put(0..3, 0, &mut rng));
+    apply(&state, 1, upsert(0..3, 0, &mut rng));
     let all: SlotSet = (0..SLOTS).collect();
     let found = state.matching(UID, &Filter::default(), &all).unwrap();
     assert_eq!(found.ids, ["i000", "i001", "i002"]);
-    apply(&state, 2, put(1..2, 1, &mut rng));
+    apply(&state, 2, upsert(1..2, 1, &mut rng));
     let outcome = apply(&state, 3, Command::Delete(found));
     assert_eq!((outcome.deleted_count, outcome.existed), (2, vec![true, false, true]));
     assert_eq!(state.matching(UID, &Filter::default(), &all).unwrap().ids, ["i001"]);
@@ -305,7 +305,7 @@ fn a_delete_keeps_images_that_were_replaced_since() {
     apply(
         &state,
         4,
-        put_in(
+        upsert_in(
             one_vector(DIMENSION),
             vec![update("i001", ATTRIBUTES, attributes_value(numbered(2)))],
         ),

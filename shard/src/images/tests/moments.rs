@@ -48,7 +48,7 @@ fn a_search_of_a_snapshot_is_unaffected_by_later_writes() {
     let mut index = 1..;
     let query = unit(rng);
     let mut run = |command| assert_eq!(apply(&state, index.next().unwrap(), command).rejection, 0);
-    let write = |records| put_in(schema(SUPPLIED, &[SUPPLIED]), records);
+    let write = |records| upsert_in(schema(SUPPLIED, &[SUPPLIED]), records);
     let items: Vec<_> = (0..IMAGES).map(|n| (format!("i{n}"), unit(rng))).collect();
     run(write(
         items.iter().map(|(id, embedding)| image(id, embedding)).collect(),
@@ -113,7 +113,7 @@ fn a_count_of_long_values_is_truncated_and_reports_it() {
     let long = |n: usize| [("text".to_owned(), omma_proto::attributes::string(format!("{n:60000}")))].into();
     let state = open(&dir);
     let records = (0..20).map(|n| with_attributes(image(&n.to_string(), &unit(rng)), long(n)));
-    apply(&state, 1, put_in(schema(SUPPLIED, &[SUPPLIED]), records.collect()));
+    apply(&state, 1, upsert_in(schema(SUPPLIED, &[SUPPLIED]), records.collect()));
     let counted = state
         .count(UID, None, &["text".to_owned()], None)
         .unwrap()
@@ -132,7 +132,7 @@ fn entries_are_applied_during_a_slow_filter_and_the_next_read_sees_them() {
         apply(
             &state,
             index,
-            put_in(schema(SUPPLIED, &[SUPPLIED]), vec![image(id, &unit(rng))]),
+            upsert_in(schema(SUPPLIED, &[SUPPLIED]), vec![image(id, &unit(rng))]),
         )
     };
     write(1, "old");

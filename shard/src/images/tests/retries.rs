@@ -18,7 +18,7 @@ fn apply_all(state: &ImageState, first: u64, requests: &[(&str, Command)]) -> Ve
 
 /// Sets the image `x` to the unit vector of `axis`.
 fn set_x(axis: usize) -> Command {
-    put(&[("x".to_owned(), (0..DIMENSION).map(|i| f32::from(i == axis)).collect())])
+    upsert(&[("x".to_owned(), (0..DIMENSION).map(|i| f32::from(i == axis)).collect())])
 }
 
 /// The axis that [`set_x`] last gave the image `x`.

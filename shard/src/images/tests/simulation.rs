@@ -17,7 +17,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::UID;
-use super::support::{embedded, one_vector, put_in};
+use super::support::{embedded, one_vector, upsert_in};
 use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateMachine};
 use crate::images::apply::command::encode;
 use crate::images::{ImageState, ImagesConfig};
@@ -71,7 +71,7 @@ impl Log {
             } else {
                 let items: Vec<_> = ids.into_iter().map(|id| (id, vector(rng))).collect();
                 log.model.extend(items.iter().cloned());
-                put_in(
+                upsert_in(
                     one_vector(DIMENSION),
                     items.iter().map(|(id, embedding)| embedded(id, embedding)).collect(),
                 )

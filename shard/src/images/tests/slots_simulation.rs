@@ -28,12 +28,12 @@ use rand::{RngExt, SeedableRng};
 
 use super::UID;
 use super::simulation::{DIMENSION, Replica, seeds, vector};
-use super::support::{FIRST, embedded, nearest, one_vector, put_in};
+use super::support::{FIRST, embedded, nearest, one_vector, upsert_in};
 use crate::group::state_machine::StateMachine;
 use crate::images::apply::command::encode;
 use crate::images::move_steps::{MoveAction, MoveSide, next_action};
 use crate::images::slots::{slot_ranges, slot_set};
-use crate::search::{Reading, answer};
+use crate::search::{SearchOptions, execute};
 
 const IDS: u32 = 40;
 const REPLICAS: usize = 2;
@@ -129,7 +129,7 @@ impl Simulation {
         let records = (0..IDS)
             .map(|i| embedded(&format!("i{i}"), &vector(&mut self.rng)))
             .collect();
-        self.groups[0].propose(encode("", OTHER, put_in(one_vector(DIMENSION), records)));
+        self.groups[0].propose(encode("", OTHER, upsert_in(one_vector(DIMENSION), records)));
     }
 
     /// Takes one step in deleting the other collection. The deletion ends only when all current groups have dropped the
@@ -198,7 +198,7 @@ impl Simulation {
                         mode: UpsertMode::Reencode.into(),
                         ..embedded(id, embedding.as_ref().unwrap())
                     };
-                    put_in(one_vector(DIMENSION), items.iter().map(record).collect())
+                    upsert_in(one_vector(DIMENSION), items.iter().map(record).collect())
                 }
             };
             let outcome = self.groups[g].propose(encode(&self.requests[request].request_id, UID, command));
@@ -261,12 +261,12 @@ impl Simulation {
             let state = &self.groups[g].leader().state;
             let embedding = &[1.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0];
             let k = self.rng.random_range(1..IDS as usize);
-            let reading = Reading {
+            let options = SearchOptions {
                 uid: UID,
                 slots: Some(&requested),
-                ..Reading::default()
+                ..SearchOptions::default()
             };
-            let search = |k| answer(state, reading, &nearest(FIRST, embedding, k)).map(|found| found.hits);
+            let search = |k| execute(state, options, &nearest(FIRST, embedding, k)).map(|found| found.hits);
             let Ok(hits) = search(IDS as usize) else { return };
             let top_hits = search(k).unwrap();
             assert_eq!(

@@ -9,7 +9,7 @@ use omma_proto::internal::v1::image_command::Command;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use super::{History, UID, apply, open, put, seed, unit};
+use super::{History, UID, apply, open, seed, unit, upsert};
 use crate::group::state_machine::{StateError, StateMachine};
 
 #[test]
@@ -52,7 +52,7 @@ fn images_that_change_while_a_snapshot_is_read_are_in_it_once() {
     let mut rng = StdRng::seed_from_u64(seed());
     let items: Vec<_> = (0..9_000).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
     for (index, chunk) in (1..).zip(items.chunks(100)) {
-        apply(&leader, index, put(chunk));
+        apply(&leader, index, upsert(chunk));
     }
     let (raft, mut chunks) = leader.snapshot().unwrap();
     let first = chunks.next().unwrap();
@@ -65,12 +65,12 @@ fn images_that_change_while_a_snapshot_is_read_are_in_it_once() {
         let new_items = |from: usize, rng: &mut StdRng| -> Vec<_> {
             ids[from..from + 20].iter().map(|id| (id.clone(), unit(rng))).collect()
         };
-        later.push(put(&new_items(0, &mut rng)));
+        later.push(upsert(&new_items(0, &mut rng)));
         later.push(Command::Delete(DeleteRecords {
             ids: ids[10..30].to_vec(),
             ..Default::default()
         }));
-        later.push(put(&new_items(10, &mut rng)[10..]));
+        later.push(upsert(&new_items(10, &mut rng)[10..]));
     }
     for (index, command) in (91..).zip(later.clone()) {
         apply(&leader, index, command);
@@ -105,7 +105,7 @@ fn an_installed_snapshot_replaces_the_old_state() {
     let follower = open(&to);
     let mut history = History::new(seed());
     history.run(&leader, 100);
-    apply(&follower, 1, put(&[("stale".to_owned(), unit(&mut history.rng))]));
+    apply(&follower, 1, upsert(&[("stale".to_owned(), unit(&mut history.rng))]));
     let (raft, chunks) = leader.snapshot().unwrap();
     follower.install(raft, chunks).unwrap();
     history.check(&follower);
@@ -150,7 +150,7 @@ fn a_state_serves_status_reads_while_it_installs_a_snapshot() {
     let follower = open(&to);
     let mut history = History::new(seed());
     history.run(&leader, 100);
-    apply(&follower, 1, put(&[("old".to_owned(), unit(&mut history.rng))]));
+    apply(&follower, 1, upsert(&[("old".to_owned(), unit(&mut history.rng))]));
 
     // Performs all reads that a node needs for its peers, the cluster status and the metrics.
     let read_status = |what: &str| {

@@ -17,7 +17,7 @@ use omma_proto::v1::{Field, FieldKind, Filter, VectorSpace};
 use super::{DIMENSION, UID};
 use crate::group::state_machine::StateError;
 use crate::images::ImageState;
-use crate::search::{Reading, answer};
+use crate::search::{SearchOptions, execute};
 
 /// An embedding field that a model computes. Most tests use only this field.
 pub(crate) const FIRST: FieldId = LAST_RESERVED + 1;
@@ -116,7 +116,7 @@ pub(crate) fn update(id: &str, field: FieldId, value: Bytes) -> UpsertRecord {
 }
 
 /// A command that writes `records` with the given schema.
-pub(crate) fn put_in(schema: Option<StoredSchema>, records: Vec<UpsertRecord>) -> Command {
+pub(crate) fn upsert_in(schema: Option<StoredSchema>, records: Vec<UpsertRecord>) -> Command {
     Command::Upsert(UpsertRecords {
         schema,
         records,
@@ -142,11 +142,11 @@ impl ImageState {
         let filter = filter
             .map(|text| omma_common::filter::parse(text).unwrap())
             .or(query.filter);
-        Ok(answer(
+        Ok(execute(
             self,
-            Reading {
+            SearchOptions {
                 uid: UID,
-                ..Reading::default()
+                ..SearchOptions::default()
             },
             &GroupQuery { filter, ..query },
         )?
@@ -164,12 +164,12 @@ impl ImageState {
             filter: filter.cloned(),
             ..nearest(FIRST, embedding, k)
         };
-        answer(
+        execute(
             self,
-            Reading {
+            SearchOptions {
                 uid: UID,
                 fields: &[ATTRIBUTES],
-                ..Reading::default()
+                ..SearchOptions::default()
             },
             &query,
         )

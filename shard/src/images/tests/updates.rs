@@ -43,7 +43,7 @@ impl Photos {
                 let record = with_attributes(embedded(&format!("i{n}"), &unit(rng)), numbered(0));
                 with_value(record, SECOND, embedding_value(&unit(rng)))
             };
-            photos.run(put_in(
+            photos.run(upsert_in(
                 schema(SECOND, &[FIRST, SECOND]),
                 (first..count.min(first + 1_000)).map(record).collect(),
             ));
@@ -90,7 +90,7 @@ impl Photos {
             .map(|i| update(&format!("i{i}"), ATTRIBUTES, attributes_value(numbered(n))))
             .collect();
         for batch in all.chunks(1_000) {
-            self.run(put_in(all_fields(), batch.to_vec()));
+            self.run(upsert_in(all_fields(), batch.to_vec()));
         }
     }
 
@@ -182,14 +182,14 @@ fn nightly_setting_a_field_of_100_000_images_writes_under_200_bytes_for_each() {
 fn an_attribute_survives_the_drop_of_a_field_with_the_same_name() {
     let mut photos = Photos::new(5);
     let same_name = attributes_value([("sharpness".to_owned(), float(-1.0))].into());
-    photos.run(put_in(
+    photos.run(upsert_in(
         schema(SECOND, &[FIRST, SECOND]),
         vec![update("i3", ATTRIBUTES, same_name)],
     ));
     photos.set_sharpness(0..5);
     let filters = ["sharpness = -1", "sharpness >= 0"];
     assert_eq!(photos.counts(filters), [1, 4]);
-    photos.run(put_in(schema(SHARPNESS, &[FIRST, SECOND]), Vec::new()));
+    photos.run(upsert_in(schema(SHARPNESS, &[FIRST, SECOND]), Vec::new()));
     assert_eq!(photos.counts(filters), [1, 0]);
     assert_eq!(photos.restart().counts(filters), [1, 0]);
 }
@@ -205,7 +205,7 @@ fn a_restart_from_a_checkpoint_sees_later_updates() {
     photos.set_n(0..30, 1);
     photos.set_n(20..40, 2);
     photos.set_sharpness(35..50);
-    photos.run(put_in(all_fields(), vec![update("i50", ATTRIBUTES, Bytes::new())]));
+    photos.run(upsert_in(all_fields(), vec![update("i50", ATTRIBUTES, Bytes::new())]));
     photos.run(delete(vec!["i0".into(), "i51".into()]));
     let filters = ["n = 0", "n = 1", "n = 2", "not (n >= 0)", "sharpness >= 0"];
     for _ in 0..2 {
@@ -219,7 +219,7 @@ fn a_restart_from_a_checkpoint_sees_later_updates() {
     photos = photos.restart();
     assert_eq!(photos.counts(filters), [958, 19, 1_020, 1, 15]);
 
-    photos.run(put_in(schema(SHARPNESS, &[FIRST, SECOND]), Vec::new()));
+    photos.run(upsert_in(schema(SHARPNESS, &[FIRST, SECOND]), Vec::new()));
     assert_eq!(photos.counts(filters), [958, 19, 1_020, 1, 0], "the field is dropped");
     assert_eq!(photos.restart().counts(filters), [958, 19, 1_020, 1, 0]);
 }

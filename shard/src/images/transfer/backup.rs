@@ -152,11 +152,11 @@ mod tests {
 
     use super::*;
     use crate::images::replica::backups::MAX_SNAPSHOTS;
-    use crate::images::tests::support::{FIRST, embedded, header, one_vector, put_in};
+    use crate::images::tests::support::{FIRST, embedded, header, one_vector, upsert_in};
     use crate::images::tests::{DIMENSION, UID, apply, open, seed, unit};
 
-    fn put(rng: &mut StdRng, n: u64) -> Command {
-        put_in(one_vector(DIMENSION), vec![embedded(&format!("i{n}"), &unit(rng))])
+    fn upsert(rng: &mut StdRng, n: u64) -> Command {
+        upsert_in(one_vector(DIMENSION), vec![embedded(&format!("i{n}"), &unit(rng))])
     }
 
     fn begin(state: &ImageState) -> Result<BeginGroupBackupResponse, StateError> {
@@ -192,7 +192,7 @@ mod tests {
         let mut rng = StdRng::seed_from_u64(seed());
         let state = open(&dir);
         for index in 1..400 {
-            apply(&state, index, put(&mut rng, index % 300));
+            apply(&state, index, upsert(&mut rng, index % 300));
         }
 
         let before = sorted(read_all(&state, &begin(&state).unwrap(), 1 << 20).unwrap());
@@ -216,7 +216,7 @@ mod tests {
                     }
                     let n = rng.random_range(0..350);
                     let command = if rng.random_bool(0.5) {
-                        put(&mut rng, n)
+                        upsert(&mut rng, n)
                     } else {
                         Command::Delete(DeleteRecords {
                             ids: vec![format!("i{n}")],
@@ -243,7 +243,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut rng = StdRng::seed_from_u64(seed());
         let state = open(&dir);
-        apply(&state, 1, put(&mut rng, 1));
+        apply(&state, 1, upsert(&mut rng, 1));
         let unread = begin(&state).unwrap();
         for _ in 0..2 * MAX_SNAPSHOTS {
             let snapshot = begin(&state).unwrap();
@@ -261,7 +261,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut rng = StdRng::seed_from_u64(seed());
         let state = open(&dir);
-        apply(&state, 1, put(&mut rng, 1));
+        apply(&state, 1, upsert(&mut rng, 1));
         let backup_snapshots: Vec<_> = (0..MAX_SNAPSHOTS / 2).map(|_| begin(&state).unwrap()).collect();
         assert!(matches!(begin(&state), Err(StateError::TooManyBackups(MAX_SNAPSHOTS))));
         let wrong_collection = state.read_group_backup(backup_snapshots[0].backup_id, UID + 1, 0, 1);
@@ -293,7 +293,7 @@ mod tests {
         let state = open(&dir);
         let mut write_all = |first: u64| {
             for n in 0..50 {
-                apply(&state, first + n, put(&mut rng, n));
+                apply(&state, first + n, upsert(&mut rng, n));
             }
             state.data().table.compact().unwrap();
         };

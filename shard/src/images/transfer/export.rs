@@ -12,7 +12,7 @@ use omma_common::slot::{SlotSet, slot_of};
 use omma_proto::internal::v1::{ExportSlotsResponse, ImportRecords, SlotCursor, SlotState, StoredCollection};
 use prost::Message;
 
-use crate::format::open;
+use crate::format::read_payload;
 use crate::group::state_machine::StateError;
 use crate::images::apply::command::slot_of_part;
 use crate::images::replica::data::ReplicaData;
@@ -257,7 +257,7 @@ impl ChangeReader<'_> {
                 return Ok(false);
             }
             let (table_key, value) = entry?;
-            let id = String::from_utf8_lossy(open("change", &value)?).into_owned();
+            let id = String::from_utf8_lossy(read_payload("change", &value)?).into_owned();
             if let Some(document) = images.find(&id, images.all_fields())? {
                 self.add_document(images, document);
             }
@@ -288,7 +288,7 @@ impl ChangeReader<'_> {
     }
 
     fn add_document(&mut self, images: &Images<TableView>, document: Document) {
-        let record = document.into_put();
+        let record = document.into_upsert();
         self.bytes += record.encoded_len();
         self.uid = images.collection.uid;
         self.batch.schema.get_or_insert_with(|| images.schema().clone());

@@ -17,7 +17,7 @@ use omma_proto::internal::v1::{
 };
 use prost::Message;
 
-use crate::format::{message_with_checksum, open, with_checksum};
+use crate::format::{message_with_checksum, read_payload, with_checksum};
 use crate::group::state_machine::{SnapshotChunks, StateError};
 use crate::images::replica::data::ReplicaData;
 use crate::images::schema_of;
@@ -144,7 +144,7 @@ fn changes(table: &TableView, move_id: u64) -> impl Iterator<Item = Result<Item,
             return Err(damaged("a change's key is truncated"));
         };
         let [collection_uid, key] = [uid, key].map(|number| u64::from_be_bytes(*number));
-        let id = String::from_utf8_lossy(open("change", &value)?).into_owned();
+        let id = String::from_utf8_lossy(read_payload("change", &value)?).into_owned();
         Ok(Item::Change(SnapshotChange {
             collection_uid,
             key,

@@ -1,7 +1,7 @@
 //! Runs the jobs that must not overlap one at a time, in the order in which they were accepted.
 //!
-//! Only the head of a queue takes steps. It keeps that place until it is done or canceled, also while it is paused or has
-//! failed: a later job may rely on its changes, and resuming it must not overwrite those of a later job.
+//! Only the head of a queue takes steps. It keeps that place until it is done or canceled, also while it is paused or
+//! has failed: a later job may rely on its changes, and resuming it must not overwrite those of a later job.
 
 use std::collections::HashMap;
 

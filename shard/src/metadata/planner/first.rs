@@ -7,8 +7,8 @@ use omma_proto::internal::v1::{Group, Node, SlotRange};
 
 use super::spread::{Placement, better_preferred_leader};
 
-/// The number of voters in the metadata group of a cluster with `node_count` active nodes: one, three or five. `zones` has
-/// the zone of each node that could vote.
+/// The number of voters in the metadata group of a cluster with `node_count` active nodes: one, three or five. `zones`
+/// has the zone of each node that could vote.
 ///
 /// Three voters are preferred to five if only three can survive the loss of any zone, as in the zones a, a, a, b, c.
 pub(super) fn metadata_size<'a>(node_count: usize, zones: impl Iterator<Item = &'a str>) -> usize {
@@ -33,7 +33,8 @@ pub(super) fn metadata_size<'a>(node_count: usize, zones: impl Iterator<Item = &
     }
 }
 
-/// Chooses up to `count` nodes, spread over zones as evenly as possible. Within that constraint, earlier candidates win.
+/// Chooses up to `count` nodes, spread over zones as evenly as possible. Within that constraint, earlier candidates
+/// win.
 pub(super) fn spread_over_zones(mut candidates: Vec<&Node>, count: usize) -> Vec<&Node> {
     let mut chosen: Vec<&Node> = Vec::new();
     while chosen.len() < count {
@@ -56,8 +57,8 @@ pub(crate) fn metadata_members(nodes: &[Node]) -> Vec<&Node> {
 
 /// Places `group_count` shard groups with `replication` replicas each, and divides the slots evenly among them.
 ///
-/// Each group spans as many zones as possible, and the nodes get equal numbers of replicas. The first replica of a group is
-/// its preferred leader, so first replicas are spread evenly, too.
+/// Each group spans as many zones as possible, and the nodes get equal numbers of replicas. The first replica of a
+/// group is its preferred leader, so first replicas are spread evenly, too.
 ///
 /// # Errors
 /// Returns a message for the operator if a count is out of range, or if all_zones are fewer nodes than `replication`.
@@ -100,8 +101,8 @@ pub(crate) fn first_placement(nodes: &[Node], group_count: u32, replication: u32
     Ok(groups)
 }
 
-/// Makes the changes that the planner would otherwise make right after the cluster has formed. `groups` must have the ids
-/// 1, 2, 3 and so on.
+/// Makes the changes that the planner would otherwise make right after the cluster has formed. `groups` must have the
+/// ids 1, 2, 3 and so on.
 fn rebalance(groups: &mut [Group], placement: &mut Placement) {
     while let Some(best) = placement.best_move(|_| true) {
         placement.apply(best, 0);

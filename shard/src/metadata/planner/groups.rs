@@ -85,8 +85,8 @@ fn slot_count(slots: &[SlotRange]) -> i64 {
         .sum()
 }
 
-/// Returns the slot moves to start, each from the group with the largest surplus to the group with the largest deficit. A
-/// group takes part in one move at a time.
+/// Returns the slot moves to start, each from the group with the largest surplus to the group with the largest deficit.
+/// A group takes part in one move at a time.
 fn start_slot_moves(view: &ClusterView, targets: &BTreeMap<GroupId, i64>) -> Vec<Step> {
     let metadata = view.metadata;
     // The surplus of each available group, which is negative if the group lacks slots.

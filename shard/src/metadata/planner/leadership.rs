@@ -22,8 +22,8 @@ pub(super) fn return_to_preferred(view: &ClusterView) -> Option<Step> {
     })
 }
 
-/// Transfers the leadership of one group away from a node that rejects writes, because its disk is nearly full or its model
-/// is not the cluster's. The new leader is the eligible replica that leads the fewest groups.
+/// Transfers the leadership of one group away from a node that rejects writes, because its disk is nearly full or its
+/// model is not the cluster's. The new leader is the eligible replica that leads the fewest groups.
 pub(super) fn transfer_from_unwritable_node(view: &ClusterView) -> Option<Step> {
     if !view.may_transfer {
         return None;
@@ -55,8 +55,8 @@ fn shard_groups_led(view: &ClusterView, node: NodeId) -> usize {
 
 /// Whether a node's model differs from the cluster's.
 ///
-/// This reads the node's fitness in the metadata group, where only the model matters. A leader that is unfit only because
-/// its graph indexes lag keeps its group: under load, the next leader would soon lag, too.
+/// This reads the node's fitness in the metadata group, where only the model matters. A leader that is unfit only
+/// because its graph indexes lag keeps its group: under load, the next leader would soon lag, too.
 fn has_wrong_model(view: &ClusterView, node: NodeId) -> bool {
     let metadata_group = view.groups.get(&METADATA_GROUP);
     metadata_group.is_some_and(|members| members.ready.contains(&node) && !members.fit_to_lead.contains(&node))

@@ -1,7 +1,7 @@
 //! Repairs the cluster map if it has canceled a move that the Raft group has nevertheless completed.
 //!
-//! This happens when the step that cancels a move is delayed, and arrives after the move has become necessary again and has
-//! continued.
+//! This happens when the step that cancels a move is delayed, and arrives after the move has become necessary again and
+//! has continued.
 
 use omma_proto::internal::v1::Group;
 use omma_proto::v1::MoveReason;

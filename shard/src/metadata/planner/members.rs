@@ -56,8 +56,8 @@ pub(super) fn next(view: &ClusterView, members: &GroupView) -> Option<Step> {
     }))
 }
 
-/// The nodes that should vote, spread over zones as evenly as possible. Among equally good choices, the current voters stay.
-/// A voter that should leave keeps its place until another node can take it.
+/// The nodes that should vote, spread over zones as evenly as possible. Among equally good choices, the current voters
+/// stay. A voter that should leave keeps its place until another node can take it.
 fn target_voters(view: &ClusterView, members: &GroupView) -> BTreeSet<NodeId> {
     let active: Vec<&Node> = view.metadata.nodes.iter().filter(|node| is_active(node)).collect();
     let mut candidates = active.clone();
@@ -78,7 +78,8 @@ fn target_voters(view: &ClusterView, members: &GroupView) -> BTreeSet<NodeId> {
         .map(|node| node.node_id)
         .collect();
 
-    // Voters that should leave fill the remaining places: first those that respond, then unreachable ones, then replaced ones.
+    // Voters that should leave fill the remaining places: first those that respond, then unreachable ones, then
+    // replaced ones.
     let mut leaving: Vec<NodeId> = members.voters.difference(&voters).copied().collect();
     let is_replaced = |id| view.eviction_reason(id) == Some(MoveReason::Replaced);
     leaving.sort_by_key(|id| (is_replaced(*id), view.health(*id), *id));

@@ -84,8 +84,8 @@ pub(crate) struct GroupView {
     pub(crate) learners: BTreeSet<NodeId>,
     /// Members that respond and have caught up.
     pub(crate) ready: BTreeSet<NodeId>,
-    /// Ready members that would accept images as the leader: they have the cluster's model, and their graph indexes are not
-    /// far behind. In the metadata group, only the model matters.
+    /// Ready members that would accept images as the leader: they have the cluster's model, and their graph indexes are
+    /// not far behind. In the metadata group, only the model matters.
     pub(crate) fit_to_lead: BTreeSet<NodeId>,
     /// Number of images.
     pub(crate) images: u64,
@@ -118,8 +118,8 @@ pub(crate) struct ClusterView<'a> {
 
 /// An action for the metadata leader to execute.
 ///
-/// Delayed and duplicated steps have no effect, because each carries the version that it was planned for: the log index of
-/// the membership, or the epoch of the map.
+/// Delayed and duplicated steps have no effect, because each carries the version that it was planned for: the log index
+/// of the membership, or the epoch of the map.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Step {
     /// Adds a move to the map.
@@ -250,8 +250,8 @@ impl ClusterView<'_> {
 }
 
 impl Step {
-    /// Returns the metadata command that executes this step, or `None` if the step changes a group's membership instead.
-    /// `epoch` is the epoch of the map that the step was planned for.
+    /// Returns the metadata command that executes this step, or `None` if the step changes a group's membership
+    /// instead. `epoch` is the epoch of the map that the step was planned for.
     pub(crate) fn command(&self, epoch: u64, now: Option<prost_types::Timestamp>) -> Option<Command> {
         let command = match *self {
             Self::AddGroup { ref replicas } => Command::AddGroup(AddGroup {

@@ -58,8 +58,8 @@ pub(super) fn next(view: &ClusterView, group: &Group, members: &GroupView) -> Op
     change(promote_target(view, group, members, replica_move)?)
 }
 
-/// Returns the change that replaces the source of a move with its target among the voters, or the leadership transfer that
-/// must precede it. Returns `None` while the target or the next leader is not ready.
+/// Returns the change that replaces the source of a move with its target among the voters, or the leadership transfer
+/// that must precede it. Returns `None` while the target or the next leader is not ready.
 fn promote_target(
     view: &ClusterView,
     group: &Group,
@@ -71,8 +71,8 @@ fn promote_target(
     let mut voters = members.voters.clone();
     voters.remove(&from);
 
-    // The next leader must be fit to lead only if the source is. Otherwise the wait might never end, because all replicas
-    // are under the same load.
+    // The next leader must be fit to lead only if the source is. Otherwise the wait might never end, because all
+    // replicas are under the same load.
     let needs_fit_leader = members.fit_to_lead.contains(&from);
     // If the group has a single replica, the target becomes the leader at once.
     let eligible = if voters.is_empty() && needs_fit_leader {

@@ -11,7 +11,8 @@ use omma_proto::v1::MoveReason;
 use super::{ClusterView, GroupView, Health, MAX_MOVES, Step};
 use crate::metadata::nodes::is_active;
 
-/// A move balances two nodes only if their counts differ by at least this much. With less, it would just swap their roles.
+/// A move balances two nodes only if their counts differ by at least this much. With less, it would just swap their
+/// roles.
 const MIN_IMBALANCE: usize = 2;
 
 /// The load of a node, ordered by replicas and then by images.
@@ -121,8 +122,8 @@ impl<'a> Placement<'a> {
             .filter(move |node| replicas.is_none_or(|replicas| !replicas.contains(node)))
     }
 
-    /// Returns the best move for a replica that must leave `from`: the one that keeps the group in the most zones, and then
-    /// the one whose target has the lowest load.
+    /// Returns the best move for a replica that must leave `from`: the one that keeps the group in the most zones, and
+    /// then the one whose target has the lowest load.
     fn best_eviction(&self, group: GroupId, from: NodeId) -> Option<Move> {
         self.possible_targets(group)
             .map(|to| Move { group, from, to })
@@ -133,8 +134,8 @@ impl<'a> Placement<'a> {
             })
     }
 
-    /// Returns the move that improves the placement most, if any does. A move is an improvement if it spreads a group over
-    /// more zones, or if it balances the replicas of two nodes without losing a zone.
+    /// Returns the move that improves the placement most, if any does. A move is an improvement if it spreads a group
+    /// over more zones, or if it balances the replicas of two nodes without losing a zone.
     pub(super) fn best_move(&self, is_movable: impl Fn(GroupId) -> bool) -> Option<Move> {
         let mut best: Option<(Benefit, Move)> = None;
         for (&group, replicas) in self.groups.iter().filter(|(group, _)| is_movable(**group)) {
@@ -161,8 +162,8 @@ impl<'a> Placement<'a> {
         best.map(|(_, best_move)| best_move)
     }
 
-    /// Chooses the nodes for a new group: spread evenly over as many zones as possible, and then by lowest load. The first
-    /// node is the preferred leader. Returns `None` if there are too few usable nodes.
+    /// Chooses the nodes for a new group: spread evenly over as many zones as possible, and then by lowest load. The
+    /// first node is the preferred leader. Returns `None` if there are too few usable nodes.
     pub(super) fn place_new_group(&self, existing: &[Group], replication: usize) -> Option<Vec<NodeId>> {
         let mut chosen: Vec<NodeId> = Vec::new();
         while chosen.len() < replication {
@@ -291,8 +292,8 @@ pub(super) fn balance_preferred_leaders(view: &ClusterView) -> Option<Step> {
     Some(Step::Prefer { group, node })
 }
 
-/// Finds a group whose preferred leader has at least [`MIN_IMBALANCE`] more groups to lead than another of its replicas.
-/// Returns the group and the node of that replica.
+/// Finds a group whose preferred leader has at least [`MIN_IMBALANCE`] more groups to lead than another of its
+/// replicas. Returns the group and the node of that replica.
 pub(super) fn better_preferred_leader(
     groups: &[Group],
     is_usable: impl Fn(NodeId) -> bool,

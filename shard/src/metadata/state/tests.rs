@@ -68,7 +68,7 @@ fn mark_deleting(name: &str) -> Command {
     })
 }
 
-fn put_node(node_id: u64, address: &str) -> Command {
+fn upsert_node(node_id: u64, address: &str) -> Command {
     Command::PutNode(PutNode {
         node: Some(node(node_id, address)),
     })
@@ -201,10 +201,10 @@ fn the_version_increases_only_when_the_metadata_change() {
     create_with_id(&mut metadata, 5, "a", "r");
     assert_eq!(metadata.version, 5);
     create_with_id(&mut metadata, 6, "a", "r");
-    run(&mut metadata, 7, put_node(1, "a"));
+    run(&mut metadata, 7, upsert_node(1, "a"));
     assert_eq!((metadata.version, metadata.epoch), (5, 1));
-    run(&mut metadata, 8, put_node(1, "moved"));
-    run(&mut metadata, 9, put_node(3, "c"));
+    run(&mut metadata, 8, upsert_node(1, "moved"));
+    run(&mut metadata, 9, upsert_node(3, "c"));
     assert_eq!((metadata.version, metadata.epoch, metadata.nodes.len()), (9, 3, 3));
 }
 

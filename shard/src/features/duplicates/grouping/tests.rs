@@ -6,8 +6,9 @@ use proptest::prelude::*;
 use super::*;
 use crate::features::duplicates::components::Components;
 
-/// Pictures lie on a line: neighbors are copies, and those a little further apart are other shots.
-fn truth(a: Identity, b: Identity) -> Option<Relation> {
+/// Returns the true relation of two test images. The images are points on a line: close ones are duplicates, and
+/// slightly more distant ones are similar shots.
+fn true_relation(a: Identity, b: Identity) -> Option<Relation> {
     let kind = match a[0].abs_diff(b[0]) {
         0..=2 => DuplicateKind::SameImage,
         3..=4 => DuplicateKind::SimilarShot,
@@ -19,59 +20,62 @@ fn truth(a: Identity, b: Identity) -> Option<Relation> {
     })
 }
 
-fn image(id: usize, place: u8, pixels: u64, linked: impl Iterator<Item = u8>) -> Entry {
-    let found = |other| Match {
+fn image(id: usize, point: u8, pixels: u64, neighbors: impl Iterator<Item = u8>) -> Entry {
+    let to_match = |other| Match {
         identity: vec![other; 16].into(),
-        relation: truth([place; 16], [other; 16]),
+        relation: true_relation([point; 16], [other; 16]),
         ..Match::default()
     };
     let mut entry = Entry {
         id: id.to_string(),
-        identity: [place; 16],
+        identity: [point; 16],
         ..Entry::default()
     };
     entry.quality.is_intact = true;
-    (entry.quality.pixels, entry.matches) = (
-        pixels,
-        Matches {
-            matches: linked.map(found).collect(),
-            ..Matches::default()
-        },
-    );
+    entry.quality.pixels = pixels;
+    entry.matches = Matches {
+        matches: neighbors.map(to_match).collect(),
+        ..Matches::default()
+    };
     entry
 }
 
-/// The representative of each image that is in a group, by their ids.
-fn grouped(images: Vec<Entry>) -> BTreeMap<usize, usize> {
+/// Groups the images, and maps the ID of each grouped image to the ID of its representative.
+fn form_groups(images: Vec<Entry>) -> BTreeMap<usize, usize> {
     let mut graph = Graph::new(images);
     loop {
         let Groups {
             representatives,
-            in_doubt,
+            unverified_pairs,
         } = graph.groups();
-        if in_doubt.is_empty() {
-            let id = |at: usize| graph.images[at].id.parse().unwrap();
+        if unverified_pairs.is_empty() {
+            let id = |index: usize| graph.images[index].id.parse().unwrap();
             return representatives
                 .iter()
                 .enumerate()
-                .filter_map(|(at, representative)| Some((id(at), id((*representative)?))))
+                .filter_map(|(index, representative)| Some((id(index), id((*representative)?))))
                 .collect();
         }
-        for (a, b) in in_doubt
-            .into_iter()
-            .map(|(a, b)| (graph.images[a].identity, graph.images[b].identity))
-            .collect::<Vec<_>>()
-        {
-            graph.relations.insert(pair(a, b), truth(a, b));
+        for (representative, candidate) in unverified_pairs {
+            let a = graph.images[representative].identity;
+            let b = graph.images[candidate].identity;
+            graph.relations.insert(pair(a, b), true_relation(a, b));
         }
     }
 }
 
 #[test]
 fn a_video_is_no_chain_and_a_representative_gets_copies_that_no_match_names() {
-    let video = (0..9).map(|at| image(at, at as u8, if at == 4 { 2 } else { 1 }, [at as u8 + 1].into_iter()));
+    let video = (0..9).map(|index| {
+        image(
+            index,
+            index as u8,
+            if index == 4 { 2 } else { 1 },
+            [index as u8 + 1].into_iter(),
+        )
+    });
     let expected = [0, 0, 4, 4, 4, 4, 4, 7, 7];
-    assert_eq!(grouped(video.collect()), expected.into_iter().enumerate().collect());
+    assert_eq!(form_groups(video.collect()), expected.into_iter().enumerate().collect());
 }
 
 #[test]
@@ -80,12 +84,12 @@ fn separated_images_are_in_different_groups_even_if_they_are_identical() {
     for (id, separation) in [(0, "a"), (1, "a"), (2, "b"), (3, "b")] {
         images[id].state.separations.push(separation.into());
     }
-    assert_eq!(grouped(images), [(0, 0), (2, 0), (1, 1), (3, 1)].into());
+    assert_eq!(form_groups(images), [(0, 0), (2, 0), (1, 1), (3, 1)].into());
 }
 
 #[test]
 fn a_crowd_is_split_and_nobody_is_left_over() {
-    let groups = grouped(
+    let groups = form_groups(
         (0..MAX_GROUP_IMAGES + 2)
             .map(|id| image(id, 1, 1, [].into_iter()))
             .collect(),
@@ -106,7 +110,7 @@ fn a_part_is_the_center_only_if_it_has_more_pixels_than_the_whole() {
             .unwrap()
             .set_kind(DuplicateKind::PartOf);
         assert_eq!(
-            grouped(vec![part, image(1, 2, 100, [].into_iter())]),
+            form_groups(vec![part, image(1, 2, 100, [].into_iter())]),
             [(0, representative), (1, representative)].into()
         );
     }
@@ -115,29 +119,39 @@ fn a_part_is_the_center_only_if_it_has_more_pixels_than_the_whole() {
 proptest! {
     #[test]
     fn groups_are_stars_whatever_the_order(
-        (places, order) in prop::collection::vec(0u8..60, 0..40)
-            .prop_flat_map(|places| (Just(places.clone()), Just(Vec::from_iter(0..places.len())).prop_shuffle())),
+        (points, order) in prop::collection::vec(0u8..60, 0..40)
+            .prop_flat_map(|points| {
+                let ids: Vec<usize> = (0..points.len()).collect();
+                (Just(points), Just(ids).prop_shuffle())
+            }),
     ) {
-        // In the order of insertion, only the later image of a pair has their match.
-        let inserted = |order: &[usize]| {
-            let entry = |(turn, &id): (usize, &usize)| {
-                image(id, places[id], u64::from(places[id]) * 7 % 11, order[..turn].iter().map(|earlier| places[*earlier]))
+        // Only the image that is inserted later stores the match of a pair.
+        let group_in_order = |order: &[usize]| {
+            let entry = |(position, &id): (usize, &usize)| {
+                let earlier_points = order[..position].iter().map(|earlier| points[*earlier]);
+                image(id, points[id], u64::from(points[id]) * 7 % 11, earlier_points)
             };
-            grouped(order.iter().enumerate().map(entry).collect())
+            form_groups(order.iter().enumerate().map(entry).collect())
         };
-        let groups = inserted(&order);
-        prop_assert_eq!(&groups, &inserted(&Vec::from_iter(0..places.len())));
-        let entry = |id: usize| image(id, places[id], u64::from(places[id]) * 7 % 11, places[..id].iter().copied());
+        let groups = group_in_order(&order);
+        let ascending: Vec<usize> = (0..points.len()).collect();
+        prop_assert_eq!(&groups, &group_in_order(&ascending));
+
+        let entry = |id: usize| image(id, points[id], u64::from(points[id]) * 7 % 11, points[..id].iter().copied());
         let mut components = Components::default();
-        order.iter().for_each(|id| components.add(&entry(*id)));
+        for id in &order {
+            components.add(&entry(*id));
+        }
         let in_batches = components.into_batches(1).into_iter().flat_map(|batch| {
-            grouped(batch.ids.iter().map(|id| entry(id.parse().unwrap())).collect())
+            form_groups(batch.ids.iter().map(|id| entry(id.parse().unwrap())).collect())
         });
         prop_assert_eq!(&groups, &in_batches.collect());
+
         for (id, representative) in &groups {
-            prop_assert!(groups[representative] == *representative && places[*id].abs_diff(places[*representative]) <= 4);
+            prop_assert!(groups[representative] == *representative);
+            prop_assert!(points[*id].abs_diff(points[*representative]) <= 4);
         }
-        let alone: Vec<_> = (0..places.len()).filter(|id| !groups.contains_key(id)).map(|id| places[id]).collect();
+        let alone: Vec<_> = (0..points.len()).filter(|id| !groups.contains_key(id)).map(|id| points[id]).collect();
         prop_assert!(alone.iter().all(|a| alone.iter().filter(|b| a.abs_diff(**b) <= 4).count() == 1), "{alone:?}");
     }
 }

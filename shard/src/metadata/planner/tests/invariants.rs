@@ -75,8 +75,8 @@ impl World {
         &node.unwrap().zone
     }
 
-    /// Checks that no learner could spread the metadata voters more evenly, and that they survive the loss of any zone if
-    /// the usable nodes are in three or more.
+    /// Checks that no learner could spread the metadata voters more evenly, and that they survive the loss of any zone
+    /// if the usable nodes are in three or more.
     fn check_voter_zones(&self, usable: &BTreeSet<NodeId>) {
         let voters = &self.groups[&METADATA_GROUP].voters;
         let voter_zones: Vec<&str> = voters.iter().map(|id| self.zone(*id)).collect();
@@ -168,8 +168,8 @@ impl World {
         );
     }
 
-    /// Checks that the preferred leader leads if it has ample disk space, and that a node with a full disk leads only if no
-    /// replica has ample space.
+    /// Checks that the preferred leader leads if it has ample disk space, and that a node with a full disk leads only
+    /// if no replica has ample space.
     fn check_leader(&self, group: &Group) {
         let leader = self.groups[&group.group_id].leader.unwrap();
         let has_ample_space = |id: &NodeId| {

@@ -122,7 +122,8 @@ impl World {
         }
     }
 
-    /// Replaces the leader of a group with a random ready voter if it can no longer lead. Without a quorum there is no leader.
+    /// Replaces the leader of a group with a random ready voter if it can no longer lead. Without a quorum there is no
+    /// leader.
     fn elect_leader(&mut self, group_id: GroupId, up: &BTreeSet<NodeId>) {
         let model = self.groups.get_mut(&group_id).unwrap();
         let has_quorum = model.has_quorum(up);
@@ -161,7 +162,8 @@ impl World {
         }
     }
 
-    /// Advances the slot moves like `node/slots.rs`: both groups need leaders, and a move ends some time after its switch.
+    /// Advances the slot moves like `node/slots.rs`: both groups need leaders, and a move ends some time after its
+    /// switch.
     pub(super) fn move_slots(&mut self) {
         for slot_move in self.metadata.slot_moves.clone() {
             let has_leader = |id: &GroupId| self.groups[id].leader.is_some();

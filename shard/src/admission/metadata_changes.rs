@@ -1,0 +1,64 @@
+//! Enforces the tenants' quotas on metadata changes.
+
+use std::sync::Arc;
+
+use omma_common::deadline::Deadline;
+use omma_common::error::{ApiError, Reason};
+use omma_proto::internal::v1::metadata_outcome::Outcome;
+use omma_proto::internal::v1::{MetadataCommand, MetadataOutcome, Quotas};
+use prost::Message;
+
+use super::Admission;
+use crate::cluster::proposals::decode_metadata_outcome;
+use crate::group::Barrier;
+use crate::metadata::quotas;
+use crate::runtime::blocking;
+
+impl Admission {
+    /// Proposes a client's metadata change, unless a dry run shows that it would be rejected or would exceed a quota.
+    ///
+    /// Changes are serialized: each one is applied before the next is checked, so that the quotas are exact.
+    pub(crate) async fn propose_for_client(
+        &self,
+        client: u64,
+        command: MetadataCommand,
+        quotas: Quotas,
+        is_dry_run: bool,
+        deadline: Deadline,
+    ) -> Result<MetadataOutcome, ApiError> {
+        let replica = &self.cluster.replicas.metadata;
+        replica.check_leader()?;
+
+        let permit = deadline
+            .run(
+                "waiting for other changes",
+                self.limiters.metadata_changes.acquire(client),
+            )
+            .await?;
+        let Some(permit) = permit else {
+            return Err(ApiError::new(
+                Reason::Overloaded,
+                "too many metadata changes are waiting: send fewer at once",
+            ));
+        };
+
+        replica.read_barrier(Barrier::Linearizable, deadline).await?;
+        let metadata = self.cluster.metadata.current();
+        // The dry run holds the permit, even if the caller is cancelled.
+        let (bytes, dry_run, permit) = blocking(move || {
+            let bytes = command.encode_to_vec();
+            let dry_run = quotas::dry_run(&metadata, command, &quotas);
+            (bytes, dry_run, permit)
+        })
+        .await;
+        let dry_run = dry_run?;
+        if is_dry_run || matches!(dry_run.outcome, Some(Outcome::Rejection(_))) {
+            return Ok(dry_run);
+        }
+
+        let proposal = replica
+            .propose_with_permit(bytes.into(), Arc::new(permit), deadline)
+            .await?;
+        decode_metadata_outcome(proposal)
+    }
+}

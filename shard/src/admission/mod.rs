@@ -1,0 +1,190 @@
+//! Admission control: delays or rejects requests before they cause work, if the node or the tenant lacks the resources.
+
+mod metadata_changes;
+mod peer_pressure;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use omma_common::deadline::Deadline;
+use omma_common::error::{ApiError, Reason};
+use omma_common::fair::Permits;
+use omma_common::telemetry;
+use tracing::Instrument;
+
+use self::peer_pressure::PeerPressure;
+use crate::accounts::Accounts;
+use crate::cluster::Cluster;
+use crate::group::GroupState;
+use crate::limiters::NodeLimiters;
+use crate::metrics::REJECTED;
+use crate::replicas::LocalReplica;
+
+/// The longest time that a write waits for indexing to catch up. Waiting is cheap backpressure for a bulk load, whereas
+/// a rejected request must be sent again.
+const MAX_INDEX_WAIT: Duration = Duration::from_secs(3);
+const INDEX_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Decides whether a request may run.
+pub(crate) struct Admission {
+    pub(crate) limiters: NodeLimiters,
+    pub(crate) accounts: Arc<Accounts>,
+    pub(crate) peer_pressure: PeerPressure,
+    cluster: Arc<Cluster>,
+}
+
+impl Admission {
+    pub(crate) fn new(cluster: Arc<Cluster>, accounts: Arc<Accounts>) -> Self {
+        Self {
+            limiters: NodeLimiters::new(cluster.config.response_memory_bytes),
+            accounts,
+            peer_pressure: PeerPressure::default(),
+            cluster,
+        }
+    }
+
+    /// Runs [`Self::check_capacity`], and also checks the storage limits of the collection's tenant.
+    pub(crate) async fn check_can_store(
+        &self,
+        shard: &LocalReplica,
+        uid: u64,
+        deadline: Deadline,
+    ) -> Result<(), ApiError> {
+        self.check_capacity(shard, uid, deadline).await?;
+        shard.check_account(uid)
+    }
+
+    /// Runs [`Self::check_disk_and_memory`], and also checks the indexing backlog. If the backlog is too long, waits
+    /// briefly before it rejects the write.
+    pub(crate) async fn check_capacity(
+        &self,
+        shard: &LocalReplica,
+        uid: u64,
+        deadline: Deadline,
+    ) -> Result<(), ApiError> {
+        self.check_disk_and_memory(shard)?;
+        let max_unindexed = self.cluster.config.flags.max_unindexed;
+        wait_for_index(|| shard.state.backlog(uid), max_unindexed, deadline).await
+    }
+
+    /// Checks that this node leads the group, and that the group's members have enough disk space and memory.
+    pub(crate) fn check_disk_and_memory(&self, shard: &LocalReplica) -> Result<(), ApiError> {
+        // A follower would also fail to propose the write, but only after encoding its images.
+        let state = shard.replica.check_leader()?;
+        self.check_disk_space(&state)?;
+        self.check_memory(&state)
+    }
+
+    /// Waits until a read of `client` may run.
+    pub(crate) async fn admit_read(&self, client: u64, deadline: Deadline) -> Result<Permits, ApiError> {
+        let span = telemetry::child(|| tracing::debug_span!("wait for other reads"));
+        let permit = deadline
+            .run("waiting for other reads", self.limiters.reads.acquire(client))
+            .instrument(span)
+            .await?;
+        permit.ok_or_else(|| {
+            REJECTED.with(&["reads"]).inc();
+            let (_, limit) = self.limiters.reads.waiting();
+            let message =
+                format!("this client has used its share of the {limit} reads that may wait: send fewer at once");
+            ApiError::new(Reason::Overloaded, message).with_limit("waiting reads", limit)
+        })
+    }
+
+    /// Rejects new images if any member of the group is low on memory, because every member must index them.
+    fn check_memory(&self, state: &GroupState) -> Result<(), ApiError> {
+        let mut members = state.voters.iter().chain(&state.learners);
+        let (node_id, details) = if let Err(error) = self.cluster.config.images.memory.check_for_images() {
+            (self.cluster.node_id, format!(" ({error})"))
+        } else if let Some(peer) = members.find(|peer| self.peer_pressure.is_memory_nearly_full(**peer)) {
+            (*peer, String::new())
+        } else {
+            return Ok(());
+        };
+
+        REJECTED.with(&["node_memory"]).inc();
+        let node = self
+            .cluster
+            .addresses
+            .get(node_id)
+            .unwrap_or_else(|| format!("{node_id:x}"));
+        let message = format!(
+            "the memory of the node {node} is nearly full{details}: add memory or nodes, or delete collections"
+        );
+        Err(ApiError::new(Reason::MemoryFull, message))
+    }
+
+    /// Rejects new images if this node's disk is nearly full, or if no majority of voters has enough disk space.
+    fn check_disk_space(&self, state: &GroupState) -> Result<(), ApiError> {
+        let full_peers = self.peer_pressure.peers_with_full_disks(&state.voters);
+        let message = match self.cluster.config.disk_space.check_for_images() {
+            Err(error) => error.to_string(),
+            Ok(()) if can_acknowledge(state.voters.len(), full_peers.len()) => return Ok(()),
+            Ok(()) => {
+                let full_peers: Vec<String> = full_peers.iter().map(|node| format!("{node:x}")).collect();
+                format!(
+                    "the disks of the nodes {} are nearly full: free up space on them",
+                    full_peers.join(", ")
+                )
+            }
+        };
+
+        REJECTED.with(&["disk"]).inc();
+        Err(ApiError::new(Reason::DiskFull, message))
+    }
+}
+
+/// Waits briefly for `backlog` to fall to `limit`. Searches scan all unindexed images, so an unbounded backlog would
+/// mean unbounded latency.
+async fn wait_for_index(backlog: impl Fn() -> usize, limit: usize, deadline: Deadline) -> Result<(), ApiError> {
+    let wait_deadline = Deadline::after(MAX_INDEX_WAIT.min(deadline.left() / 4));
+    let mut unindexed = backlog();
+    while unindexed > limit && !wait_deadline.passed() {
+        tokio::time::sleep(INDEX_POLL_INTERVAL.min(wait_deadline.left())).await;
+        unindexed = backlog();
+    }
+    if unindexed <= limit {
+        return Ok(());
+    }
+
+    REJECTED.with(&["unindexed"]).inc();
+    let message = format!("{unindexed} images are not indexed yet (limit {limit}): send more slowly");
+    Err(ApiError::new(Reason::IndexBehind, message)
+        .with_limit("max-unindexed", limit)
+        .with("unindexed", unindexed))
+}
+
+/// Returns whether a majority of `voters` can acknowledge a write if `full_peers` of them are out of disk space.
+fn can_acknowledge(voters: usize, full_peers: usize) -> bool {
+    full_peers == 0 || voters.saturating_sub(full_peers) * 2 > voters
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_write_waits_for_the_index_but_leaves_its_caller_time() {
+        // The backlog shrinks by one image between two polls.
+        let wait = async |backlog: usize, milliseconds| {
+            let polls = std::cell::Cell::new(0);
+            let deadline = Deadline::after(Duration::from_millis(milliseconds));
+            let outcome = wait_for_index(|| backlog - polls.replace(polls.get() + 1), 100, deadline).await;
+            (outcome.err().map(|error| error.reason), polls.get())
+        };
+        assert_eq!(
+            [wait(100, 30_000).await, wait(102, 30_000).await],
+            [(None, 1), (None, 3)]
+        );
+        // A quarter of the timeout is two poll intervals.
+        assert!(matches!(wait(999, 400).await, (Some(Reason::IndexBehind), 1..=4)));
+        assert_eq!(wait(101, 0).await, (Some(Reason::IndexBehind), 1));
+    }
+
+    #[test]
+    fn a_majority_must_have_room() {
+        assert!(can_acknowledge(3, 0) && can_acknowledge(3, 1) && !can_acknowledge(3, 2));
+        assert!(can_acknowledge(2, 0) && !can_acknowledge(2, 1));
+        assert!(can_acknowledge(1, 0) && can_acknowledge(0, 0) && can_acknowledge(5, 2) && !can_acknowledge(5, 3));
+    }
+}

@@ -1,0 +1,171 @@
+//! Replays the stored results when an upsert or update is retried. No image is encoded twice, and no limit rejects an
+//! image that was already stored.
+
+use std::collections::BTreeMap;
+
+use omma_common::deadline::Deadline;
+use omma_common::schema::image::outline;
+use omma_proto::internal::v1::{
+    GroupRequestHeader, ReplayUpsertRequest, ReplayUpsertResponse, UpsertImagesRequest, UpsertImagesResponse,
+    UpsertRecord,
+};
+use omma_proto::v1::WriteResult;
+use tonic::Code;
+
+use super::shard_api::{ApiResult, ShardApi};
+use super::{update, write_result};
+use crate::group::Barrier;
+use crate::group::state_machine::StateError;
+use crate::images::ImageState;
+use crate::runtime::blocking;
+
+impl ShardApi {
+    /// Writes the images that no earlier attempt has written, and replays the results of the others. If an earlier
+    /// attempt is still in flight, the state machine deduplicates it when it applies the command.
+    pub(super) async fn upsert_idempotently(
+        &self,
+        mut request: UpsertImagesRequest,
+        deadline: Deadline,
+    ) -> ApiResult<UpsertImagesResponse> {
+        let mut updates = update::take_records(&mut request);
+        let count = request.images.len() + updates.len();
+
+        let ReplayUpsertResponse {
+            results: mut stored_results,
+            applied_index,
+        } = self.stored_results(&request, &updates).await?;
+        if !stored_results.is_empty() {
+            remove_replayed(&mut request.images, &stored_results);
+            remove_replayed(&mut request.intents, &stored_results);
+            remove_replayed(&mut updates, &stored_results);
+        }
+
+        let mut response = UpsertImagesResponse::default();
+        let remaining = count - stored_results.len();
+        if remaining > 0 {
+            let result = if updates.is_empty() {
+                self.upsert(request, deadline).await
+            } else {
+                self.update(request, updates, deadline).await
+            };
+            match result {
+                // Report this error for each image. Failing the whole request would imply that nothing was stored.
+                Err(error) if error.reason.code() == Code::ResourceExhausted && !stored_results.is_empty() => {
+                    response.results = vec![
+                        WriteResult {
+                            error: Some(error.to_rpc_status()),
+                            ..WriteResult::default()
+                        };
+                        remaining
+                    ];
+                }
+                result => response = result?,
+            }
+        }
+
+        let mut new_results = response.results.into_iter();
+        let results = (0..count as u32)
+            .filter_map(|position| stored_results.remove(&position).or_else(|| new_results.next()))
+            .collect();
+        Ok(UpsertImagesResponse {
+            results,
+            applied_index: applied_index.max(response.applied_index),
+        })
+    }
+
+    /// Returns the stored results of earlier attempts of `request`, keyed by position in the request.
+    async fn stored_results(
+        &self,
+        request: &UpsertImagesRequest,
+        updates: &[UpsertRecord],
+    ) -> ApiResult<ReplayUpsertResponse> {
+        if request.intents.len() != request.images.len() {
+            return Ok(ReplayUpsertResponse::default());
+        }
+
+        let (shard, header) = self.local_replica(request.header.clone())?;
+        shard.replica.check_leader()?;
+        // Nearly all requests are new. This fast path saves them the switch to a blocking thread.
+        if !shard
+            .state
+            .knows_request(header.request_scope, header.collection_uid, &request.request_id)?
+        {
+            return Ok(ReplayUpsertResponse::default());
+        }
+
+        let images = request
+            .images
+            .iter()
+            .zip(&request.intents)
+            .map(|(image, intent)| outline(image, intent));
+        let records: Vec<_> = images.chain(updates.iter().map(update::retry_key)).collect();
+        let request_id = request.request_id.clone();
+        Ok(self
+            .node
+            .compute(request.client, move || {
+                read_stored_results(&shard.state, &header, &request_id, &records)
+            })
+            .await?)
+    }
+
+    /// Returns the stored results of a request, without writing anything.
+    pub(super) async fn replay(
+        &self,
+        request: ReplayUpsertRequest,
+        deadline: Deadline,
+    ) -> ApiResult<ReplayUpsertResponse> {
+        let ReplayUpsertRequest {
+            header,
+            records,
+            request_id,
+            client,
+        } = request;
+        let read = self
+            .begin_read(header, Some(Barrier::Linearizable), client, deadline)
+            .await?;
+        blocking(move || {
+            read_stored_results(&read.state, &read.header, &request_id, &records).map_err(|error| read.error(error))
+        })
+        .await
+    }
+}
+
+/// Removes the items whose position has a stored result.
+fn remove_replayed<T>(items: &mut Vec<T>, stored_results: &BTreeMap<u32, WriteResult>) {
+    let mut position = 0;
+    items.retain(|_| {
+        let is_new = !stored_results.contains_key(&position);
+        position += 1;
+        is_new
+    });
+}
+
+fn read_stored_results(
+    state: &ImageState,
+    header: &GroupRequestHeader,
+    request_id: &str,
+    records: &[UpsertRecord],
+) -> Result<ReplayUpsertResponse, StateError> {
+    let first_attempt = state.first_try(header, request_id, records)?;
+    // During a slot move, outcomes can arrive before their images are readable in this group.
+    if !first_attempt.effects.is_empty() {
+        let ids: Vec<String> = records.iter().map(|record| record.id.clone()).collect();
+        if !state.may_write(&ids) {
+            return Err(StateError::SlotsMoved);
+        }
+    }
+
+    let mut results = BTreeMap::new();
+    for ((position, record), effect) in (0..).zip(records).zip(first_attempt.effects) {
+        if let Some(effect) = effect {
+            results.insert(
+                position,
+                write_result::from_effect(header, record, effect, &first_attempt.outcome),
+            );
+        }
+    }
+    Ok(ReplayUpsertResponse {
+        results,
+        applied_index: first_attempt.index,
+    })
+}

@@ -1,0 +1,41 @@
+//! Propagates dropped fields to the shard groups. Every upsert carries the current schema, so this task matters only
+//! for collections that receive no writes.
+
+use std::time::Duration;
+
+use omma_common::ids::FieldId;
+use omma_common::schema::{self, Schema};
+
+use crate::images::schema_of;
+use crate::metadata::MetadataStateMachine;
+use crate::replicas::Replicas;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Periodically sends the current schema to each group that this node leads and that still stores a dropped field.
+/// Never returns.
+pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas) {
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        let metadata = metadata.current();
+        for shard in replicas.leaders() {
+            for entry in &metadata.collections {
+                let Some(collection) = &entry.collection else { continue };
+                let is_dropped =
+                    |id: &FieldId| *id <= entry.last_field_id && Schema::from(collection).get(*id).is_none();
+                let has_dropped_field = shard
+                    .state
+                    .collection(collection.uid)
+                    .is_some_and(|stored| schema_of(&stored).fields.keys().any(is_dropped));
+                if !has_dropped_field {
+                    continue;
+                }
+
+                let header = schema::header(collection, entry.last_field_id);
+                if let Err(reason) = shard.announce_schema(&header).await {
+                    tracing::debug!(group = shard.replica.group(), %reason, "cannot remove a dropped field yet");
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! Removes subscription events whose retention period has ended, or whose subscription was deleted.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use omma_common::deadline::Deadline;
+use omma_common::error::ApiError;
+use omma_proto::internal::v1::Metadata;
+use omma_proto::internal::v1::image_command::Command;
+
+use crate::metadata::MetadataStateMachine;
+use crate::metadata::subscriptions::{last_id, of_collection};
+use crate::replicas::propose::now_micros;
+use crate::replicas::{LocalReplica, Replicas};
+use crate::runtime::blocking;
+use crate::upsert::subscriptions::SubscriptionCache;
+
+const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
+/// The maximum number of consecutive commands for one collection and group, so that the others are not starved.
+const MAX_COMMANDS: usize = 100;
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Periodically removes old events from the groups that this node leads. Never returns.
+pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, subscriptions: &SubscriptionCache) {
+    loop {
+        tokio::time::sleep(SWEEP_INTERVAL).await;
+        let metadata = metadata.current();
+        subscriptions.evict_unused(&metadata);
+
+        let collection_uids: Vec<u64> = metadata
+            .collections
+            .iter()
+            .filter(|entry| entry.last_subscription_id > 0 && !entry.deleting)
+            .filter_map(|entry| Some(entry.collection.as_ref()?.uid))
+            .collect();
+        for uid in collection_uids {
+            for shard in replicas.leaders() {
+                if let Err(reason) = remove_old_events(&shard, uid, &metadata).await {
+                    let group = shard.replica.group();
+                    tracing::debug!(group, collection_uid = uid, %reason, "cannot remove old events yet");
+                }
+            }
+        }
+    }
+}
+
+async fn remove_old_events(shard: &LocalReplica, uid: u64, metadata: &Arc<Metadata>) -> Result<(), ApiError> {
+    for _ in 0..MAX_COMMANDS {
+        let state = shard.state.clone();
+        let metadata = metadata.clone();
+        let now = now_micros();
+        let events = blocking(move || state.old_events(uid, |id| retention_cutoff(&metadata, uid, id, now))).await?;
+        if events.expired.is_empty() && events.orphaned.is_empty() {
+            break;
+        }
+
+        shard
+            .propose(
+                "",
+                uid,
+                Command::ForgetEvents(events),
+                Deadline::after(PROPOSAL_TIMEOUT),
+            )
+            .await?;
+    }
+    Ok(())
+}
+
+/// Returns the Unix time in microseconds before which the events of subscription `id` have expired, or `None` if the
+/// subscription was deleted.
+fn retention_cutoff(metadata: &Metadata, uid: u64, id: u64, now: i64) -> Option<i64> {
+    let entries = of_collection(metadata, uid);
+    match entries.binary_search_by_key(&id, |entry| entry.id) {
+        Ok(index) => Some(now - 1_000_000 * entries[index].subscription.as_ref()?.retention?.seconds),
+        // A higher ID belongs to a subscription that is newer than this metadata, so all its events are kept.
+        Err(_) => (id > last_id(metadata, uid).unwrap_or(0)).then_some(i64::MIN),
+    }
+}

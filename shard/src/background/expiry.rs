@@ -1,0 +1,143 @@
+//! Deletes expired images. Only the leader of a shard group reads the clock. It proposes the IDs of the expired images,
+//! so that all replicas delete the same ones.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, SystemTime};
+
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use omma_common::deadline::Deadline;
+use omma_common::error::ApiError;
+use omma_common::slot::SlotSet;
+use omma_proto::internal::v1::image_command::Command;
+use omma_proto::internal::v1::{DeleteRecords, Metadata};
+use prost_types::Timestamp;
+use tokio::sync::Semaphore;
+
+use crate::admission::Admission;
+use crate::images::Expiry;
+use crate::metadata::MetadataStateMachine;
+use crate::replicas::{LocalReplica, Replicas};
+use crate::runtime::blocking;
+
+const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
+/// Images are deleted this long after they expire, in case this node's clock is ahead. Reads ignore expired images.
+const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
+/// The maximum number of consecutive commands for one collection and group, so that the others are not starved.
+const MAX_COMMANDS: usize = 100;
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Periodically deletes expired images. Never returns.
+///
+/// Each tenant is swept separately, because a sweep can be delayed by the tenant's slow reads and other writes.
+pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, admission: &Admission) {
+    let permits = &admission.limiters.expiry_sweeps;
+    let mut sweeps = FuturesUnordered::new();
+    let mut active_tenants = BTreeSet::new();
+    let mut ticks = tokio::time::interval(SWEEP_INTERVAL);
+
+    loop {
+        tokio::select! {
+            Some(tenant) = sweeps.next() => {
+                active_tenants.remove(&tenant);
+            }
+            _ = ticks.tick() => {
+                let mut by_tenant = BTreeMap::<u64, Vec<_>>::new();
+                for (uid, attribute) in expiring_collections(&metadata.current()) {
+                    by_tenant.entry(admission.accounts.client_of(uid)).or_default().push((uid, attribute));
+                }
+                for (tenant, collections) in by_tenant {
+                    if active_tenants.insert(tenant) {
+                        sweeps.push(sweep(replicas, collections, permits).map(move |()| tenant));
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Deletes the expired images of `collections` in all groups that this node leads.
+async fn sweep(replicas: &Replicas, collections: Vec<(u64, String)>, permits: &Semaphore) {
+    let _permit = permits.acquire().await;
+    for shard in replicas.leaders() {
+        for (uid, attribute) in &collections {
+            let until = Timestamp::from(SystemTime::now() - CLOCK_TOLERANCE);
+            let group = shard.replica.group();
+            let expiry = Expiry {
+                attribute: attribute.clone(),
+                until,
+            };
+            match delete_in_group(&shard, *uid, &expiry).await {
+                Ok(0) => {}
+                Ok(images) => tracing::info!(group, collection_uid = uid, images, "deleted expired images"),
+                Err(reason) => tracing::debug!(group, collection_uid = uid, %reason, "cannot delete expired images"),
+            }
+        }
+    }
+}
+
+/// Returns the UID and the expiry attribute of each collection whose images expire.
+fn expiring_collections(metadata: &Metadata) -> Vec<(u64, String)> {
+    metadata
+        .collections
+        .iter()
+        .filter(|entry| !entry.deleting)
+        .filter_map(|entry| entry.collection.as_ref())
+        .filter(|collection| !collection.expiry_attribute.is_empty())
+        .map(|collection| (collection.uid, collection.expiry_attribute.clone()))
+        .collect()
+}
+
+/// Deletes the expired images of one collection in one group, and returns their number.
+async fn delete_in_group(shard: &LocalReplica, uid: u64, expiry: &Expiry) -> Result<u64, ApiError> {
+    let mut deleted = 0;
+    for _ in 0..MAX_COMMANDS {
+        let state = shard.state.clone();
+        let expiry = expiry.clone();
+        let find_expired = move || {
+            if state.has_expired(uid, &expiry) {
+                state.matching(uid, &expiry.filter(), &SlotSet::default())
+            } else {
+                Ok(DeleteRecords::default())
+            }
+        };
+        let deletion = blocking(find_expired).await?;
+        if deletion.ids.is_empty() {
+            break;
+        }
+
+        // An image that has changed in the meantime is not deleted.
+        let (outcome, _) = shard
+            .propose("", uid, Command::Delete(deletion), Deadline::after(PROPOSAL_TIMEOUT))
+            .await?;
+        deleted += u64::from(outcome.deleted_count);
+    }
+    Ok(deleted)
+}
+
+#[cfg(test)]
+mod tests {
+    use omma_proto::internal::v1::CollectionEntry;
+    use omma_proto::v1::Collection;
+
+    use super::*;
+
+    #[test]
+    fn only_collections_with_an_expiry_attribute_expire() {
+        let entry = |uid, attribute: &str, deleting| CollectionEntry {
+            collection: Some(Collection {
+                uid,
+                expiry_attribute: attribute.into(),
+                ..Collection::default()
+            }),
+            deleting,
+            ..CollectionEntry::default()
+        };
+        let collections = vec![entry(1, "", false), entry(2, "until", false), entry(3, "until", true)];
+        let metadata = Metadata {
+            collections,
+            ..Metadata::default()
+        };
+        assert_eq!(expiring_collections(&metadata), [(2, "until".to_owned())]);
+    }
+}

@@ -1,0 +1,15 @@
+//! Maintenance and monitoring tasks that run for the lifetime of a node. Unlike jobs, they store no progress.
+
+pub(crate) mod collection_deletion;
+pub(crate) mod digest_comparison;
+pub(crate) mod dropped_fields;
+pub(crate) mod event_retention;
+pub(crate) mod expiry;
+pub(crate) mod recall_sampler;
+pub(crate) mod retry_window;
+pub(crate) mod tenant_usage;
+
+
+
+
+

@@ -1,0 +1,50 @@
+//! Removes the stored outcomes of requests that are older than `--retry-window`.
+//!
+//! This does not depend on synchronized clocks: each node records the applied indexes of its replicas, and waits for
+//! the window to pass. A restart resets the wait, so outcomes may be kept longer than the window, but never shorter.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use omma_common::deadline::Deadline;
+use omma_common::error::ApiError;
+use omma_proto::internal::v1::ForgetOutcomes;
+use omma_proto::internal::v1::image_command::Command;
+
+use crate::group::Role;
+use crate::replicas::{LocalReplica, Replicas};
+use crate::runtime::blocking;
+
+/// How many times outcomes are removed during one window.
+const SWEEPS_PER_WINDOW: u32 = 10;
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Periodically removes old outcomes from the groups that this node leads. Never returns.
+pub(crate) async fn run(replicas: &Replicas, window: Duration) {
+    let mut history = VecDeque::<Vec<_>>::new();
+    loop {
+        history.push_back(replicas.shards().iter().map(|shard| shard.replica.status()).collect());
+        tokio::time::sleep(window / SWEEPS_PER_WINDOW).await;
+        if history.len() < SWEEPS_PER_WINDOW as usize {
+            continue;
+        }
+
+        for old_status in history.pop_front().unwrap_or_default() {
+            if let Some(shard) = replicas.get(old_status.group)
+                && shard.replica.status().role == Role::Leader
+                && let Err(error) = remove_outcomes(shard, old_status.applied).await
+            {
+                tracing::debug!(group = old_status.group, %error, "cannot remove old outcomes yet");
+            }
+        }
+    }
+}
+
+async fn remove_outcomes(shard: LocalReplica, until_index: u64) -> Result<(), ApiError> {
+    let state = shard.state.clone();
+    if blocking(move || state.remembers_outcomes(until_index)).await? {
+        let command = Command::Forget(ForgetOutcomes { until_index });
+        shard.propose("", 0, command, Deadline::after(PROPOSAL_TIMEOUT)).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,113 @@
+//! Measures the memory and disk space that each tenant uses on this node, and finds the tenants that are over a limit.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use omma_common::tenant;
+use omma_proto::internal::v1::Metadata;
+
+use crate::accounts::Accounts;
+use crate::accounts::storage::Space;
+use crate::cluster::Cluster;
+use crate::images::ImageState;
+use crate::replicas::LocalReplica;
+use crate::runtime::blocking;
+
+/// The minimum time between two measurements.
+const MIN_INTERVAL: Duration = Duration::from_millis(100);
+/// The maximum time between two measurements. A tenant can exceed its limit by the amount that it writes in between.
+const MAX_INTERVAL: Duration = Duration::from_secs(5);
+/// Within these bounds, the interval is this multiple of the time that a measurement takes.
+const SLEEP_RATIO: u32 = 50;
+
+/// Returns the total size of each tenant's collections in `shards`. `bytes` measures one collection, given its UID.
+pub(crate) fn bytes_by_tenant<'a>(
+    metadata: &'a Metadata,
+    shards: &[LocalReplica],
+    bytes: fn(&ImageState, u64) -> u64,
+) -> BTreeMap<&'a str, u64> {
+    let mut sums = BTreeMap::new();
+    for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
+        *sums.entry(&*collection.tenant).or_default() += shards
+            .iter()
+            .map(|shard| bytes(&shard.state, collection.uid))
+            .sum::<u64>();
+    }
+    sums
+}
+
+/// If disk space is low, aborts the backups of tenants whose snapshots pin more space than the tenant could use for
+/// storage. The disk quota does not apply, because a snapshot also pins the files of other tenants.
+fn abort_oversized_backups(disk: Space, metadata: &Metadata, shards: &[LocalReplica]) {
+    let violations = Space {
+        quota_mib: None,
+        ..disk
+    }
+    .violations(|| bytes_by_tenant(metadata, shards, ImageState::backup_disk_bytes));
+    for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
+        if violations.contains_key(&collection.tenant) {
+            for shard in shards {
+                shard.state.end_backups(collection.uid);
+            }
+        }
+    }
+}
+
+/// Periodically reports the tenants that have reached a storage limit on this node to `accounts`.
+pub(crate) async fn run(cluster: &Cluster, accounts: &Accounts) {
+    let limits = cluster.config.flags.tenants;
+    let mut changes = cluster.metadata.watch();
+    let has_tenants = |metadata: &Arc<Metadata>| {
+        metadata
+            .collections
+            .iter()
+            .flat_map(|entry| &entry.collection)
+            .any(|collection| !collection.tenant.is_empty())
+    };
+
+    while changes.wait_for(has_tenants).await.is_ok() {
+        let metadata = cluster.metadata.current();
+        let shards = cluster.replicas.shards();
+        let memory = cluster.config.images.memory.clone();
+        let disk = cluster.config.disk_space.clone();
+        let measurement = blocking(move || {
+            let started_at = Instant::now();
+            let reserve_percent = limits.tenant_reserve_percent;
+            for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
+                for shard in &shards {
+                    shard.state.set_tenant(collection.uid, tenant::id(&collection.tenant));
+                }
+            }
+
+            let disk_usage = bytes_by_tenant(&metadata, &shards, ImageState::collection_disk_bytes);
+            let used = disk_usage.values().sum();
+            let free = disk.free().unwrap_or(u64::MAX).saturating_sub(disk.reserve);
+            let disk = Space {
+                is_memory: false,
+                used,
+                free,
+                quota_mib: limits.max_tenant_disk_mib,
+                reserve_percent,
+            };
+            abort_oversized_backups(disk, &metadata, &shards);
+
+            let (used, free) = memory.used_and_free().unwrap_or((0, u64::MAX));
+            let memory = Space {
+                is_memory: true,
+                used,
+                free,
+                quota_mib: limits.max_tenant_memory_mib,
+                reserve_percent,
+            };
+            let mut violations =
+                memory.violations(|| bytes_by_tenant(&metadata, &shards, ImageState::collection_memory_bytes));
+            violations.extend(disk.violations(|| disk_usage));
+            (violations, started_at.elapsed())
+        });
+
+        let (violations, elapsed) = measurement.await;
+        accounts.report(cluster.node_id, violations);
+        tokio::time::sleep((elapsed * SLEEP_RATIO).clamp(MIN_INTERVAL, MAX_INTERVAL)).await;
+    }
+}

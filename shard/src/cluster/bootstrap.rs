@@ -1,0 +1,232 @@
+//! Forms a new cluster, or joins an existing one.
+//!
+//! If any peer belongs to a cluster or is forming one, this node joins it. A new cluster is formed only if *all* listed
+//! peers respond and none of them knows a cluster. The node with the smallest ID then creates the metadata group, whose
+//! leader assigns the cluster ID and the initial placement. A crash at any point only delays this process.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::join_all;
+use omma_common::error::{Reason, reason_of};
+use omma_common::ids::NodeId;
+use omma_common::models::name_in_cluster;
+use omma_common::retry::Backoff;
+use omma_proto::internal::v1::metadata_command::Command;
+use omma_proto::internal::v1::{self as internal, DiscoverRequest, DiscoverResponse, FormCluster, Group, JoinRequest};
+
+use super::{Cluster, peers};
+use crate::group::Role;
+use crate::metadata::{feature_level, planner};
+
+/// How often a node checks that the cluster knows its address.
+const REGISTRATION_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Returns once this node belongs to a cluster.
+pub(crate) async fn join_or_form(cluster: &Cluster) {
+    let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
+    while cluster.metadata.current().cluster_id.is_empty() {
+        let join_error = try_join_or_form(cluster).await.err();
+        if let Some(reason) = &join_error {
+            tracing::info!(%reason, "not in a cluster yet");
+        }
+        *cluster.join_error.lock() = join_error;
+        tokio::time::sleep(backoff.next_wait()).await;
+    }
+
+    tracing::info!(
+        cluster_id = cluster.metadata.current().cluster_id,
+        node_id = cluster.node_id,
+        "in the cluster"
+    );
+}
+
+/// Makes one attempt to join or form a cluster. The error describes what the node is waiting for.
+async fn try_join_or_form(cluster: &Cluster) -> Result<(), String> {
+    let addresses = &cluster.config.peers;
+    let responses = join_all(
+        addresses
+            .iter()
+            .map(|address| peers::discover(&cluster.dialer, address, DiscoverRequest {})),
+    )
+    .await;
+
+    // Keyed by node ID, so that a node that is listed twice counts once.
+    let mut discovered_nodes = BTreeMap::from([(cluster.node_id, cluster.discovery().await)]);
+    let mut unreachable = Vec::new();
+    for (address, response) in addresses.iter().zip(responses) {
+        match response {
+            Ok(peer) => {
+                cluster.addresses.set(peer.node_id, peer.address.clone());
+                discovered_nodes.insert(peer.node_id, peer);
+            }
+            Err(status) => unreachable.push(format!("{address}: {}", status.message())),
+        }
+    }
+
+    if let Some(outdated_peer) = discovered_nodes
+        .values()
+        .find(|peer| peer.feature_level < feature_level::OLDEST)
+    {
+        return Err(format!(
+            "{} runs too old a version: run this version on all nodes, with empty data folders",
+            outdated_peer.address
+        ));
+    }
+
+    if cluster
+        .replicas
+        .metadata
+        .is_initialized()
+        .await
+        .map_err(|error| error.to_string())?
+    {
+        return match cluster.replicas.metadata.status().role {
+            Role::Leader => form_cluster(cluster, &discovered_nodes).await,
+            _ => Err("waiting for the metadata group's leader".to_owned()),
+        };
+    }
+
+    if let Some(peer) = discovered_nodes
+        .values()
+        .find(|peer| peer.forming || !peer.cluster_id.is_empty())
+    {
+        // Founding members learn about the cluster through Raft. Other nodes must send a join request.
+        if peer.cluster_id.is_empty() {
+            return Err(format!("{} is forming a cluster", peer.address));
+        }
+        return request_join(cluster).await;
+    }
+
+    if let Some(first) = unreachable.first() {
+        return Err(format!(
+            "waiting for {} of {} peers: {first}",
+            unreachable.len(),
+            addresses.len()
+        ));
+    }
+    match discovered_nodes.values().next() {
+        Some(first) if first.node_id != cluster.node_id => Err(format!("waiting for {} to begin", first.address)),
+        // Initializing twice is harmless, even on different nodes, as long as the member list is the same.
+        _ => {
+            let (nodes, _) = initial_cluster_map(cluster, &discovered_nodes)?;
+            let members = planner::metadata_members(&nodes)
+                .into_iter()
+                .map(|node| (node.node_id, node.address.clone()));
+            cluster
+                .replicas
+                .metadata
+                .initialize(&members.collect::<Vec<_>>())
+                .await
+                .map_err(|error| error.to_string())
+        }
+    }
+}
+
+/// Proposes the cluster ID and the initial placement. The state machine accepts only the first such command.
+async fn form_cluster(cluster: &Cluster, discovered_nodes: &BTreeMap<NodeId, DiscoverResponse>) -> Result<(), String> {
+    if discovered_nodes.len() < cluster.config.peers.len() {
+        return Err("waiting for all peers, to place the shard groups".to_owned());
+    }
+
+    let (nodes, groups) = initial_cluster_map(cluster, discovered_nodes)?;
+    let form = FormCluster {
+        cluster_id: uuid::Uuid::new_v4().to_string(),
+        nodes,
+        groups,
+        encoder_space: Some(cluster.encoder_space()),
+        default_model: name_in_cluster(&cluster.encoder.default_model().info().model),
+        feature_level: discovered_nodes
+            .values()
+            .map(|peer| peer.feature_level)
+            .min()
+            .unwrap_or_default(),
+    };
+    cluster.propose_command(Command::FormCluster(form)).await
+}
+
+/// Returns the nodes and shard groups of a new cluster. Fails unless all nodes use the same default model.
+fn initial_cluster_map(
+    cluster: &Cluster,
+    discovered_nodes: &BTreeMap<NodeId, DiscoverResponse>,
+) -> Result<(Vec<internal::Node>, Vec<Group>), String> {
+    let local_space = cluster.encoder_space();
+    let has_different_model = |peer: &&DiscoverResponse| {
+        peer.encoder.as_ref().and_then(|encoder| encoder.vector_space.as_ref()) != Some(&local_space)
+    };
+    if let Some(peer) = discovered_nodes.values().find(has_different_model) {
+        return Err(format!(
+            "the encoder of {} differs from this node's ({}): give all nodes the same --model",
+            peer.address, local_space.id
+        ));
+    }
+
+    let to_node = |peer: &DiscoverResponse| internal::Node {
+        node_id: peer.node_id,
+        address: peer.address.clone(),
+        zone: peer.zone.clone(),
+        ..internal::Node::default()
+    };
+    let nodes: Vec<internal::Node> = discovered_nodes.values().map(to_node).collect();
+    let groups = planner::first_placement(&nodes, cluster.config.flags.groups, cluster.config.flags.replication)
+        .map_err(|error| format!("{error}: change --groups, --replication or --peers"))?;
+    Ok((nodes, groups))
+}
+
+/// Sends a join request to each peer until one accepts it. Only the metadata leader can accept it.
+async fn request_join(cluster: &Cluster) -> Result<(), String> {
+    let metadata = cluster.metadata.current();
+    let request = JoinRequest {
+        node: Some(cluster.description()),
+        cluster_id: metadata.cluster_id.clone(),
+        encoder_space: Some(cluster.encoder_space()),
+        feature_level: feature_level::NEWEST,
+    };
+
+    let known_addresses = metadata.nodes.iter().map(|node| node.address.clone());
+    let mut last_error = "no peers".to_owned();
+    for address in cluster.config.peers.iter().cloned().chain(known_addresses) {
+        match peers::join(&cluster.dialer, &address, request.clone()).await {
+            Ok(_) => return Ok(()),
+            // All other peers would return the same error.
+            Err(status)
+                if matches!(
+                    reason_of(&status),
+                    Some(Reason::NodeRemoved | Reason::VectorSpaceMismatch)
+                ) =>
+            {
+                return Err(status.message().to_owned());
+            }
+            Err(status) => last_error = format!("{address}: {}", status.message()),
+        }
+    }
+    Err(last_error)
+}
+
+/// Registers this node's address with the cluster: at startup, whenever the cluster map has a different address, and
+/// while the metadata group has no leader. Never returns.
+pub(crate) async fn keep_registered(cluster: &Cluster) {
+    let local = cluster.description();
+    let mut is_registered = false;
+    loop {
+        let mut wait = REGISTRATION_INTERVAL;
+        let metadata = cluster.metadata.current();
+        let is_in_map = metadata
+            .nodes
+            .iter()
+            .any(|node| (node.node_id, &node.address, &node.zone) == (local.node_id, &local.address, &local.zone));
+        if let Some(problem) = cluster.model_mismatch() {
+            // The cluster would reject the request. The replicas keep running, so that they can vote and be backed up.
+            tracing::error!(%problem, "this node cannot encode images, and will not become ready");
+        } else if !is_registered || !is_in_map || cluster.replicas.metadata.status().leader.is_none() {
+            match request_join(cluster).await {
+                Ok(()) => is_registered = true,
+                Err(reason) => {
+                    tracing::warn!(%reason, "the cluster does not know where this node is");
+                    wait = Duration::from_secs(1);
+                }
+            }
+        }
+        tokio::time::sleep(wait).await;
+    }
+}

@@ -1,0 +1,156 @@
+//! Cluster membership: joining the cluster, communicating with peers, and moving replicas and slots between nodes.
+
+pub(crate) mod bootstrap;
+mod observe;
+pub(crate) mod peers;
+pub(crate) mod placement;
+pub(crate) mod proposals;
+pub(crate) mod reconcile;
+pub(crate) mod remote_collection;
+pub(crate) mod replica_safety;
+pub(crate) mod slot_moves;
+
+use std::sync::Arc;
+
+use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
+use omma_common::tls::Dialer;
+use omma_encoder::Encoder;
+use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
+use omma_proto::internal::v1::{self as internal, DigestMark, DiscoverResponse, GroupRequestHeader};
+use omma_proto::v1::{EncoderStatus, VectorSpace};
+use parking_lot::Mutex;
+use prost::Message;
+use tonic::transport::Channel;
+
+use self::peers::Connections;
+use crate::config::ShardConfig;
+use crate::group::AddressBook;
+use crate::group::state_machine::StateError;
+use crate::metadata::MetadataStateMachine;
+use crate::metadata::feature_level::NEWEST;
+use crate::replicas::Replicas;
+use crate::runtime::blocking;
+
+/// This node's view of the cluster, and its connections to the other nodes.
+pub(crate) struct Cluster {
+    pub(crate) config: Arc<ShardConfig>,
+    /// The ID of this node.
+    pub(crate) node_id: NodeId,
+    pub(crate) metadata: MetadataStateMachine,
+    /// The replicas on this node.
+    pub(crate) replicas: Arc<Replicas>,
+    /// The local encoder, whose default model must match the cluster's.
+    pub(crate) encoder: Encoder,
+    pub(crate) addresses: AddressBook,
+    pub(crate) dialer: Dialer,
+    pub(crate) connections: Connections,
+    /// The reason why the last attempt to join or form a cluster failed.
+    pub(crate) join_error: Mutex<Option<String>>,
+}
+
+impl Cluster {
+    /// Returns the vector space of this node's default model.
+    pub(crate) fn encoder_space(&self) -> VectorSpace {
+        let info = self.encoder.default_model().info();
+        VectorSpace {
+            id: info.space_id.clone(),
+            dimension: info.dimension,
+        }
+    }
+
+    /// Returns an error message if this node's default model differs from the one that the cluster was formed with.
+    pub(crate) fn model_mismatch(&self) -> Option<String> {
+        let local_space = self.encoder_space();
+        let metadata = self.metadata.current();
+        let cluster_space = metadata.encoder_space.as_ref().filter(|space| **space != local_space)?;
+        Some(format!(
+            "the model {} of the node {} has the vector space {}, and the cluster's model has {}: start the node with \
+             the --model that the cluster was formed with; `omma collection add-model` adds other models",
+            self.encoder.default_model().info().model,
+            self.config.advertise,
+            local_space.id,
+            cluster_space.id
+        ))
+    }
+
+    /// Returns this node's entry for the cluster map.
+    pub(crate) fn description(&self) -> internal::Node {
+        let address = self.config.advertise.clone();
+        let zone = self.config.flags.zone.clone();
+        internal::Node {
+            node_id: self.node_id,
+            address,
+            zone,
+            ..internal::Node::default()
+        }
+    }
+
+    pub(crate) fn encoder_status(&self) -> EncoderStatus {
+        let info = self.encoder.default_model().info();
+        let counters = self.encoder.counters();
+        EncoderStatus {
+            model: info.model.clone(),
+            vector_space: Some(self.encoder_space()),
+            device: self.encoder.default_model().device().to_string(),
+            runtime: info.runtime.clone(),
+            images_encoded: counters.images,
+            batches: counters.batches,
+            text_tower: info.text_tower.clone(),
+        }
+    }
+
+    /// Returns the response for nodes that are looking for a cluster.
+    pub(crate) async fn discovery(&self) -> DiscoverResponse {
+        DiscoverResponse {
+            node_id: self.node_id,
+            address: self.config.advertise.clone(),
+            cluster_id: self.metadata.current().cluster_id.clone(),
+            encoder: Some(self.encoder_status()),
+            zone: self.config.flags.zone.clone(),
+            // If in doubt, keep peers from forming a second cluster.
+            forming: self.replicas.metadata.is_initialized().await.unwrap_or(true),
+            feature_level: NEWEST,
+        }
+    }
+
+    /// Returns a client that uses the pooled connection to `node`.
+    pub(crate) fn shard_client(&self, node: &internal::Node) -> Result<ShardServiceClient<Channel>, String> {
+        self.connections.retain(&self.metadata.current().nodes);
+        self.connections.shard_client(&self.dialer, node)
+    }
+
+    /// Builds a request header for a collection from the current metadata.
+    pub(crate) fn collection_header(&self, uid: u64) -> Result<GroupRequestHeader, StateError> {
+        let metadata = self.metadata.current();
+        let (collection, last_field_id) = metadata
+            .collections
+            .iter()
+            .filter_map(|entry| Some((entry.collection.as_ref()?, entry.last_field_id)))
+            .find(|(collection, _)| collection.uid == uid)
+            .ok_or(StateError::Dropped)?;
+        Ok(GroupRequestHeader {
+            cluster_id: metadata.cluster_id.clone(),
+            ..omma_common::schema::header(collection, last_field_id)
+        })
+    }
+
+    /// Returns the recent digests of the local replica of `group`, or `None` if there is no such replica. For the
+    /// metadata group, the metadata version takes the place of the log index.
+    pub(crate) async fn digest_history(&self, group: GroupId) -> Option<Vec<DigestMark>> {
+        if group == METADATA_GROUP {
+            let metadata = self.metadata.current();
+            return Some(vec![DigestMark {
+                applied_index: metadata.version,
+                digest: metadata_digest(&metadata).into(),
+            }]);
+        }
+
+        let shard = self.replicas.get(group)?;
+        Some(blocking(move || shard.state.digest_history()).await)
+    }
+}
+
+/// Returns a 16-byte digest of the entire metadata.
+pub(crate) fn metadata_digest(metadata: &internal::Metadata) -> Vec<u8> {
+    blake3::hash(&metadata.encode_to_vec()).as_bytes()[..16].to_vec()
+}

@@ -1,0 +1,139 @@
+//! Clients for all RPCs between shard nodes except Raft's.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use omma_common::deadline::Deadline;
+use omma_common::ids::NodeId;
+use omma_common::limits::MAX_MESSAGE_BYTES;
+use omma_common::tls::Dialer;
+use omma_proto::internal::v1::metadata_service_client::MetadataServiceClient;
+use omma_proto::internal::v1::placement_service_client::PlacementServiceClient;
+use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
+use omma_proto::internal::v1::*;
+use parking_lot::Mutex;
+use tonic::Status;
+use tonic::transport::Channel;
+
+/// The timeout of an RPC. All of these RPCs are small, so a peer that takes longer is considered unreachable.
+const RPC_TIMEOUT: Duration = Duration::from_secs(2);
+/// A pooled connection is closed if a ping gets no response within this time.
+const PING_TIMEOUT: Duration = Duration::from_secs(3);
+
+async fn connect(dialer: &Dialer, address: &str) -> Result<Channel, Status> {
+    let endpoint = dialer
+        .endpoint(address)
+        .map_err(|error| Status::invalid_argument(error.to_string()))?;
+    let channel = endpoint
+        .connect_timeout(RPC_TIMEOUT)
+        .connect_with_connector(dialer.clone())
+        .await;
+    channel.map_err(|error| Status::unavailable(format!("cannot reach {address}: {}", format_error_chain(&error))))
+}
+
+/// Formats an error with its chain of causes. "transport error" alone could mean a wrong certificate or a stopped node.
+fn format_error_chain(error: &dyn std::error::Error) -> String {
+    let causes = std::iter::successors(error.source(), |cause| cause.source());
+    causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"))
+}
+
+/// Defines one function for each RPC. The function connects, sends the request with a timeout, and returns the
+/// response.
+macro_rules! define_rpcs {
+    ($($client:ident::$name:ident($request:ident) -> $response:ident, $timeout:expr;)*) => {$(
+        pub(crate) async fn $name(dialer: &Dialer, address: &str, request: $request) -> Result<$response, Status> {
+            let mut client = $client::new(connect(dialer, address).await?).max_decoding_message_size(MAX_MESSAGE_BYTES);
+            Ok(client.$name(Deadline::after($timeout).request(request)).await?.into_inner())
+        }
+    )*};
+}
+
+define_rpcs! {
+    MetadataServiceClient::discover(DiscoverRequest) -> DiscoverResponse, RPC_TIMEOUT;
+    MetadataServiceClient::get_metadata(GetMetadataRequest) -> GetMetadataResponse, RPC_TIMEOUT;
+    // The metadata leader may send a request back to this node to verify its identity.
+    MetadataServiceClient::join(JoinRequest) -> JoinResponse, RPC_TIMEOUT * 2;
+    MetadataServiceClient::propose_metadata(ProposeMetadataRequest) -> ProposeMetadataResponse, RPC_TIMEOUT;
+    ShardServiceClient::drop_collection(DropCollectionRequest) -> DropCollectionResponse, RPC_TIMEOUT;
+    PlacementServiceClient::observe_node(ObserveNodeRequest) -> ObserveNodeResponse, RPC_TIMEOUT;
+    PlacementServiceClient::change_members(ChangeMembersRequest) -> ChangeMembersResponse, RPC_TIMEOUT * 2;
+}
+
+/// Connects to the placement service of a node, for a series of requests.
+pub(super) async fn placement_client(
+    dialer: &Dialer,
+    address: &str,
+) -> Result<PlacementServiceClient<Channel>, Status> {
+    let client = PlacementServiceClient::new(connect(dialer, address).await?);
+    Ok(client
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES))
+}
+
+/// A pool with one long-lived connection to each node, for frequent requests.
+#[derive(Default)]
+pub(crate) struct Connections {
+    /// The address and the connection of each node.
+    channels: Mutex<BTreeMap<NodeId, (String, Channel)>>,
+}
+
+impl Connections {
+    /// Drops the connections to all nodes that are not in `nodes`.
+    pub(super) fn retain(&self, nodes: &[Node]) {
+        self.channels
+            .lock()
+            .retain(|id, _| nodes.iter().any(|node| node.node_id == *id));
+    }
+
+    /// Returns a client for `node`. Replaces the pooled connection if the node's address has changed.
+    pub(super) fn shard_client(&self, dialer: &Dialer, node: &Node) -> Result<ShardServiceClient<Channel>, String> {
+        let mut channels = self.channels.lock();
+        let channel = match channels.get(&node.node_id) {
+            Some((address, channel)) if *address == node.address => channel.clone(),
+            _ => {
+                let channel = dialer
+                    .node_channel(&node.address, PING_TIMEOUT)
+                    .map_err(|error| error.to_string())?;
+                channels.insert(node.node_id, (node.address.clone(), channel.clone()));
+                channel
+            }
+        };
+        Ok(ShardServiceClient::new(channel)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES)
+            .max_decoding_message_size(MAX_MESSAGE_BYTES))
+    }
+}
+
+/// The clients for one round of digest requests, by address. `None` marks an unreachable node.
+///
+/// Each node is dialed only once per round, because a connection costs far more than a request, and each attempt to
+/// reach an unreachable node takes a full timeout.
+#[derive(Default)]
+pub(crate) struct DigestClients(BTreeMap<String, Option<ShardServiceClient<Channel>>>);
+
+impl DigestClients {
+    /// Returns the digests of a replica on the node at `address`, or `None` if the request fails.
+    pub(crate) async fn get_digests(
+        &mut self,
+        dialer: &Dialer,
+        address: &str,
+        request: GetDigestsRequest,
+    ) -> Option<GetDigestsResponse> {
+        if !self.0.contains_key(address) {
+            let client = connect(dialer, address).await.ok().map(ShardServiceClient::new);
+            self.0.insert(
+                address.to_owned(),
+                client.map(|client| client.max_decoding_message_size(MAX_MESSAGE_BYTES)),
+            );
+        }
+
+        let client = self.0.get_mut(address)?;
+        let deadline = Deadline::after(RPC_TIMEOUT);
+        let response = client.as_mut()?.get_digests(deadline.request(request)).await;
+        // A frozen node still accepts connections. Skip it for the rest of the round.
+        if deadline.passed() {
+            *client = None;
+        }
+        Some(response.ok()?.into_inner())
+    }
+}

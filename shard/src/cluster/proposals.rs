@@ -1,0 +1,66 @@
+//! Proposes commands to the metadata group.
+
+use std::time::Duration;
+
+use omma_common::deadline::Deadline;
+use omma_common::error::{ApiError, Reason};
+use omma_proto::internal::v1::metadata_command::Command;
+use omma_proto::internal::v1::metadata_outcome::Outcome;
+use omma_proto::internal::v1::{MetadataCommand, MetadataOutcome, MetadataRejection};
+use prost::Message;
+
+use super::Cluster;
+use crate::group::{Barrier, Proposed, Role};
+
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl Cluster {
+    /// Returns whether this node leads the metadata group, as confirmed by a linearizable read barrier.
+    pub(super) async fn is_metadata_leader(&self) -> bool {
+        let replica = &self.replicas.metadata;
+        replica.status().role == Role::Leader
+            && replica
+                .read_barrier(Barrier::Linearizable, Deadline::after(PROPOSAL_TIMEOUT))
+                .await
+                .is_ok()
+    }
+
+    /// Proposes a metadata change, and returns its outcome. Fails unless this node leads the metadata group.
+    pub(crate) async fn propose(
+        &self,
+        command: MetadataCommand,
+        deadline: Deadline,
+    ) -> Result<MetadataOutcome, ApiError> {
+        let proposal = self
+            .replicas
+            .metadata
+            .propose(command.encode_to_vec().into(), deadline)
+            .await?;
+        decode_metadata_outcome(proposal)
+    }
+
+    /// Proposes a command of a background task. The error describes why the command failed or was rejected.
+    pub(crate) async fn propose_command(&self, command: Command) -> Result<(), String> {
+        let command = MetadataCommand {
+            command: Some(command),
+            request: None,
+        };
+        let outcome = self
+            .propose(command, Deadline::after(PROPOSAL_TIMEOUT))
+            .await
+            .map_err(|error| error.message)?;
+
+        match outcome.outcome {
+            Some(Outcome::Done(_)) => Ok(()),
+            Some(Outcome::Rejection(code)) => {
+                Err(format!("{:?}", MetadataRejection::try_from(code).unwrap_or_default()))
+            }
+            None => Err("no outcome".to_owned()),
+        }
+    }
+}
+
+pub(crate) fn decode_metadata_outcome(proposal: Proposed) -> Result<MetadataOutcome, ApiError> {
+    MetadataOutcome::decode(proposal.outcome)
+        .map_err(|error| ApiError::new(Reason::Internal, format!("cannot decode a metadata outcome: {error}")))
+}

@@ -1,0 +1,226 @@
+//! Reconciles this node with the cluster map: starts assigned replicas, rebuilds damaged ones, removes unassigned ones,
+//! and updates the addresses of peers.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use futures::{StreamExt, stream};
+use omma_common::ids::{GroupId, NodeId};
+use omma_proto::internal::v1::{Group, Metadata, ObservedReplica};
+use tokio::time::Instant;
+
+use super::placement::OFFLINE_TIMEOUT;
+use super::{Cluster, replica_safety};
+use crate::error::NodeError;
+use crate::group::Role;
+use crate::group::state_machine::StateError;
+use crate::metadata::is_placed_on;
+use crate::metrics::REPLICAS_REBUILT;
+use crate::runtime::cores;
+
+/// The time after which failed steps are retried, even if the metadata has not changed.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// The first replica of a new group initializes it. If that has not happened after this delay, any replica may do so.
+const FALLBACK_INIT_DELAY: Duration = Duration::from_secs(5);
+
+/// Returns how many replicas may start concurrently. Each one reads its checkpoint with two threads.
+pub(crate) fn concurrent_starts() -> usize {
+    cores().div_ceil(2)
+}
+
+/// Reconciles this node after every metadata change. Never returns.
+pub(crate) async fn run(cluster: &Cluster) {
+    let mut changes = cluster.metadata.watch();
+    let mut first_seen: HashMap<GroupId, Instant> = HashMap::new();
+    loop {
+        let metadata = changes.borrow_and_update().clone();
+        for peer in &metadata.nodes {
+            cluster.addresses.set(peer.node_id, peer.address.clone());
+        }
+        cluster.config.images.goals.follow(&metadata);
+        discard_damaged_replicas(cluster, &metadata).await;
+
+        let assigned_groups = metadata
+            .groups
+            .iter()
+            .filter(|group| is_placed_on(group, cluster.node_id));
+        let starts = assigned_groups.map(|group| {
+            let first_seen_at = *first_seen.entry(group.group_id).or_insert_with(Instant::now);
+            ensure_running(cluster, &metadata, group, first_seen_at)
+        });
+        let starts: Vec<_> = starts.collect();
+        stream::iter(starts)
+            .for_each_concurrent(concurrent_starts(), |start| start)
+            .await;
+
+        remove_unassigned_replicas(cluster, &metadata).await;
+        let _ = tokio::time::timeout(RETRY_INTERVAL, changes.changed()).await;
+    }
+}
+
+/// Ensures that this node's replica of `group` is running. Logs errors, and records damage.
+async fn ensure_running(cluster: &Cluster, metadata: &Metadata, group: &Group, first_seen_at: Instant) {
+    if let Err(error) = start_and_initialize(cluster, metadata, group, first_seen_at).await {
+        if let NodeError::State(damage @ StateError::Damaged { .. }) = &error {
+            cluster
+                .replicas
+                .storage
+                .host
+                .record_damage(group.group_id, damage.to_string());
+        }
+        tracing::error!(group = group.group_id, %error, "a replica does not run; trying again");
+    }
+}
+
+async fn start_and_initialize(
+    cluster: &Cluster,
+    metadata: &Metadata,
+    group: &Group,
+    first_seen_at: Instant,
+) -> Result<(), NodeError> {
+    let shard = cluster.replicas.start(group.group_id).await?;
+
+    // A group whose replicas have moved is already initialized. New members receive its state from the leader.
+    let is_founding_member = group.finished_moves == 0 && group.replicas.contains(&cluster.node_id);
+    let may_initialize =
+        group.replicas.first() == Some(&cluster.node_id) || first_seen_at.elapsed() > FALLBACK_INIT_DELAY;
+    if is_founding_member && may_initialize && !shard.replica.is_initialized().await? {
+        // All nodes that initialize a group must use the same member list, so it depends only on the initial placement.
+        let address = |id: &NodeId| {
+            metadata
+                .nodes
+                .iter()
+                .find(|node| node.node_id == *id)
+                .map(|node| node.address.clone())
+        };
+        let members = group.replicas.iter().map(|id| (*id, address(id).unwrap_or_default()));
+        shard.replica.initialize(&members.collect::<Vec<_>>()).await?;
+    }
+    Ok(())
+}
+
+/// Discards the damaged replicas of groups that other nodes lead, so that they are rebuilt from the leader. Must not
+/// run while replicas are being started.
+async fn discard_damaged_replicas(cluster: &Cluster, metadata: &Metadata) {
+    let host = &cluster.replicas.storage.host;
+    let damaged_groups = host.damaged();
+    if damaged_groups.is_empty() {
+        return;
+    }
+
+    for group in damaged_groups.keys() {
+        if let Some(shard) = cluster.replicas.get(*group)
+            && shard.replica.status().role == Role::Leader
+        {
+            shard.replica.hand_over_leadership().await;
+        }
+    }
+
+    let recoverable_groups =
+        replica_safety::groups_led_elsewhere(&cluster.dialer, &metadata.nodes, cluster.node_id).await;
+    for (group, damage) in damaged_groups {
+        if !recoverable_groups.contains(&group) || damage.vote_lost {
+            continue;
+        }
+        if let Err(error) = cluster.replicas.discard(group).await {
+            tracing::error!(group, %error, "cannot discard a damaged replica; trying again");
+            continue;
+        }
+
+        host.clear_damage(group);
+        REPLICAS_REBUILT.inc();
+        tracing::error!(
+            group,
+            damage.reason,
+            "the damaged replica is discarded and rebuilt from the leader"
+        );
+    }
+}
+
+/// Removes each replica that the cluster map does not assign to this node, once the group's leader confirms that this
+/// node is not a member. A removal that fails is retried by the next call.
+async fn remove_unassigned_replicas(cluster: &Cluster, metadata: &Metadata) {
+    let replicas = &cluster.replicas;
+    for group_id in replicas.storage.inventory.groups() {
+        let group = metadata.groups.iter().find(|group| group.group_id == group_id);
+        match group {
+            // A retired group needs no replicas, regardless of its last membership.
+            None if metadata.retired_group_ids.contains(&group_id) => replicas.stop(group_id).await,
+            None => continue,
+            Some(group) if is_placed_on(group, cluster.node_id) => continue,
+            Some(_) if replicas.storage.inventory.is_being_removed(group_id) => {}
+            Some(group) => {
+                if !has_left_group(cluster, metadata, group).await {
+                    continue;
+                }
+                replicas.stop(group_id).await;
+                // Check again, because the group may have added this node before the replica stopped.
+                if !has_left_group(cluster, metadata, group).await {
+                    continue;
+                }
+            }
+        }
+
+        match replicas.remove(group_id).await {
+            Ok(true) => tracing::info!(group = group_id, retired = group.is_none(), "removed this node's copy"),
+            Ok(false) => {}
+            Err(error) => tracing::error!(group = group_id, %error, "cannot remove an unassigned replica"),
+        }
+    }
+}
+
+/// Returns whether the leader of `group` confirms that this node is not a member.
+async fn has_left_group(cluster: &Cluster, metadata: &Metadata, group: &Group) -> bool {
+    let members = metadata
+        .nodes
+        .iter()
+        .filter(|node| group.replicas.contains(&node.node_id))
+        .collect();
+    let reports = cluster.observe_nodes(members, OFFLINE_TIMEOUT).await;
+    reports
+        .values()
+        .flat_map(|report| &report.replicas)
+        .find(|replica| replica.group_id == group.group_id && replica.leads)
+        .is_some_and(|leader| is_confirmed_non_member(leader, cluster.node_id))
+}
+
+/// Returns whether the leader's membership is committed, is not a joint configuration, and excludes `node`.
+fn is_confirmed_non_member(leader: &ObservedReplica, node: NodeId) -> bool {
+    leader.members_committed
+        && !leader.joint
+        && !leader.voter_ids.contains(&node)
+        && !leader.learner_ids.contains(&node)
+}
+
+#[cfg(test)]
+mod tests {
+
+    #[test]
+    fn only_committed_members_count() {
+        let members = |voter_ids: &[u64], learner_ids: &[u64]| ObservedReplica {
+            members_committed: true,
+            voter_ids: voter_ids.to_vec(),
+            learner_ids: learner_ids.to_vec(),
+            ..ObservedReplica::default()
+        };
+        assert!(is_confirmed_non_member(&members(&[1, 2], &[3]), 4));
+        assert!(
+            !is_confirmed_non_member(&members(&[1, 2], &[3]), 3)
+                && !is_confirmed_non_member(&members(&[1, 2], &[3]), 1)
+        );
+        assert!(!is_confirmed_non_member(
+            &ObservedReplica {
+                members_committed: false,
+                ..members(&[1], &[])
+            },
+            4
+        ));
+        assert!(!is_confirmed_non_member(
+            &ObservedReplica {
+                joint: true,
+                ..members(&[1], &[])
+            },
+            4
+        ));
+    }
+}

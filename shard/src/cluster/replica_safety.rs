@@ -1,0 +1,134 @@
+//! Checks whether this node's replicas can be discarded without losing data.
+
+use std::collections::BTreeSet;
+
+use futures::future::join_all;
+use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
+use omma_common::tls::Dialer;
+use omma_proto::internal::v1::{GetMetadataRequest, Metadata, Node};
+use omma_proto::v1::NodeState;
+
+use super::observe::fetch_report;
+use super::peers;
+use crate::metadata::is_placed_on;
+
+/// Returns the groups that have a confirmed leader on another node. A leader's log contains every acknowledged write,
+/// so this node's replica of such a group can safely be discarded.
+pub(super) async fn groups_led_elsewhere(dialer: &Dialer, nodes: &[Node], local_id: NodeId) -> BTreeSet<GroupId> {
+    let other_nodes = nodes
+        .iter()
+        .filter(|node| node.node_id != local_id && node.state() != NodeState::Replaced);
+    let reports = join_all(other_nodes.map(|peer| fetch_report(dialer, peer)))
+        .await
+        .into_iter()
+        .flatten();
+    reports
+        .flat_map(|report| report.replicas)
+        .filter(|replica| replica.leads)
+        .map(|replica| replica.group_id)
+        .collect()
+}
+
+/// Fails if discarding all of this node's data could lose acknowledged writes. `addresses` lists other nodes.
+pub(crate) async fn check_data_elsewhere(
+    dialer: &Dialer,
+    addresses: &[String],
+    local_id: NodeId,
+) -> Result<(), String> {
+    let fetch_metadata = async |address, linearizable| {
+        let response = peers::get_metadata(
+            dialer,
+            address,
+            GetMetadataRequest {
+                linearizable,
+                ..Default::default()
+            },
+        );
+        response
+            .await?
+            .metadata
+            .ok_or_else(|| tonic::Status::unavailable("it has no metadata"))
+    };
+
+    let mut last_error = "it has no peers (--peers)".to_owned();
+    let mut known_addresses = addresses.to_vec();
+    for address in addresses {
+        if let Ok(metadata) = fetch_metadata(address, false).await {
+            known_addresses.extend(
+                metadata
+                    .nodes
+                    .into_iter()
+                    .filter(|node| node.node_id != local_id)
+                    .map(|node| node.address),
+            );
+            break;
+        }
+    }
+
+    for address in &known_addresses {
+        // Only the metadata leader serves a linearizable request, and it knows the current placement of every group.
+        match fetch_metadata(address, true).await {
+            Ok(metadata) => {
+                return check_leaders(
+                    &metadata,
+                    local_id,
+                    &groups_led_elsewhere(dialer, &metadata.nodes, local_id).await,
+                );
+            }
+            Err(status) => last_error = format!("{address}: {}", status.message()),
+        }
+    }
+    Err(last_error)
+}
+
+/// Checks that the metadata group, and every group that is assigned to this node, has a leader on another node.
+fn check_leaders(
+    metadata: &Metadata,
+    local_id: NodeId,
+    groups_led_elsewhere: &BTreeSet<GroupId>,
+) -> Result<(), String> {
+    let local_groups = metadata
+        .groups
+        .iter()
+        .filter(|group| is_placed_on(group, local_id))
+        .map(|group| group.group_id);
+    match std::iter::once(METADATA_GROUP)
+        .chain(local_groups)
+        .find(|group| !groups_led_elsewhere.contains(group))
+    {
+        None => Ok(()),
+        Some(METADATA_GROUP) => Err("the metadata group has no leader elsewhere".to_owned()),
+        Some(group) => Err(format!("group {group} has no leader elsewhere")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use omma_proto::internal::v1::Group;
+
+    #[test]
+    fn every_group_of_this_node_must_be_led_by_another() {
+        let group = |group_id, replicas: &[u64]| Group {
+            group_id,
+            replicas: replicas.to_vec(),
+            ..Group::default()
+        };
+        let metadata = Metadata {
+            groups: vec![group(1, &[7, 8]), group(2, &[8])],
+            ..Metadata::default()
+        };
+        assert_eq!(check_leaders(&metadata, 7, &[METADATA_GROUP, 1].into()), Ok(()));
+        assert!(
+            check_leaders(&metadata, 7, &[METADATA_GROUP, 2].into())
+                .unwrap_err()
+                .contains("group 1")
+        );
+        assert!(
+            check_leaders(&metadata, 7, &[1, 2].into())
+                .unwrap_err()
+                .contains("metadata")
+        );
+        assert!(check_leaders(&metadata, 8, &[METADATA_GROUP, 1].into()).is_err());
+    }
+}

@@ -1,0 +1,347 @@
+//! Moves slots between groups. For each move, the metadata leader sends the steps to the two groups in order, and
+//! copies the changes from the source to the target.
+//!
+//! The leader keeps no essential state in memory. Each group reports its progress, and rejects a step or a batch that
+//! is out of order. A new leader can therefore resume a move, and two concurrent leaders do no harm.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use futures::future::join_all;
+use omma_common::deadline::Deadline;
+use omma_common::ids::{GroupId, METADATA_GROUP};
+use omma_proto::internal::v1::metadata_command::Command;
+use omma_proto::internal::v1::placement_service_client::PlacementServiceClient;
+use omma_proto::internal::v1::{
+    EndSlotMove, EventPlace, ExportEventsRequest, ExportEventsResponse, ExportSlotsRequest, ImportEventsRequest,
+    ImportSlotsRequest, Metadata, PurgeSlotsRequest, SlotAction, SlotCursor, SlotMove, StepSlots, StepSlotsRequest,
+    StepSlotsResponse, SwitchSlots,
+};
+use tokio::time::Instant;
+use tonic::Status;
+use tonic::transport::Channel;
+
+use super::{Cluster, peers};
+use crate::images::move_steps::{MoveAction, MoveSide, next_action};
+
+/// The delay between rounds while no slots are moving.
+const IDLE_INTERVAL: Duration = Duration::from_millis(500);
+/// The delay between rounds while moves are paused or blocked.
+const WAITING_INTERVAL: Duration = Duration::from_millis(200);
+/// The delay between rounds while slots are moving.
+const BUSY_INTERVAL: Duration = Duration::from_millis(5);
+/// How long a move runs before this node checks that it is still the metadata leader.
+const ROUND_TIME: Duration = Duration::from_millis(500);
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
+/// After a copy pass with at most this many changes, writes are blocked for the final pass.
+const MAX_LAST_PASS_CHANGES: usize = 256;
+/// After this many passes, writes are blocked regardless. At such a write rate, further passes would not get smaller.
+const MAX_PASSES: u32 = 10;
+
+/// Executes the pending slot moves whenever this node leads the metadata group. Never returns.
+pub(crate) async fn run(cluster: &Cluster) {
+    let mut movers: HashMap<u64, SlotMover> = HashMap::new();
+    loop {
+        let metadata = cluster.metadata.current();
+        if metadata.slot_moves.is_empty() || !cluster.is_metadata_leader().await {
+            movers.clear();
+            tokio::time::sleep(IDLE_INTERVAL).await;
+            continue;
+        }
+
+        movers.retain(|id, _| metadata.slot_moves.iter().any(|slot_move| slot_move.move_id == *id));
+        for slot_move in &metadata.slot_moves {
+            movers
+                .entry(slot_move.move_id)
+                .or_insert_with(|| SlotMover::new(slot_move));
+        }
+
+        let waits = join_all(movers.values_mut().map(|mover| mover.run_round(cluster))).await;
+        tokio::time::sleep(waits.into_iter().min().unwrap_or(IDLE_INTERVAL)).await;
+    }
+}
+
+/// The progress of one slot move.
+struct SlotMover {
+    move_id: u64,
+    source: GroupClient,
+    target: GroupClient,
+    /// The number of changes copied in the current pass, or `None` if a previous leader started the pass.
+    changes: Option<usize>,
+    passes: u32,
+    caught_up: bool,
+    /// The collection UID and key at which the source continues to purge records, or `None` once it has finished.
+    purge_cursor: Option<(u64, u64)>,
+    /// The collection UID and position of the last event that the target has imported.
+    last_event: (u64, Option<EventPlace>),
+}
+
+/// A connection to a group's leader. Followers reject requests, so the next replica is tried after each failure.
+#[derive(Default)]
+struct GroupClient {
+    group: GroupId,
+    client: Option<PlacementServiceClient<Channel>>,
+    next_replica: usize,
+}
+
+impl GroupClient {
+    async fn client(
+        &mut self,
+        cluster: &Cluster,
+        metadata: &Metadata,
+    ) -> Result<PlacementServiceClient<Channel>, String> {
+        if let Some(client) = &self.client {
+            return Ok(client.clone());
+        }
+
+        let group = metadata.groups.iter().find(|group| group.group_id == self.group);
+        let replicas = group.map_or(&[][..], |group| &group.replicas);
+        let replica = replicas.get(self.next_replica % replicas.len().max(1));
+        let node = replica.and_then(|id| metadata.nodes.iter().find(|node| node.node_id == *id));
+        let node = node.ok_or_else(|| format!("no replica of group {} is known", self.group))?;
+        let client = peers::placement_client(&cluster.dialer, &node.address)
+            .await
+            .map_err(|error| self.fail_over(&error))?;
+        Ok(self.client.insert(client).clone())
+    }
+
+    /// Switches to the next replica after a failed request, and returns the error message.
+    fn fail_over(&mut self, status: &Status) -> String {
+        self.client = None;
+        self.next_replica += 1;
+        status.message().to_owned()
+    }
+
+    /// Executes `step`, and returns the group's resulting state. The default step only reads the state.
+    async fn step(
+        &mut self,
+        cluster: &Cluster,
+        metadata: &Metadata,
+        step: StepSlots,
+    ) -> Result<StepSlotsResponse, String> {
+        let request = StepSlotsRequest {
+            group_id: self.group,
+            step: Some(step),
+        };
+        let mut client = self.client(cluster, metadata).await?;
+        let response = client.step_slots(Deadline::after(STEP_TIMEOUT).request(request)).await;
+        Ok(response.map_err(|error| self.fail_over(&error))?.into_inner())
+    }
+}
+
+impl SlotMover {
+    fn new(slot_move: &SlotMove) -> Self {
+        Self {
+            move_id: slot_move.move_id,
+            source: GroupClient {
+                group: slot_move.from_group_id,
+                ..GroupClient::default()
+            },
+            target: GroupClient {
+                group: slot_move.to_group_id,
+                ..GroupClient::default()
+            },
+            changes: None,
+            passes: 0,
+            caught_up: false,
+            purge_cursor: Some((0, 0)),
+            last_event: (0, None),
+        }
+    }
+
+    /// Advances the move for up to [`ROUND_TIME`], and returns how long to wait before the next round.
+    async fn run_round(&mut self, cluster: &Cluster) -> Duration {
+        let deadline = Instant::now() + ROUND_TIME;
+        while Instant::now() < deadline {
+            let metadata = cluster.metadata.current();
+            let Some(slot_move) = metadata
+                .slot_moves
+                .iter()
+                .find(|slot_move| slot_move.move_id == self.move_id)
+            else {
+                return BUSY_INTERVAL;
+            };
+            match self.run_action(cluster, &metadata, slot_move).await {
+                Ok(true) => {}
+                Ok(false) => return WAITING_INTERVAL,
+                Err(reason) => {
+                    tracing::info!(move_id = self.move_id, %reason, "a slot move step failed; will retry");
+                    return BUSY_INTERVAL * 4;
+                }
+            }
+        }
+        BUSY_INTERVAL
+    }
+
+    /// Runs the next action; returns false if the move must wait.
+    async fn run_action(
+        &mut self,
+        cluster: &Cluster,
+        metadata: &Metadata,
+        slot_move: &SlotMove,
+    ) -> Result<bool, String> {
+        let move_id = self.move_id;
+        let (source, target) = tokio::join!(
+            self.source.step(cluster, metadata, StepSlots::default()),
+            self.target.step(cluster, metadata, StepSlots::default())
+        );
+        let source = source?;
+        let target = target?;
+
+        let is_purged = self.purge_cursor.is_none();
+        match next_action(
+            slot_move,
+            metadata.moves_paused,
+            self.caught_up,
+            is_purged,
+            &source,
+            &target,
+        ) {
+            MoveAction::Wait => return Ok(false),
+            MoveAction::Step(side, action) => {
+                if action == SlotAction::Release {
+                    // This step invalidates the old cluster map, so all nodes should have the new one first.
+                    cluster
+                        .wait_applied(metadata, METADATA_GROUP, cluster.replicas.metadata.status().applied)
+                        .await;
+                }
+
+                let imported_index = source.r#move.as_ref().map_or(0, |slot_move| slot_move.step_index);
+                let step = StepSlots {
+                    move_id,
+                    action: action.into(),
+                    slots: slot_move.slots.clone(),
+                    imported_index,
+                };
+                let (client, previous_state) = match side {
+                    MoveSide::Source => (&mut self.source, source),
+                    MoveSide::Target => (&mut self.target, target),
+                };
+                let group = client.group;
+                let step_name = action.as_str_name();
+                if client.step(cluster, metadata, step).await? == previous_state {
+                    return Err(format!("group {group} did not accept the step {step_name}"));
+                }
+                tracing::info!(move_id, group, step = step_name, "slots move");
+            }
+            MoveAction::Copy(cursor) => self.copy_batch(cluster, metadata, cursor).await?,
+            MoveAction::Switch(slots_index) => {
+                // The map must not route reads to replicas that do not yet know that they serve the slots.
+                cluster.wait_applied(metadata, self.target.group, slots_index).await;
+                cluster
+                    .propose_command(Command::SwitchSlots(SwitchSlots { move_id, slots_index }))
+                    .await?;
+                tracing::info!(move_id, slots_index, "the map gives the slots to the new group");
+            }
+            MoveAction::Purge => {
+                let (collection_uid, key) = self.purge_cursor.unwrap_or_default();
+                let request = PurgeSlotsRequest {
+                    group_id: self.source.group,
+                    move_id,
+                    collection_uid,
+                    key,
+                };
+                let mut client = self.source.client(cluster, metadata).await?;
+                let response = client.purge_slots(Deadline::after(STEP_TIMEOUT).request(request)).await;
+                let response = response.map_err(|error| self.source.fail_over(&error))?.into_inner();
+                self.purge_cursor = (!response.done).then_some((response.collection_uid, response.key));
+            }
+            MoveAction::End => {
+                let copied_events = self.copy_events(cluster, metadata).await?;
+                if !copied_events {
+                    cluster
+                        .propose_command(Command::EndSlotMove(EndSlotMove { move_id }))
+                        .await?;
+                    tracing::info!(move_id, "slots have moved");
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    /// Copies one batch of subscription events if the source has no slots left, because it may then be retired. Returns
+    /// `false` if there is nothing to copy.
+    async fn copy_events(&mut self, cluster: &Cluster, metadata: &Metadata) -> Result<bool, String> {
+        let has_slots = metadata
+            .groups
+            .iter()
+            .any(|group| group.group_id == self.source.group && !group.slots.is_empty());
+        if has_slots {
+            return Ok(false);
+        }
+
+        let (collection_uid, after) = self.last_event;
+        let request = ExportEventsRequest {
+            group_id: self.source.group,
+            collection_uid,
+            after,
+        };
+        let mut client = self.source.client(cluster, metadata).await?;
+        let export = client
+            .export_events(Deadline::after(STEP_TIMEOUT).request(request))
+            .await;
+        let ExportEventsResponse { collection_uid, batch } =
+            export.map_err(|error| self.source.fail_over(&error))?.into_inner();
+        let Some(last) = batch.as_ref().and_then(|batch| batch.events.last()?.place) else {
+            return Ok(false);
+        };
+
+        let request = ImportEventsRequest {
+            group_id: self.target.group,
+            collection_uid,
+            batch,
+        };
+        let mut client = self.target.client(cluster, metadata).await?;
+        let import = client
+            .import_events(Deadline::after(STEP_TIMEOUT).request(request))
+            .await;
+        import.map_err(|error| self.target.fail_over(&error))?;
+        self.last_event = (collection_uid, Some(last));
+        Ok(true)
+    }
+
+    /// Copies the next batch of changes after `cursor` from the source to the target.
+    async fn copy_batch(&mut self, cluster: &Cluster, metadata: &Metadata, cursor: SlotCursor) -> Result<(), String> {
+        let request = ExportSlotsRequest {
+            group_id: self.source.group,
+            move_id: self.move_id,
+            cursor: Some(cursor),
+        };
+        let mut client = self.source.client(cluster, metadata).await?;
+        let export = client
+            .export_slots(Deadline::after(STEP_TIMEOUT).request(request))
+            .await;
+        let export = export.map_err(|error| self.source.fail_over(&error))?.into_inner();
+        let batch = export.batch.ok_or("an export without a batch")?;
+        let next_cursor = batch.to.unwrap_or_default();
+
+        if cursor.deadline == 0 {
+            self.changes = Some(0);
+        }
+        let batch_changes = batch.removed_ids.len() + batch.records.len() + batch.outcomes.len();
+        self.changes = self.changes.map(|changes| changes + batch_changes);
+
+        // If the cursor stays the same, there was nothing new.
+        if next_cursor != cursor {
+            let group_id = self.target.group;
+            let collection_uid = export.collection_uid;
+            let request = ImportSlotsRequest {
+                group_id,
+                collection_uid,
+                batch: Some(batch),
+            };
+            let mut client = self.target.client(cluster, metadata).await?;
+            let import = client
+                .import_slots(Deadline::after(STEP_TIMEOUT).request(request))
+                .await;
+            import.map_err(|error| self.target.fail_over(&error))?;
+        }
+
+        if next_cursor.deadline == 0 {
+            self.passes += 1;
+            let is_final_pass = |changes: usize| changes <= MAX_LAST_PASS_CHANGES || self.passes >= MAX_PASSES;
+            self.caught_up = self.changes.is_some_and(is_final_pass);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,269 @@
+//! Applies upserts and attribute updates.
+//!
+//! The new state of an image is computed by [`successor`] for an upsert, and by [`updated`] for an attribute update.
+
+use bytes::Bytes;
+use omma_common::ids::{FieldId, GroupId};
+use omma_common::schema::built_in::{ATTRIBUTES, FILE};
+use omma_common::schema::image::timestamp;
+use omma_common::schema::succession::{dropped, successor};
+use omma_common::schema::update::updated;
+use omma_common::schema::{stored, values};
+use omma_common::slot::slot_of;
+use omma_proto::internal::v1::{
+    AttributeLimits, EventPlace, ImageOutcome, ImageRejection, RecordProblem, RecordRemark, StoredEvent, StoredField,
+    StoredRecord, StoredSchema, UpsertRecord, UpsertRecords,
+};
+use omma_proto::v1::{AttributeUpdate, FieldKind, WriteEffect};
+
+use super::changes::PendingChanges;
+use super::command::{RECORDS_PER_COMMAND, rejected};
+use super::writer::Writer;
+use crate::group::state_machine::StateError;
+use crate::images::store::etag;
+use crate::images::store::keys::{self, Version};
+use crate::images::{Document, Expiry, schema_of};
+
+impl PendingChanges<'_> {
+    /// Applies a batch of writes. A rejection applies to the whole batch; other preconditions are checked for each
+    /// image.
+    pub(super) fn upsert(&mut self, uid: u64, index: u64, upsert: UpsertRecords) -> Result<ImageOutcome, StateError> {
+        let UpsertRecords {
+            schema,
+            records,
+            write_micros,
+            expiry_attribute,
+            last_subscription_id,
+            group_id,
+            limits,
+            ..
+        } = upsert;
+        let schema = schema.unwrap_or_default();
+        if schema.last_id == 0 || is_malformed(&schema, &records) {
+            return Ok(rejected(ImageRejection::Invalid));
+        }
+        if !records.iter().all(|record| self.slots.is_writable(slot_of(&record.id))) {
+            return Ok(rejected(ImageRejection::SlotsMoved));
+        }
+        if let Err(reason) = self.set_current_schema(uid, &schema) {
+            return Ok(rejected(reason));
+        }
+
+        let mut writer = self.writer(uid);
+        if let Some(last_subscription_id) = last_subscription_id {
+            // The images were not matched against a subscription that an earlier write already knew.
+            if last_subscription_id < writer.collection.last_subscription_id {
+                return Ok(rejected(ImageRejection::StaleSchema));
+            }
+            writer.collection.last_subscription_id = last_subscription_id;
+        }
+        for record in &records {
+            if !writer.has_expected_versions(record)? {
+                return Ok(rejected(ImageRejection::Raced));
+            }
+        }
+
+        let mut outcome = ImageOutcome::default();
+        let expiry = Expiry {
+            attribute: expiry_attribute,
+            until: timestamp(write_micros),
+        };
+        for (position, record) in records.into_iter().enumerate() {
+            let version = keys::version(index, position);
+            // Timestamps one microsecond apart preserve the order of the images in a request.
+            let write_micros = write_micros.saturating_add(position as i64);
+            let (effect, remark) = match &record.update {
+                Some(update) => {
+                    writer.update_attributes(version, &record, update, limits.unwrap_or_default(), &expiry)?
+                }
+                None => writer.upsert(version, &record, write_micros, &expiry)?,
+            };
+
+            if matches!(effect, WriteEffect::Created | WriteEffect::Updated) {
+                writer.add_match_events(&record, group_id, version, write_micros);
+            }
+            outcome.effects.push(effect as i32);
+            if remark != RecordRemark::default() {
+                outcome.remarks.insert(record.id, remark);
+            }
+        }
+        Ok(outcome)
+    }
+}
+
+/// The result of writing one record. The effect is `Unspecified` if the record was not written.
+type Written = (WriteEffect, RecordRemark);
+
+fn not_written(problem: RecordProblem) -> Written {
+    let remark = RecordRemark {
+        problem: problem.into(),
+        ..RecordRemark::default()
+    };
+    (WriteEffect::Unspecified, remark)
+}
+
+/// Whether the etag precondition of `write` holds, if it has one. An image that does not exist has the empty etag.
+fn has_expected_etag(schema: &StoredSchema, live: Option<&Document>, write: &UpsertRecord) -> bool {
+    let Some(expected) = &write.expected_etag else {
+        return true;
+    };
+    match live {
+        Some(image) => *expected == etag::compute(schema, &image.record.content_digest, &image.values),
+        None => expected.is_empty(),
+    }
+}
+
+impl Writer<'_, '_> {
+    /// Stores an event for each subscription that `record` matched. `origin` is the id of the group that wrote it.
+    fn add_match_events(&mut self, record: &UpsertRecord, origin: GroupId, version: Version, write_micros: i64) {
+        for matched in &record.matches {
+            let place = EventPlace {
+                subscription_id: matched.subscription_id,
+                origin,
+                key: version,
+            };
+            self.add_event(&StoredEvent {
+                place: Some(place),
+                image_id: record.id.clone(),
+                score: matched.score,
+                r#box: matched.r#box,
+                write_micros,
+                forgotten_key: 0,
+            });
+        }
+    }
+
+    /// Whether the values that the leader read to prepare `record` are still current. A missing value has version 0.
+    fn has_expected_versions(&self, record: &UpsertRecord) -> Result<bool, StateError> {
+        if record.expected_versions.is_empty() {
+            return Ok(true);
+        }
+
+        let fields = record.expected_versions.keys().copied();
+        let stored = self.images().find(&record.id, fields)?.unwrap_or_default();
+        Ok(record
+            .expected_versions
+            .iter()
+            .all(|(field, version)| stored.versions.get(field).unwrap_or(&0) == version))
+    }
+
+    /// Updates the attributes of an existing image. Embeddings are read only if an etag has to be checked.
+    fn update_attributes(
+        &mut self,
+        version: Version,
+        write: &UpsertRecord,
+        update: &AttributeUpdate,
+        limits: AttributeLimits,
+        expiry: &Expiry,
+    ) -> Result<Written, StateError> {
+        let images = self.images();
+        let schema = schema_of(self.collection);
+        let Some(doc) = images.doc_of(&write.id)? else {
+            return Ok(Written::default());
+        };
+
+        let record = images.known_record(doc)?;
+        let mut needed_fields: Vec<FieldId> = stored::filterable(schema).collect();
+        if write.expected_etag.is_some() {
+            let etag_fields = schema
+                .fields
+                .iter()
+                .filter(|(_, field)| stored::is_sent(field, &record.content_digest));
+            needed_fields.extend(etag_fields.map(|(id, _)| *id));
+        }
+        let old = images.with_values(doc, record, needed_fields)?;
+
+        if expiry.includes(&old.values) || !has_expected_etag(schema, Some(&old), write) {
+            return Ok(Written::default());
+        }
+        if write.fails_condition {
+            return Ok(not_written(RecordProblem::ConditionNotMet));
+        }
+
+        Ok(match updated(old.as_predecessor(), update, limits) {
+            Ok(new) if new == old.values => (WriteEffect::Unchanged, RecordRemark::default()),
+            Ok(new) => {
+                self.update(&old, version, new);
+                (WriteEffect::Updated, RecordRemark::default())
+            }
+            Err(problem) => not_written(problem),
+        })
+    }
+
+    /// Creates, replaces or updates one image. `now` is the time of the write, in microseconds since the Unix epoch.
+    pub(super) fn upsert(
+        &mut self,
+        version: Version,
+        write: &UpsertRecord,
+        now: i64,
+        expiry: &Expiry,
+    ) -> Result<Written, StateError> {
+        let old = self.find(&write.id)?;
+        let schema = schema_of(self.collection);
+
+        // Treat an expired image as absent, so that the result does not depend on whether it has been deleted yet.
+        let live = old.as_ref().filter(|old| !expiry.includes(&old.values));
+        let next = successor(schema, live.map(Document::as_predecessor), write);
+        let Some(next) = next.filter(|_| has_expected_etag(schema, live, write)) else {
+            return Ok(Written::default());
+        };
+        if write.keeps_content && live.is_some_and(|old| !old.record.content_digest.is_empty()) {
+            return Ok(not_written(RecordProblem::HasContent));
+        }
+
+        let dropped_field_ids = live
+            .map(|old| dropped(schema, &old.values, write, &next.values))
+            .unwrap_or_default();
+        match live {
+            Some(old) if next.is_same_document => self.update(old, version, next.values),
+            _ => {
+                let inherited = live.map_or(now, |old| old.record.create_micros);
+                let create_micros = if write.create_micros == 0 {
+                    inherited
+                } else {
+                    write.create_micros
+                };
+                let record = StoredRecord {
+                    id: write.id.clone(),
+                    content_digest: write.content_digest.clone(),
+                    create_micros,
+                };
+                if let Some(old) = &old {
+                    self.remove(old);
+                }
+                self.insert(version, record, next.values);
+            }
+        }
+
+        let remark = RecordRemark {
+            dropped_field_ids,
+            ..RecordRemark::default()
+        };
+        Ok((next.effect, remark))
+    }
+}
+
+/// Whether a command has too many records, an inconsistent schema, or a value that does not match its field.
+pub(super) fn is_malformed(schema: &StoredSchema, records: &[UpsertRecord]) -> bool {
+    let is_valid_field = |(id, field): (&FieldId, &StoredField)| {
+        *id <= schema.last_id && field.input_id < *id && stored::has_embeddings(field) == (field.dimension > 0)
+    };
+    let is_valid_value = |(id, value): (&FieldId, &Bytes)| {
+        schema
+            .fields
+            .get(id)
+            .is_some_and(|field| value.is_empty() || values::fits(field, value))
+    };
+    let holds_attributes = |id| {
+        schema
+            .fields
+            .get(id)
+            .is_some_and(|field| field.kind() == FieldKind::Attributes)
+    };
+    let updates_attributes = records.iter().any(|record| record.update.is_some());
+
+    records.len() > RECORDS_PER_COMMAND
+        || (updates_attributes && ![ATTRIBUTES, FILE].iter().all(holds_attributes))
+        || !schema.fields.iter().all(is_valid_field)
+        || !records.iter().flat_map(|record| &record.values).all(is_valid_value)
+}

@@ -1,0 +1,116 @@
+//! Creates all semaphores, fair queues and quotas that limit concurrent work on a shard node. The encoder and OCR
+//! crates manage their own queues.
+//!
+//! A [`FairSemaphore`] shares one pool of permits among all clients, whereas [`ClientSemaphores`] gives each client a
+//! separate pool.
+
+use std::sync::Arc;
+
+use omma_common::fair::{ClientSemaphores, FairQuota, FairSemaphore};
+use tokio::sync::Semaphore;
+
+use crate::runtime::cores;
+
+/// The maximum number of queued reads. Further reads are rejected.
+const MAX_WAITING_READS: usize = 1024;
+/// The maximum number of queued metadata changes. Further changes are rejected.
+const MAX_WAITING_METADATA_CHANGES: usize = 1024;
+/// The maximum number of tenants whose expired images are deleted concurrently.
+const MAX_CONCURRENT_EXPIRY_SWEEPS: usize = 4;
+/// The maximum number of remote encoders that can connect to one node.
+pub(crate) const MAX_REMOTE_ENCODERS: usize = 512;
+
+/// The limiters that apply to the whole node.
+pub(crate) struct NodeLimiters {
+    /// Concurrent reads. More than two per core would only compete for CPU time.
+    pub(crate) reads: FairSemaphore,
+    /// The memory of read responses that have not been sent yet, in bytes.
+    pub(crate) response_memory: Arc<FairQuota>,
+    /// The blocking threads that each client can use for short computations.
+    pub(crate) computations: ClientSemaphores,
+    /// The blocking threads for collection statistics. These must not queue behind `computations`, because the
+    /// coordinator waits only briefly for them.
+    pub(crate) collection_stats: ClientSemaphores,
+    /// Serializes the metadata changes of clients.
+    pub(crate) metadata_changes: FairSemaphore,
+    /// Concurrent sweeps for expired images.
+    pub(crate) expiry_sweeps: Semaphore,
+    /// Connected remote encoders.
+    pub(crate) remote_encoders: Arc<Semaphore>,
+}
+
+impl NodeLimiters {
+    pub(crate) fn new(response_memory_bytes: usize) -> Self {
+        Self {
+            reads: FairSemaphore::new(cores() * 2, MAX_WAITING_READS),
+            response_memory: FairQuota::new(response_memory_bytes),
+            computations: ClientSemaphores::new(cores() as u32),
+            collection_stats: ClientSemaphores::new(1),
+            metadata_changes: FairSemaphore::new(1, MAX_WAITING_METADATA_CHANGES),
+            expiry_sweeps: Semaphore::new(MAX_CONCURRENT_EXPIRY_SWEEPS),
+            remote_encoders: Arc::new(Semaphore::new(MAX_REMOTE_ENCODERS)),
+        }
+    }
+}
+
+/// The per-tenant limiters for writes to one shard group.
+pub(crate) struct WriteLimiters {
+    /// The total estimated cost of a tenant's commands in flight.
+    pub(crate) cost: ClientSemaphores,
+    /// The blocking threads that read stored images to estimate the size of a tenant's writes.
+    pub(crate) size_estimates: ClientSemaphores,
+}
+
+impl WriteLimiters {
+    pub(crate) fn new(cost_budget: u32) -> Self {
+        Self {
+            cost: ClientSemaphores::new(cost_budget),
+            size_estimates: ClientSemaphores::new(1),
+        }
+    }
+}
+
+/// The limiters for the proposal queue of one Raft replica.
+pub(crate) struct ProposalLimiters {
+    /// One permit for each pending proposal.
+    pub(crate) count: Arc<Semaphore>,
+    /// One permit for each KiB of pending proposals.
+    pub(crate) size: Arc<Semaphore>,
+}
+
+impl ProposalLimiters {
+    pub(crate) fn new(max_count: usize, max_kib: usize) -> Self {
+        Self {
+            count: Arc::new(Semaphore::new(max_count)),
+            size: Arc::new(Semaphore::new(max_kib)),
+        }
+    }
+}
+
+/// The limiters for concurrent job steps, by kind of job.
+pub(crate) struct JobLimiters {
+    /// A tenant gets two permits, so that one step keeps the encoders busy while the other reads.
+    pub(crate) backfills: FairSemaphore,
+    /// Updates and deletions by filter.
+    pub(crate) filter_jobs: FairSemaphore,
+    /// One permit for each collection in each shard group, which serializes the steps of `filter_jobs`.
+    pub(crate) filter_steps: ClientSemaphores,
+    /// Searches for duplicates. A tenant gets one permit, because these searches have the priority of requests.
+    pub(crate) matches: FairSemaphore,
+    /// Steps that form groups of duplicates.
+    pub(crate) groupings: FairSemaphore,
+}
+
+impl JobLimiters {
+    pub(crate) fn new() -> Self {
+        // The quota on jobs bounds the queues.
+        let semaphore = |permits| FairSemaphore::new(permits, usize::MAX);
+        Self {
+            backfills: semaphore(4),
+            filter_jobs: semaphore(8),
+            filter_steps: ClientSemaphores::new(1),
+            matches: semaphore(2),
+            groupings: semaphore(2),
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! Builds the status reports that coordinators request from this node.
+
+use omma_common::ids::METADATA_GROUP;
+use omma_common::schema::built_in::THUMBNAIL;
+use omma_proto::internal::v1::{CollectionCount, GetNodeStatusResponse, LeaderHint, ReplicaState};
+use omma_proto::v1::{NodeStatus, ReplicaStatus};
+
+use super::Node;
+use crate::cluster::metadata_digest;
+use crate::group::GroupState;
+use crate::images::StateStats;
+
+impl Node {
+    /// Returns this node's part of the cluster status.
+    pub(crate) fn status(&self) -> GetNodeStatusResponse {
+        let node = NodeStatus {
+            node_id: self.cluster.node_id,
+            address: self.config.advertise.clone(),
+            reachable: true,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            uptime: prost_types::Duration::try_from(self.started_at.elapsed()).ok(),
+            encoder: Some(self.cluster.encoder_status()),
+            zone: self.config.flags.zone.clone(),
+            models: self.models.status(&self.cluster.metadata.current()),
+            ..NodeStatus::default()
+        };
+
+        let metadata = StateStats {
+            digest: metadata_digest(&self.cluster.metadata.current()),
+            ..StateStats::default()
+        };
+        let mut replicas = vec![self.replica_state(&self.replicas.metadata.status(), metadata)];
+        replicas.extend(
+            self.replicas
+                .shards()
+                .iter()
+                .map(|shard| self.replica_state(&shard.replica.status(), shard.state.stats())),
+        );
+
+        let encoder_nodes = self.inference.encoder_nodes.lock().values().cloned().collect();
+        GetNodeStatusResponse {
+            node: Some(node),
+            replicas,
+            collections: Vec::new(),
+            encoder_nodes,
+        }
+    }
+
+    /// Returns the statistics of one collection in this node's replicas. The cost is independent of other collections.
+    pub(crate) fn collection_status(&self, uid: u64) -> GetNodeStatusResponse {
+        let mut status = GetNodeStatusResponse::default();
+        for shard in self.replicas.shards() {
+            let state = shard.replica.status();
+            status.replicas.push(self.replica_state(
+                &state,
+                StateStats {
+                    applied: state.applied,
+                    ..StateStats::default()
+                },
+            ));
+            if let Some(stored) = shard.state.collection(uid) {
+                status.collections.push(CollectionCount {
+                    group_id: state.group,
+                    collection_uid: uid,
+                    image_count: stored.image_count,
+                    field_counts: stored
+                        .totals
+                        .iter()
+                        .map(|(id, totals)| (*id, totals.image_count))
+                        .collect(),
+                    digest: stored.digest.clone(),
+                    thumbnail_bytes: stored.totals.get(&THUMBNAIL).map_or(0, |totals| totals.bytes),
+                    memory_bytes: shard.state.collection_memory_bytes(uid),
+                    recalls: shard.state.recalls(uid).into_iter().collect(),
+                });
+            }
+        }
+        status
+    }
+
+    /// Returns the last known leader of each group that has a replica on this node.
+    pub(crate) fn leader_hints(&self) -> Vec<LeaderHint> {
+        let hint = |state: GroupState| LeaderHint {
+            group_id: state.group,
+            leader_node_id: state.leader.unwrap_or(0),
+            term: state.term,
+        };
+        self.replicas
+            .raft_replicas()
+            .iter()
+            .map(|replica| hint(replica.status()))
+            .collect()
+    }
+
+    fn replica_state(&self, state: &GroupState, stats: StateStats) -> ReplicaState {
+        // Report the log index at which the counts and the digest were read.
+        let applied_index = if state.group == METADATA_GROUP {
+            state.applied
+        } else {
+            stats.applied
+        };
+        let status = ReplicaStatus {
+            node_id: self.cluster.node_id,
+            reachable: true,
+            role: state.role as i32,
+            last_log_index: state.last_log,
+            committed_index: state.committed,
+            applied_index,
+            image_count: stats.images,
+            digest: stats.digest,
+            graph_count: stats.graph,
+            unindexed_count: stats.unindexed,
+            tombstone_count: stats.tombstones,
+            checkpoint_index: stats.checkpoint,
+            received_count: stats.received,
+            thumbnail_bytes: stats.thumbnail_bytes,
+        };
+        ReplicaState {
+            group_id: state.group,
+            term: state.term,
+            leader_node_id: state.leader.unwrap_or(0),
+            status: Some(status),
+            slot_move: stats.slot_move,
+        }
+    }
+}

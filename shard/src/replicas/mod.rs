@@ -1,0 +1,215 @@
+//! The replicas on this node: starts, stops and removes them, and proposes commands to their groups.
+//!
+//! To remove a replica, the node first erases its log, except for the vote and the ID of the last entry, and then its
+//! state. If the process crashes in between, the removal is completed after the restart.
+
+pub(crate) mod inventory;
+pub(crate) mod propose;
+pub(crate) mod split;
+
+use std::any::Any;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures::future::join_all;
+use omma_common::ids::GroupId;
+use parking_lot::{Mutex, RwLock};
+use tokio::time::Instant;
+
+use self::inventory::{DiskState, Inventory};
+use crate::accounts::{Accounts, write_cost};
+use crate::error::NodeError;
+use crate::group::{GroupError, GroupHost, Replica, Role};
+use crate::images::{ImageState, ImagesConfig, Preloads};
+use crate::limiters::WriteLimiters;
+use crate::runtime::blocking;
+use crate::store::Store;
+
+/// How long to wait for running searches to release a stopped replica. After that, the caller retries later.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// This node's replica of a shard group: its Raft instance and its state machine.
+#[derive(Clone)]
+pub(crate) struct LocalReplica {
+    pub(crate) replica: Replica,
+    pub(crate) state: ImageState,
+    accounts: Arc<Accounts>,
+    limiters: Arc<WriteLimiters>,
+}
+
+/// The storage that all replicas on a node share.
+pub(crate) struct Storage {
+    /// Owns the write-ahead log, and runs the Raft instances.
+    pub(crate) host: Arc<GroupHost>,
+    pub(crate) store: Store,
+    pub(crate) inventory: Arc<Inventory>,
+}
+
+/// All replicas on this node.
+pub(crate) struct Replicas {
+    /// The replica of the metadata group.
+    pub(crate) metadata: Replica,
+    pub(crate) storage: Storage,
+    preloads: Preloads,
+    config: ImagesConfig,
+    accounts: Arc<Accounts>,
+    /// The running replicas of shard groups.
+    shards: RwLock<HashMap<GroupId, LocalReplica>>,
+    /// The states of stopped replicas, which searches or maintenance threads may still be using.
+    stopped_states: Mutex<BTreeMap<GroupId, Weak<dyn Any + Send + Sync>>>,
+}
+
+impl Replicas {
+    pub(crate) fn new(
+        storage: Storage,
+        metadata: Replica,
+        preloads: Preloads,
+        config: ImagesConfig,
+        accounts: Arc<Accounts>,
+    ) -> Self {
+        Self {
+            metadata,
+            storage,
+            preloads,
+            config,
+            accounts,
+            shards: RwLock::default(),
+            stopped_states: Mutex::default(),
+        }
+    }
+
+    /// Returns the replica of a shard group, if it is running on this node.
+    pub(crate) fn get(&self, group: GroupId) -> Option<LocalReplica> {
+        self.shards.read().get(&group).cloned()
+    }
+
+    /// Returns the running replicas of all shard groups, ordered by group ID.
+    pub(crate) fn shards(&self) -> Vec<LocalReplica> {
+        let mut shards: Vec<LocalReplica> = self.shards.read().values().cloned().collect();
+        shards.sort_by_key(|shard| shard.replica.group());
+        shards
+    }
+
+    /// Returns the replicas of the shard groups that this node leads.
+    pub(crate) fn leaders(&self) -> impl Iterator<Item = LocalReplica> + Send {
+        self.shards()
+            .into_iter()
+            .filter(|shard| shard.replica.status().role == Role::Leader)
+    }
+
+    /// Returns the Raft instances of all groups, starting with the metadata group.
+    pub(crate) fn raft_replicas(&self) -> Vec<Replica> {
+        let shards = self.shards().into_iter().map(|shard| shard.replica);
+        std::iter::once(self.metadata.clone()).chain(shards).collect()
+    }
+
+    /// Transfers the leadership of each group that this node leads to another replica, if there is one.
+    pub(crate) async fn transfer_leadership(&self) {
+        join_all(self.raft_replicas().iter().map(Replica::hand_over_leadership)).await;
+    }
+
+    /// Starts the replica of a shard group, unless it is running. First completes a pending removal of its old data.
+    pub(crate) async fn start(&self, group: GroupId) -> Result<LocalReplica, NodeError> {
+        if let Some(shard) = self.get(group) {
+            return Ok(shard);
+        }
+
+        let is_released = if self.storage.inventory.is_being_removed(group) {
+            self.remove(group).await?
+        } else {
+            self.wait_until_released(group).await
+        };
+        if !is_released {
+            return Err(GroupError::unavailable(group, "the previous replica is still in use").into());
+        }
+        self.update_inventory(group, Some(DiskState::InUse)).await?;
+
+        let store = self.storage.store.clone();
+        let config = self.config.clone();
+        let preload = self.preloads.take(group).await;
+        let state = blocking(move || ImageState::open_with(store, group, &config, preload)).await?;
+        let replica = self.storage.host.start(group, Arc::new(state.clone())).await?;
+
+        let shard = LocalReplica {
+            replica,
+            state,
+            accounts: self.accounts.clone(),
+            limiters: Arc::new(WriteLimiters::new(write_cost::BUDGET)),
+        };
+        self.shards.write().insert(group, shard.clone());
+        Ok(shard)
+    }
+
+    /// Stops a replica and marks its data for removal, so that its next start begins with an empty state.
+    pub(crate) async fn discard(&self, group: GroupId) -> Result<(), NodeError> {
+        self.update_inventory(group, Some(DiskState::Removing)).await?;
+        self.stop(group).await;
+        Ok(())
+    }
+
+    /// Stops a replica, and keeps its data.
+    pub(crate) async fn stop(&self, group: GroupId) {
+        let shard = self.shards.write().remove(&group);
+        self.storage.host.stop(group).await;
+        if let Some(shard) = shard {
+            self.stopped_states.lock().insert(group, shard.state.downgrade());
+            // Dropping the state joins its maintenance thread, which may be building a graph.
+            tokio::task::spawn_blocking(move || drop(shard));
+        }
+    }
+
+    /// Removes the data of a stopped replica. Returns `false` if its state is still in use, and cannot be removed yet.
+    pub(crate) async fn remove(&self, group: GroupId) -> Result<bool, NodeError> {
+        self.update_inventory(group, Some(DiskState::Removing)).await?;
+        self.storage.host.erase(group).await?;
+        if !self.wait_until_released(group).await {
+            return Ok(false);
+        }
+
+        drop(self.preloads.take(group).await);
+        let store = self.storage.store.clone();
+        blocking(move || ImageState::remove(&store, group)).await?;
+        self.update_inventory(group, None).await?;
+        Ok(true)
+    }
+
+    /// Closes the states of all shard groups, and flushes the store. The Raft instances must have been shut down.
+    pub(crate) async fn close(&self) {
+        let shards = std::mem::take(&mut *self.shards.write());
+        let store = self.storage.store.clone();
+        let flush = blocking(move || {
+            // Dropping the states joins their maintenance threads.
+            drop(shards);
+            store.flush()
+        });
+        if let Err(error) = flush.await {
+            tracing::error!(%error, "the final flush failed; the next start recovers the changes from the log");
+        }
+    }
+
+    /// Waits until nothing uses the state of a stopped replica. Returns `false` after [`RELEASE_TIMEOUT`].
+    async fn wait_until_released(&self, group: GroupId) -> bool {
+        let is_in_use = || {
+            self.stopped_states
+                .lock()
+                .get(&group)
+                .is_some_and(|state| state.strong_count() > 0)
+        };
+        let deadline = Instant::now() + RELEASE_TIMEOUT;
+        while is_in_use() {
+            if Instant::now() > deadline {
+                return false;
+            }
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+
+        self.stopped_states.lock().remove(&group);
+        true
+    }
+
+    async fn update_inventory(&self, group: GroupId, state: Option<DiskState>) -> Result<(), NodeError> {
+        let inventory = self.storage.inventory.clone();
+        Ok(blocking(move || inventory.write(group, state)).await?)
+    }
+}

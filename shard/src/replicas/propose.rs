@@ -1,0 +1,242 @@
+//! Proposes commands to a shard group, within the write budget and the storage limits of their tenant.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use omma_common::deadline::Deadline;
+use omma_common::error::{ApiError, Reason};
+use omma_common::schema::built_in::DUPLICATES;
+use omma_common::schema::stored;
+use omma_proto::internal::v1::image_command::Command;
+use omma_proto::internal::v1::{
+    GroupRequestHeader, ImageCommand, ImageOutcome, ImageRejection, UpsertRecord, UpsertRecords,
+};
+use prost::Message;
+
+use super::LocalReplica;
+use crate::accounts::write_cost;
+use crate::group::state_machine::StateError;
+use crate::images::command;
+use crate::runtime::blocking;
+
+/// How often a write checks whether a slow read has released the attribute index.
+const INDEX_POLL_INTERVAL: Duration = Duration::from_millis(10);
+const SCHEMA_PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Whether the storage limits of a collection's tenant apply to a write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum TenantLimits {
+    Enforce,
+    Ignore,
+}
+
+/// Returns the current Unix time in microseconds. Only leaders use it: applying a command must not depend on a clock.
+pub(crate) fn now_micros() -> i64 {
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(since_epoch.as_micros()).unwrap_or(i64::MAX)
+}
+
+/// Wraps `command` with the collection and the request scope from `header`.
+pub(crate) fn command_for(header: &GroupRequestHeader, request_id: &str, command: Command) -> ImageCommand {
+    ImageCommand {
+        request_scope: header.request_scope,
+        ..command::new(request_id, header.collection_uid, command)
+    }
+}
+
+/// Builds an upsert of `records` that generates no subscription events.
+pub(crate) fn upsert_records(header: &GroupRequestHeader, records: Vec<UpsertRecord>) -> UpsertRecords {
+    let schema = Some(stored::of(header));
+    let expiry_attribute = header.expiry_attribute.clone();
+    UpsertRecords {
+        schema,
+        records,
+        write_micros: now_micros(),
+        expiry_attribute,
+        last_subscription_id: None,
+        group_id: header.group_id,
+        is_partial: false,
+        limits: None,
+    }
+}
+
+/// Returns whether a record stores client data, as opposed to only changing an image's duplicate state.
+fn has_client_data(record: &UpsertRecord) -> bool {
+    record.update.is_some() || record.values.keys().any(|field| *field != DUPLICATES)
+}
+
+impl LocalReplica {
+    /// Checks that the tenant of a collection may store more on every member of the group.
+    pub(crate) fn check_account(&self, uid: u64) -> Result<(), ApiError> {
+        self.accounts.check(uid, |node| {
+            let state = self.replica.status();
+            state.voters.contains(&node) || state.learners.contains(&node)
+        })
+    }
+
+    /// Replicates the schema in `header`. The group then rejects upserts that were prepared with an older schema.
+    pub(crate) async fn announce_schema(&self, header: &GroupRequestHeader) -> Result<(), ApiError> {
+        let command = Command::Upsert(upsert_records(header, Vec::new()));
+        self.propose(
+            "",
+            header.collection_uid,
+            command,
+            Deadline::after(SCHEMA_PROPOSAL_TIMEOUT),
+        )
+        .await?;
+        Ok(())
+    }
+
+    /// Waits until the collection's attribute index has applied the changes that were deferred during a slow read.
+    async fn wait_for_attribute_index(&self, uid: u64) -> Result<(), StateError> {
+        while self.state.has_deferred(uid) {
+            let state = self.state.clone();
+            blocking(move || state.try_catch_up(uid)).await?;
+            tokio::time::sleep(INDEX_POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    /// Proposes a command on the images of a collection. Returns its outcome and its log index.
+    pub(crate) async fn propose(
+        &self,
+        request_id: &str,
+        uid: u64,
+        command: Command,
+        deadline: Deadline,
+    ) -> Result<(ImageOutcome, u64), ApiError> {
+        self.propose_command(command::new(request_id, uid, command), deadline)
+            .await
+    }
+
+    /// Proposes a prepared command, and splits it if it is a large deletion. Returns its outcome and its last log
+    /// index.
+    pub(crate) async fn propose_command(
+        &self,
+        mut request: ImageCommand,
+        deadline: Deadline,
+    ) -> Result<(ImageOutcome, u64), ApiError> {
+        match request.command.take() {
+            Some(Command::Delete(delete)) => self.propose_delete(request, delete, deadline).await,
+            command => self.propose_single(ImageCommand { command, ..request }, deadline).await,
+        }
+    }
+
+    /// Proposes a command as a single log entry.
+    pub(super) async fn propose_single(
+        &self,
+        command: ImageCommand,
+        deadline: Deadline,
+    ) -> Result<(ImageOutcome, u64), ApiError> {
+        let uid = command.collection_uid;
+        self.try_propose(command, deadline)
+            .await?
+            .ok_or_else(|| rejection_error(ImageRejection::Raced, uid))
+    }
+
+    /// Proposes a command with optimistic concurrency control. Returns `None` if values that it depends on have
+    /// changed, in which case the caller should read them again and retry.
+    pub(crate) async fn try_propose(
+        &self,
+        command: ImageCommand,
+        deadline: Deadline,
+    ) -> Result<Option<(ImageOutcome, u64)>, ApiError> {
+        self.submit(command, TenantLimits::Enforce, deadline).await
+    }
+
+    /// Proposes a command even if the collection's tenant has reached a storage limit. Returns its outcome and its log
+    /// index.
+    pub(crate) async fn propose_ignoring_tenant_limits(
+        &self,
+        command: ImageCommand,
+        deadline: Deadline,
+    ) -> Result<(ImageOutcome, u64), ApiError> {
+        let uid = command.collection_uid;
+        let result = self.submit(command, TenantLimits::Ignore, deadline).await?;
+        result.ok_or_else(|| rejection_error(ImageRejection::Raced, uid))
+    }
+
+    async fn submit(
+        &self,
+        command: ImageCommand,
+        tenant_limits: TenantLimits,
+        deadline: Deadline,
+    ) -> Result<Option<(ImageOutcome, u64)>, ApiError> {
+        let uid = command.collection_uid;
+        let bytes = command.encode_to_vec();
+
+        // The mean alone would underestimate the cost if a collection has many small images and a few large ones.
+        let mean = self.state.mean_bytes(uid);
+        let largest = self.state.largest_bytes(uid);
+        let mut cost = write_cost::estimate(
+            command.command.as_ref(),
+            bytes.len(),
+            (mean.0.max(largest), mean.1.max(largest)),
+        );
+        // Applying a command reads all stored outcomes with the same request ID.
+        if self
+            .state
+            .knows_request(command.request_scope, uid, &command.request_id)?
+        {
+            cost = cost.max(write_cost::BUDGET as usize / 2);
+        }
+        let stores_data =
+            matches!(&command.command, Some(Command::Upsert(upsert)) if upsert.records.iter().any(has_client_data));
+        drop(command);
+
+        let permit = self.limiters.cost.acquire(self.accounts.client_of(uid), cost);
+        let permit = deadline.run("waiting for the tenant's earlier writes", permit).await?;
+        if self.state.has_deferred(uid) {
+            deadline
+                .run(
+                    "waiting for the collection's attribute index",
+                    self.wait_for_attribute_index(uid),
+                )
+                .await??;
+        }
+        // Earlier writes may have exhausted the tenant's quota since this write was admitted.
+        if stores_data && tenant_limits == TenantLimits::Enforce {
+            self.check_account(uid)?;
+        }
+
+        let proposal = self
+            .replica
+            .propose_with_permit(bytes.into(), Arc::new(permit), deadline)
+            .await?;
+        let outcome = command::decode_outcome(&proposal.outcome);
+        match outcome.rejection() {
+            ImageRejection::Unspecified => Ok(Some((outcome, proposal.index))),
+            ImageRejection::Raced => Ok(None),
+            rejection => Err(rejection_error(rejection, uid)),
+        }
+    }
+}
+
+/// Converts the rejection of a command, which had no effect, into an API error.
+pub(crate) fn rejection_error(rejection: ImageRejection, uid: u64) -> ApiError {
+    match rejection {
+        ImageRejection::CollectionDropped => {
+            ApiError::new(Reason::CollectionNotFound, format!("collection {uid} was deleted")).with("uid", uid)
+        }
+        ImageRejection::Dimension => ApiError::new(
+            Reason::InvalidEmbedding,
+            format!("collection {uid} has embeddings of another dimension; refresh the collection"),
+        ),
+        ImageRejection::RequestIdReused => ApiError::field(
+            "request_id",
+            "was used before, for a different write or in a deleted collection: use a new ID for each write",
+        ),
+        ImageRejection::StaleSchema => ApiError::new(
+            Reason::SchemaChanged,
+            format!("a field was just added to collection {uid}: try again"),
+        ),
+        ImageRejection::SlotsMoved => StateError::SlotsMoved.into(),
+        ImageRejection::OutOfStep => ApiError::new(
+            Reason::MembersChanged,
+            "the slot move is at a different step than the request expects",
+        ),
+        ImageRejection::Raced | ImageRejection::Invalid | ImageRejection::Unspecified => {
+            ApiError::new(Reason::Internal, "a replicated command is invalid")
+        }
+    }
+}

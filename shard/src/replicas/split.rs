@@ -1,0 +1,146 @@
+//! Splits a write into several commands if it touches images with large attributes.
+//!
+//! A group applies commands sequentially. Even a small request can require it to read, index and rewrite megabytes of
+//! stored attributes, which would block all other tenants if it were a single command.
+
+use omma_common::deadline::Deadline;
+use omma_common::error::ApiError;
+use omma_common::schema::stored;
+use omma_proto::internal::v1::image_command::Command;
+use omma_proto::internal::v1::{DeleteRecords, ImageCommand, ImageOutcome, UpsertRecord, UpsertRecords};
+
+use super::LocalReplica;
+use crate::group::state_machine::StateError;
+use crate::images::schema_of;
+use crate::runtime::blocking;
+
+/// The approximate maximum [`stored::cost`] of the attributes that one command changes.
+const MAX_BYTES: usize = 2 << 20;
+
+/// Splits `sizes` into consecutive chunks, and returns their lengths. Each chunk sums to at most [`MAX_BYTES`] or has a
+/// single entry. There is always at least one chunk.
+fn chunk_lengths(sizes: impl IntoIterator<Item = usize>) -> Vec<usize> {
+    let mut lengths = Vec::new();
+    let mut length = 0;
+    let mut bytes = 0;
+    for size in sizes {
+        if length > 0 && bytes + size > MAX_BYTES {
+            lengths.push(length);
+            length = 0;
+            bytes = 0;
+        }
+        length += 1;
+        bytes += size;
+    }
+    lengths.push(length);
+    lengths
+}
+
+/// Returns the ID of each record and the cost of its attributes, as input for [`LocalReplica::command_lengths`].
+pub(crate) fn record_costs(upsert: &UpsertRecords, records: &[UpsertRecord]) -> Vec<(String, usize)> {
+    let fields: Vec<_> = upsert.schema.iter().flat_map(stored::filterable).collect();
+    let new_cost = |record: &UpsertRecord| {
+        fields
+            .iter()
+            .filter_map(|id| record.values.get(id))
+            .map(|value| stored::cost(value))
+            .sum()
+    };
+    records
+        .iter()
+        .map(|record| (record.id.clone(), new_cost(record)))
+        .collect()
+}
+
+/// Merges the outcome of one command into the outcome of the whole request.
+pub(crate) fn merge_outcome(total: &mut ImageOutcome, next: ImageOutcome) {
+    total.effects.extend(next.effects);
+    total.existed.extend(next.existed);
+    total.duplicates.extend(next.duplicates);
+    total.remarks.extend(next.remarks);
+    total.deleted_count += next.deleted_count;
+    total.collection_uid = next.collection_uid;
+}
+
+impl LocalReplica {
+    /// Returns the number of images to include in each command. `images` holds the ID of each image and the cost of its
+    /// new values. The stored images are read only if the total could exceed [`MAX_BYTES`].
+    pub(crate) async fn command_lengths(
+        &self,
+        uid: u64,
+        images: Vec<(String, usize)>,
+    ) -> Result<Vec<usize>, StateError> {
+        let largest = self.state.largest_bytes(uid);
+        if images.iter().map(|(_, new_cost)| largest + new_cost).sum::<usize>() <= MAX_BYTES {
+            return Ok(vec![images.len()]);
+        }
+
+        let state = self.state.clone();
+        let _permit = self
+            .limiters
+            .size_estimates
+            .acquire(self.accounts.client_of(uid), 1)
+            .await;
+        blocking(move || {
+            let snapshot = state.snapshot_of(uid)?;
+            let size = |(id, new_cost): &(String, usize)| {
+                let document = snapshot.document(id, stored::filterable(schema_of(snapshot.collection())))?;
+                Ok(document
+                    .iter()
+                    .flat_map(|document| document.values.values())
+                    .map(|value| stored::cost(value))
+                    .sum::<usize>()
+                    + new_cost)
+            };
+            images
+                .iter()
+                .map(size)
+                .collect::<Result<Vec<usize>, _>>()
+                .map(chunk_lengths)
+        })
+        .await
+    }
+
+    /// Proposes a deletion as one or more commands, with `request` as their template. Returns the merged outcome and
+    /// the last log index.
+    pub(super) async fn propose_delete(
+        &self,
+        request: ImageCommand,
+        mut delete: DeleteRecords,
+        deadline: Deadline,
+    ) -> Result<(ImageOutcome, u64), ApiError> {
+        let mut outcome = ImageOutcome::default();
+        let mut index = 0;
+        let images: Vec<_> = delete.ids.iter().map(|id| (id.clone(), 0)).collect();
+        for length in self.command_lengths(request.collection_uid, images).await? {
+            let part = DeleteRecords {
+                ids: delete.ids.drain(..length).collect(),
+                versions: delete.versions.drain(..length.min(delete.versions.len())).collect(),
+                expected_etags: delete.expected_etags.clone(),
+                is_partial: !delete.ids.is_empty(),
+            };
+            let command = ImageCommand {
+                command: Some(Command::Delete(part)),
+                ..request.clone()
+            };
+            let (part_outcome, part_index) = self.propose_single(command, deadline).await?;
+            merge_outcome(&mut outcome, part_outcome);
+            index = part_index;
+        }
+        Ok((outcome, index))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_chunk_with_one_image_exceeds_the_limit() {
+        assert_eq!(chunk_lengths([]), [0]);
+        assert_eq!(
+            chunk_lengths([0, MAX_BYTES, 0, 1, MAX_BYTES / 2, 2 * MAX_BYTES, 1]),
+            [3, 2, 1, 1]
+        );
+    }
+}

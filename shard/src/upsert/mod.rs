@@ -1,0 +1,263 @@
+//! Evaluates the write conditions and subscriptions of upserts and attribute updates, and proposes the results.
+//!
+//! Floating-point scores and distances can differ between machines, so the leader evaluates them before the proposal.
+//! The command lists the versions that the leader read, and is rejected if they have changed (optimistic concurrency
+//! control). The retry then locks the collection in this group, so that a frequently changing image cannot starve it.
+
+pub(crate) mod subscriptions;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use omma_common::deadline::Deadline;
+use omma_common::error::{ApiError, Reason};
+use omma_common::schema::image::timestamp;
+use omma_common::schema::succession::successor;
+use omma_common::schema::update::updated;
+use omma_common::schema::{stored, values};
+use omma_index::attributes::matches;
+use omma_proto::internal::v1::image_command::Command;
+use omma_proto::internal::v1::{GroupRequestHeader, ImageOutcome, UpsertRecords};
+use omma_proto::v1::Filter;
+
+use self::subscriptions::{SubscriptionCache, Subscriptions};
+use crate::admission::Admission;
+use crate::group::state_machine::StateError;
+use crate::images::{Document, Expiry, ImageState};
+use crate::metadata::MetadataStateMachine;
+use crate::replicas::propose::command_for;
+use crate::replicas::{LocalReplica, split};
+use crate::runtime::blocking_with_permit;
+
+/// The time limit for evaluating the records of one command. Other writes to the collection may be waiting.
+const MAX_EVALUATION_TIME: Duration = Duration::from_secs(5);
+
+/// A write that can generate subscription events.
+#[derive(Clone)]
+pub(crate) struct Upsert<'a> {
+    pub(crate) header: &'a GroupRequestHeader,
+    pub(crate) request_id: &'a str,
+    /// The records, whose conditions have not been evaluated yet.
+    pub(crate) command: UpsertRecords,
+    /// The default condition, for updates that do not specify one.
+    pub(crate) condition: Option<Arc<Filter>>,
+}
+
+/// Evaluates and proposes upserts.
+pub(crate) struct Upserter {
+    pub(crate) subscriptions: SubscriptionCache,
+    admission: Arc<Admission>,
+    /// The maximum number of events that one command may generate.
+    max_events: u32,
+}
+
+impl Upserter {
+    pub(crate) fn new(admission: Arc<Admission>, metadata: MetadataStateMachine, max_events: u32) -> Self {
+        Self {
+            subscriptions: SubscriptionCache::new(metadata),
+            admission,
+            max_events,
+        }
+    }
+
+    /// Proposes an upsert, and returns its outcome and its last log index. If the records would generate too many
+    /// events, only a prefix of them is written, and the outcome has fewer effects than there are records.
+    pub(crate) async fn propose(
+        &self,
+        shard: &LocalReplica,
+        mut upsert: Upsert<'_>,
+        deadline: Deadline,
+    ) -> Result<(ImageOutcome, u64), ApiError> {
+        let mut remaining = std::mem::take(&mut upsert.command.records);
+        let mut outcome = ImageOutcome::default();
+        let mut index = 0;
+
+        let costs = split::record_costs(&upsert.command, &remaining);
+        for length in shard.command_lengths(upsert.header.collection_uid, costs).await? {
+            let mut part = upsert.clone();
+            part.command.records = remaining.drain(..length).collect();
+            part.command.is_partial |= !remaining.is_empty();
+
+            let (part_outcome, part_index) = self.propose_part(shard, part, deadline).await?;
+            let is_truncated = part_outcome.effects.len() < length;
+            split::merge_outcome(&mut outcome, part_outcome);
+            index = part_index;
+            if is_truncated {
+                break;
+            }
+        }
+        Ok((outcome, index))
+    }
+
+    /// Evaluates and proposes one command, and retries after conflicts.
+    async fn propose_part(
+        &self,
+        shard: &LocalReplica,
+        upsert: Upsert<'_>,
+        deadline: Deadline,
+    ) -> Result<(ImageOutcome, u64), ApiError> {
+        let Upsert {
+            header,
+            request_id,
+            mut command,
+            condition,
+        } = upsert;
+        let has_conditions = condition.is_some()
+            || command
+                .records
+                .iter()
+                .flat_map(|record| &record.update)
+                .any(|update| update.condition.is_some());
+        let uid = header.collection_uid;
+
+        let mut had_conflict = false;
+        loop {
+            let announced_id = shard
+                .state
+                .collection(uid)
+                .map_or(0, |stored| stored.last_subscription_id);
+            let lock = self
+                .subscriptions
+                .get(uid, announced_id, deadline)
+                .await?
+                .write_lock(header.group_id);
+            let acquire_lock = async {
+                if had_conflict {
+                    (Some(lock.write().await), None)
+                } else {
+                    (None, Some(lock.read().await))
+                }
+            };
+            let _guard = deadline
+                .run("waiting for other writes of the same images", acquire_lock)
+                .await?;
+
+            // A subscription may have been created while this write waited for the lock.
+            let subscriptions = self.subscriptions.get(uid, announced_id, deadline).await?;
+            command.last_subscription_id = Some(subscriptions.last_id);
+            if subscriptions.is_empty() && !has_conditions {
+                return shard
+                    .propose_command(command_for(header, request_id, Command::Upsert(command)), deadline)
+                    .await;
+            }
+
+            // Evaluating an image costs about as much as a search, so it needs a read permit.
+            let client = self.admission.accounts.client_of(uid);
+            let permit = self.admission.admit_read(client, deadline).await?;
+            let evaluation = Evaluation {
+                subscriptions,
+                header: header.clone(),
+                condition: condition.clone(),
+                max_events: self.max_events as usize,
+            };
+            let state = shard.state.clone();
+            let upsert = command.clone();
+            let upsert = blocking_with_permit(permit, move || evaluation.run(&state, upsert)).await?;
+            if let Some(result) = shard
+                .try_propose(command_for(header, request_id, Command::Upsert(upsert)), deadline)
+                .await?
+            {
+                return Ok(result);
+            }
+            had_conflict = true;
+        }
+    }
+
+    /// Returns the error for the records that [`Self::propose`] did not write.
+    pub(crate) fn event_limit_error(&self) -> ApiError {
+        let limit = self.max_events;
+        let message = format!(
+            "one upsert may generate at most {limit} events per shard group (--max-upsert-events), and spend at most \
+             {MAX_EVALUATION_TIME:?} matching subscriptions: send this image again"
+        );
+        ApiError::new(Reason::Overloaded, message).with_limit("max-upsert-events", limit)
+    }
+}
+
+struct Evaluation {
+    subscriptions: Arc<Subscriptions>,
+    header: GroupRequestHeader,
+    condition: Option<Arc<Filter>>,
+    max_events: usize,
+}
+
+impl Evaluation {
+    /// Evaluates the condition of each record, and adds the subscriptions that it matches. Matching uses the image as
+    /// it will be after the write, including the values that it inherits from the stored image.
+    ///
+    /// Drops the remaining records once the event limit or the time limit is exceeded. Blocks on disk I/O.
+    fn run(&self, state: &ImageState, mut upsert: UpsertRecords) -> Result<UpsertRecords, StateError> {
+        let snapshot = state.snapshot_of(self.header.collection_uid)?;
+        let schema = stored::of(&self.header);
+        let expiry = Expiry {
+            attribute: upsert.expiry_attribute.clone(),
+            until: timestamp(upsert.write_micros),
+        };
+        let all_fields: Vec<_> = schema.fields.keys().copied().collect();
+        let embedding_fields = schema
+            .fields
+            .iter()
+            .filter(|(_, field)| stored::has_embeddings(field) && !self.subscriptions.is_empty());
+        let update_fields: Vec<_> = stored::filterable(&schema)
+            .chain(embedding_fields.map(|(id, _)| *id))
+            .collect();
+
+        let mut event_count = 0;
+        let started_at = Instant::now();
+        for (position, record) in upsert.records.iter_mut().enumerate() {
+            let fields = if record.update.is_some() {
+                &update_fields
+            } else {
+                &all_fields
+            };
+            let previous = snapshot.document(&record.id, fields.iter().copied())?;
+            let version = |field| {
+                previous
+                    .as_ref()
+                    .and_then(|previous| previous.versions.get(field))
+                    .copied()
+                    .unwrap_or(0)
+            };
+            let inherited_fields = fields.iter().filter(|field| !record.values.contains_key(field));
+            record.expected_versions = inherited_fields.map(|field| (*field, version(field))).collect();
+
+            let record_condition = record.update.as_mut().and_then(|update| update.condition.take());
+            if let Some(condition) = record_condition.as_ref().or(self.condition.as_deref()) {
+                // A missing image has the same versions as an image without attributes, so it must get the same result.
+                let attributes = previous
+                    .as_ref()
+                    .map(|previous| values::filterable(&schema, &previous.values))
+                    .unwrap_or_default();
+                record.fails_condition = !matches(condition, &record.id, &attributes);
+            }
+            if record.fails_condition || self.subscriptions.is_empty() {
+                continue;
+            }
+
+            let predecessor = previous
+                .as_ref()
+                .filter(|previous| !expiry.includes(&previous.values))
+                .map(Document::as_predecessor);
+            let new_image = match &record.update {
+                Some(update) => {
+                    predecessor.and_then(|previous| updated(previous, update, upsert.limits.unwrap_or_default()).ok())
+                }
+                None => successor(&schema, predecessor, record).map(|new_image| new_image.values),
+            };
+            record.matches = new_image
+                .map(|new_image| {
+                    self.subscriptions
+                        .matches((&self.header).into(), &schema, &record.id, &new_image)
+                })
+                .unwrap_or_default();
+
+            event_count += record.matches.len();
+            if event_count > self.max_events || (position > 0 && started_at.elapsed() > MAX_EVALUATION_TIME) {
+                upsert.is_partial = true;
+                upsert.records.truncate(position);
+                break;
+            }
+        }
+        Ok(upsert)
+    }
+}

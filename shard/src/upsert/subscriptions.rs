@@ -1,0 +1,160 @@
+//! Matches new images against the subscriptions of their collection.
+//!
+//! The leader computes the matches before the proposal, and includes them in the upsert command. An event therefore
+//! exists if and only if its write took effect, and a deduplicated retry generates no second event.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, OnceLock};
+
+use omma_common::deadline::Deadline;
+use omma_common::embeddings::Embeddings;
+use omma_common::error::ApiError;
+use omma_common::filter;
+use omma_common::ids::GroupId;
+use omma_common::plan::fusion;
+use omma_common::schema::values::{self, Values};
+use omma_common::schema::{FieldView, Schema};
+use omma_common::vector::from_bytes;
+use omma_index::attributes::matches;
+use omma_proto::internal::v1::{Metadata, Signal, StoredSchema, SubscriptionEntry, SubscriptionMatch};
+use omma_proto::v1::Filter;
+use parking_lot::Mutex;
+use tokio::sync::RwLock;
+
+use crate::images::best_part;
+use crate::metadata::MetadataStateMachine;
+use crate::metadata::subscriptions::{last_id, of_collection};
+
+/// The subscriptions of a collection.
+#[derive(Default)]
+pub(crate) struct Subscriptions {
+    /// The highest subscription ID that the collection has ever had.
+    pub(crate) last_id: u64,
+    entries: Vec<SubscriptionEntry>,
+    /// The embedding and the filter of each subscription, decoded on first use.
+    queries: OnceLock<Vec<(Vec<f32>, Option<Filter>)>>,
+    write_locks: Mutex<HashMap<GroupId, Arc<RwLock<()>>>>,
+}
+
+/// Caches the current subscriptions of each collection.
+pub(crate) struct SubscriptionCache {
+    metadata: MetadataStateMachine,
+    by_collection: Mutex<HashMap<u64, Arc<Subscriptions>>>,
+}
+
+impl Subscriptions {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    /// Returns the lock for the collection's upserts in `group`. Upserts normally share it, but a retry after a
+    /// conflict holds it exclusively. The lock only reduces conflicts, so it can safely be replaced at any time.
+    pub(super) fn write_lock(&self, group: GroupId) -> Arc<RwLock<()>> {
+        self.write_locks.lock().entry(group).or_default().clone()
+    }
+
+    /// Returns the subscriptions that an image with these values matches.
+    pub(super) fn matches(
+        &self,
+        schema: Schema,
+        stored_schema: &StoredSchema,
+        id: &str,
+        values: &Values,
+    ) -> Vec<SubscriptionMatch> {
+        let decode_field = |field: FieldView| Some((field.id, Embeddings::from_value(values.get(&field.id)?).ok()?));
+        let embeddings: BTreeMap<_, _> = schema
+            .added()
+            .filter(|field| field.has_embeddings())
+            .filter_map(decode_field)
+            .collect();
+        let attributes = values::filterable(stored_schema, values);
+
+        let match_subscription = |(entry, (query, filter)): (&SubscriptionEntry, &(Vec<f32>, Option<Filter>))| {
+            let passes_filter = || filter.as_ref().is_none_or(|filter| matches(filter, id, &attributes));
+            if query.is_empty() {
+                return passes_filter().then_some(SubscriptionMatch {
+                    subscription_id: entry.id,
+                    score: 1.0,
+                    r#box: None,
+                });
+            }
+
+            let subscription = entry.subscription.as_ref()?;
+            let field = schema.get(entry.field_id)?;
+            // As in a search, a text query is compared only with whole images, not with their regions.
+            let fields = [
+                Some(field),
+                field.regions_field().filter(|_| subscription.text.is_empty()),
+            ];
+            let scores = fields.map(|field| best_part(query, embeddings.get(&field?.id)?));
+            let signal = Signal {
+                weight: 1.0,
+                baseline: entry.baseline,
+                inputs: vec![fusion::whole(0), fusion::of_regions(1)],
+            };
+            let best = fusion::of_signal(&signal, &scores).filter(|best| best.value >= subscription.min_score)?;
+            passes_filter().then_some(SubscriptionMatch {
+                subscription_id: entry.id,
+                score: best.value,
+                r#box: best.place,
+            })
+        };
+
+        let decode_query = |entry: &SubscriptionEntry| {
+            (
+                from_bytes(&entry.embedding).unwrap_or_default(),
+                filter::decode(&entry.filter),
+            )
+        };
+        let queries = self
+            .queries
+            .get_or_init(|| self.entries.iter().map(decode_query).collect());
+        self.entries
+            .iter()
+            .zip(queries)
+            .filter_map(match_subscription)
+            .collect()
+    }
+}
+
+impl SubscriptionCache {
+    pub(super) fn new(metadata: MetadataStateMachine) -> Self {
+        Self {
+            metadata,
+            by_collection: Mutex::default(),
+        }
+    }
+
+    /// Evicts the collections that have no subscriptions in `metadata`.
+    pub(crate) fn evict_unused(&self, metadata: &Metadata) {
+        self.by_collection
+            .lock()
+            .retain(|uid, _| !of_collection(metadata, *uid).is_empty());
+    }
+
+    /// Returns the subscriptions of a collection. First waits until the local metadata includes subscription `min_id`.
+    pub(crate) async fn get(&self, uid: u64, min_id: u64, deadline: Deadline) -> Result<Arc<Subscriptions>, ApiError> {
+        let mut changes = self.metadata.watch();
+        let is_known = |metadata: &Arc<Metadata>| last_id(metadata, uid).is_none_or(|last| last >= min_id);
+        deadline
+            .run("waiting for a new subscription", async {
+                drop(changes.wait_for(is_known).await)
+            })
+            .await?;
+
+        let metadata = self.metadata.current();
+        let last_id = last_id(&metadata, uid).unwrap_or(min_id);
+        let entries = of_collection(&metadata, uid);
+        let mut cache = self.by_collection.lock();
+        let subscriptions = cache.entry(uid).or_default();
+        // Subscriptions never change, and their ids are not reused.
+        if (subscriptions.last_id, subscriptions.entries.len()) != (last_id, entries.len()) {
+            *subscriptions = Arc::new(Subscriptions {
+                last_id,
+                entries: entries.to_vec(),
+                ..Subscriptions::default()
+            });
+        }
+        Ok(subscriptions.clone())
+    }
+}
