@@ -16,9 +16,9 @@ pub(crate) fn skips_fsync() -> bool {
     is_enabled("no-fsync")
 }
 
-/// `forgotten-answers`: the node forgets the outcomes of some requests, so that their retries take effect again.
+/// `forgotten-outcomes`: the node forgets the outcomes of some requests, so that their retries take effect again.
 pub(crate) fn forgets_outcome(request_id: &str) -> bool {
-    is_enabled("forgotten-answers") && request_id.bytes().fold(0u8, u8::wrapping_add).is_multiple_of(4)
+    is_enabled("forgotten-outcomes") && request_id.bytes().fold(0u8, u8::wrapping_add).is_multiple_of(4)
 }
 
 /// `stale-vectors`: a job stores the embedding of a deleted or replaced image in the next image.

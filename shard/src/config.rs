@@ -294,7 +294,7 @@ impl ShardArgs {
             disk_space,
             cache_bytes,
             encoder: self.encoder.config(memory),
-            response_memory_bytes: memory.answers.max(2 * MAX_MESSAGE_BYTES),
+            response_memory_bytes: memory.responses.max(2 * MAX_MESSAGE_BYTES),
             in_process: None,
             probes: Probes::default(),
             flags: self,

@@ -5,7 +5,7 @@ omma_common::metrics! {
         "omma_shard_rejected_total",
         "Requests rejected because a queue, or the disk, was full.",
         "queue",
-        &["encoder", "proposals", "reads", "answers", "unindexed", "disk", "tenant"],
+        &["encoder", "proposals", "reads", "responses", "unindexed", "disk", "tenant"],
     );
     FSYNC_SECONDS: Histogram =
         Histogram::new("omma_log_fsync_seconds", "Time to write and sync one batch of the Raft log.", SECONDS);

@@ -32,7 +32,7 @@ fn help_names_the_flags() {
 }
 
 #[test]
-fn an_unknown_flag_is_refused_with_a_hint() {
+fn an_unknown_flag_is_rejected_with_a_hint() {
     let output = run(&["--no-such-flag"]);
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(2), "{stderr}");

@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn every_method_has_a_row_and_every_row_a_method() {
+    fn the_rules_list_exactly_the_served_methods() {
         let mut methods = served_methods();
         let listed_methods = ACCESS_RULES
             .iter()
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn encoder_nodes_reach_no_data() {
+    fn encoder_nodes_cannot_access_data() {
         let allowed = served_methods()
             .into_iter()
             .filter(|(service, method)| is_allowed(Encoder, &format!("/{service}/{method}")));
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn methods_without_a_row_are_denied() {
+    fn unlisted_methods_are_denied() {
         for path in [
             "",
             "/",

@@ -172,7 +172,7 @@ impl ResponseBudget {
             .checked_sub(bytes)
             .ok_or_else(errors::response_too_large)?;
         if !self.memory.grow(bytes) {
-            REJECTED.with(&["answers"]).inc();
+            REJECTED.with(&["responses"]).inc();
             return Err(ApiError::new(
                 Reason::Overloaded,
                 "the memory for responses is in use (--memory-limit-mib): try again later",

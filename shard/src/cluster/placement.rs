@@ -4,23 +4,19 @@
 //! The controller keeps no essential state in memory. A new leader continues from the replicated metadata, and only
 //! restarts the timers that detect offline nodes.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, SystemTime};
 
+use futures::StreamExt;
+use omma_common::ids::{GroupId, NodeId};
+use omma_proto::internal::v1::change_members_request::Change;
+use omma_proto::internal::v1::{Metadata, ObserveNodeResponse, ObservedReplica};
+use tokio::time::Instant;
 
-
-
-use std::collections::{BTreeMap,BTreeSet};
-use std::time::{Duration,SystemTime};
-
-use futures::{StreamExt};
-use omma_common::ids::{GroupId,NodeId};
-use omma_proto::internal::v1::change_members_request::{Change};
-use omma_proto::internal::v1::{Metadata,ObserveNodeResponse,ObservedReplica};
-use tokio::time::{Instant};
-
-use crate::group::{CAUGHT_UP_LAG};
-use crate::metadata::groups::{target_group_count};
-use crate::metadata::planner::{ClusterView,GroupView,Health,NodeView,Step,plan};
-use super::{Cluster,peers};
+use super::{Cluster, peers};
+use crate::group::CAUGHT_UP_LAG;
+use crate::metadata::groups::target_group_count;
+use crate::metadata::planner::{ClusterView, GroupView, Health, NodeView, Step, plan};
 
 /// The delay between rounds while there is nothing to do.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
@@ -41,7 +37,7 @@ const MAX_CONCURRENT_CHANGES: usize = 8;
 pub(crate) async fn run(cluster: &Cluster) {
     loop {
         let mut controller = Controller::new();
-while cluster.is_metadata_leader().await {
+        while cluster.is_metadata_leader().await {
             let wait = controller.run_round(cluster).await;
             tokio::time::sleep(wait).await;
         }
@@ -52,13 +48,13 @@ while cluster.is_metadata_leader().await {
 /// The state of the placement controller during one period of leadership.
 struct Controller {
     started_at: Instant,
-/// The time when the nodes were last observed.
+    /// The time when the nodes were last observed.
     observed_at: Instant,
-/// The latest report of each node, with the time when it was received.
+    /// The latest report of each node, with the time when it was received.
     last_reports: BTreeMap<NodeId, (Instant, ObserveNodeResponse)>,
-/// The leader of each group, with the time when it was first seen as the leader.
+    /// The leader of each group, with the time when it was first seen as the leader.
     leaders: BTreeMap<GroupId, (NodeId, Instant)>,
-/// The time of the last leadership transfer.
+    /// The time of the last leadership transfer.
     transferred_at: Instant,
 }
 
@@ -78,13 +74,15 @@ impl Controller {
     async fn run_round(&mut self, cluster: &Cluster) -> Duration {
         let metadata = cluster.metadata.current();
         self.compensate_for_pause(self.observed_at.elapsed());
-        let reports = cluster.observe_nodes(metadata.nodes.iter().collect(), OFFLINE_TIMEOUT).await;
+        let reports = cluster
+            .observe_nodes(metadata.nodes.iter().collect(), OFFLINE_TIMEOUT)
+            .await;
         let now = Instant::now();
         self.observed_at = now;
         self.last_reports
             .extend(reports.iter().map(|(id, report)| (*id, (now, report.clone()))));
 
-// A new leader gives all nodes time to respond before it plans anything.
+        // A new leader gives all nodes time to respond before it plans anything.
         if self.started_at.elapsed() < OFFLINE_TIMEOUT && reports.len() < metadata.nodes.len() {
             return BUSY_INTERVAL;
         }
@@ -99,28 +97,35 @@ impl Controller {
             may_transfer,
         });
 
-        let is_transfer =
-            |step: &Step| matches!(step, Step::ChangeMembers(request) if matches!(request.change, Some(Change::TransferTo(_))));
+        let is_transfer = |step: &Step| matches!(step, Step::ChangeMembers(request) if matches!(request.change, Some(Change::TransferTo(_))));
         if steps.iter().any(is_transfer) {
             self.transferred_at = Instant::now();
         }
 
-        let is_moving = metadata.groups.iter().any(|group| group.member#move.is_some())
+        let is_moving = metadata.groups.iter().any(|group| group.r#move.is_some())
             || !metadata.slot_moves.is_empty()
             || target_group_count(&metadata) != metadata.groups.len();
-if run_steps(cluster, &metadata, &groups, steps).await { BUSY_INTERVAL } else if is_moving { MOVING_INTERVAL } else { IDLE_INTERVAL }
+        if run_steps(cluster, &metadata, &groups, steps).await {
+            BUSY_INTERVAL
+        } else if is_moving {
+            MOVING_INTERVAL
+        } else {
+            IDLE_INTERVAL
+        }
     }
 
-/// Extends the timers of all nodes after a long gap between two rounds. This process may have been suspended or starved
-/// of CPU time, which must not make the other nodes look offline.
-fn compensate_for_pause(&mut self, since_last_round: Duration) {
-let pause = since_last_round.saturating_sub(IDLE_INTERVAL * 2);
-for (received_at, _) in self.last_reports.values_mut() { *received_at += pause; }
-self.started_at += pause;
+    /// Extends the timers of all nodes after a long gap between two rounds. This process may have been suspended or
+    /// starved of CPU time, which must not make the other nodes look offline.
+    fn compensate_for_pause(&mut self, since_last_round: Duration) {
+        let pause = since_last_round.saturating_sub(IDLE_INTERVAL * 2);
+        for (received_at, _) in self.last_reports.values_mut() {
+            *received_at += pause;
+        }
+        self.started_at += pause;
     }
 
-/// Builds the planner's view of each node. A node is lost after `replace_after` seconds without a response, or never if
-/// that is 0.
+    /// Builds the planner's view of each node. A node is lost after `replace_after` seconds without a response, or
+    /// never if that is 0.
     fn view_nodes(&self, metadata: &Metadata, replace_after: u64) -> BTreeMap<NodeId, NodeView> {
         let lost_after = Duration::from_secs(replace_after).max(OFFLINE_TIMEOUT);
         let view = |id: NodeId| {
@@ -150,29 +155,36 @@ self.started_at += pause;
         metadata.nodes.iter().map(|node| view(node.node_id)).collect()
     }
 
-/// Builds the planner's view of each group whose leader has responded.
+    /// Builds the planner's view of each group whose leader has responded.
     fn view_groups(&mut self, reports: &BTreeMap<NodeId, ObserveNodeResponse>) -> BTreeMap<GroupId, GroupView> {
         let replicas = reports
             .iter()
             .flat_map(|(id, report)| report.replicas.iter().map(move |replica| (*id, replica)));
         let mut leaders: Vec<(NodeId, &ObservedReplica)> = replicas.filter(|(_, replica)| replica.leads).collect();
-// If two replicas claim to be the leader, the one with the higher term wins.
+        // If two replicas claim to be the leader, the one with the higher term wins.
         leaders.sort_by_key(|(_, replica)| replica.term);
-let leaders: BTreeMap<GroupId, _> = leaders.into_iter().map(|(node_id, replica)| (replica.group_id, (node_id, replica))).collect();
+        let leaders: BTreeMap<GroupId, _> = leaders
+            .into_iter()
+            .map(|(node_id, replica)| (replica.group_id, (node_id, replica)))
+            .collect();
 
         let now = Instant::now();
         let view = |(group, (leader, replica)): (GroupId, (NodeId, &ObservedReplica))| {
-let (known_leader, leader_since) = self.leaders.entry(group).or_insert((leader, now));
-if *known_leader != leader { *known_leader = leader; *leader_since = now; }
+            let (known_leader, leader_since) = self.leaders.entry(group).or_insert((leader, now));
+            if *known_leader != leader {
+                *known_leader = leader;
+                *leader_since = now;
+            }
 
             let replica_on = |id: &NodeId| reports.get(id)?.replicas.iter().find(|member| member.group_id == group);
-            let is_ready =
-                |id: &NodeId| replica_on(id).is_some_and(|member| member.applied_index + CAUGHT_UP_LAG >= replica.committed_index);
+            let is_ready = |id: &NodeId| {
+                replica_on(id).is_some_and(|member| member.applied_index + CAUGHT_UP_LAG >= replica.committed_index)
+            };
             let members = replica.voter_ids.iter().chain(&replica.learner_ids);
             let ready: BTreeSet<NodeId> = members.copied().filter(is_ready).collect();
             let view = GroupView {
                 leader,
-stable_leader: leader_since.elapsed() >= MIN_LEADER_TENURE,
+                stable_leader: leader_since.elapsed() >= MIN_LEADER_TENURE,
                 members_index: replica.members_index,
                 committed: replica.members_committed,
                 joint: replica.joint,
@@ -193,19 +205,24 @@ stable_leader: leader_since.elapsed() >= MIN_LEADER_TENURE,
 }
 
 /// Executes the steps, and returns whether any of them succeeded.
-async fn run_steps(cluster: &Cluster, metadata: &Metadata, groups: &BTreeMap<GroupId, GroupView>, steps: Vec<Step>) -> bool {
+async fn run_steps(
+    cluster: &Cluster,
+    metadata: &Metadata,
+    groups: &BTreeMap<GroupId, GroupView>,
+    steps: Vec<Step>,
+) -> bool {
     let mut epoch = metadata.epoch;
     let mut made_progress = false;
     let mut changes = Vec::new();
     for step in steps {
         if let Some(command) = step.command(epoch, Some(SystemTime::now().into())) {
-match cluster.propose_command(command).await {
+            match cluster.propose_command(command).await {
                 Ok(()) => {
                     tracing::info!(?step, "placement");
                     epoch += 1;
                     made_progress = true;
                 }
-Err(reason) => tracing::info!(?step, %reason, "a placement step failed; will retry"),
+                Err(reason) => tracing::info!(?step, %reason, "a placement step failed; will retry"),
             }
         } else if let Step::ChangeMembers(change) = &step
             && let Some(group) = groups.get(&change.group_id)
@@ -216,7 +233,11 @@ Err(reason) => tracing::info!(?step, %reason, "a placement step failed; will ret
                 let result = peers::change_members(&cluster.dialer, &leader.address, change).await;
                 match &result {
                     Ok(_) => tracing::info!(?step, "placement"),
-Err(status) => tracing::info!(?step, reason = status.message(), "a membership change failed; will retry"),
+                    Err(status) => tracing::info!(
+                        ?step,
+                        reason = status.message(),
+                        "a membership change failed; will retry"
+                    ),
                 }
                 result.is_ok()
             });
@@ -230,8 +251,6 @@ Err(status) => tracing::info!(?step, reason = status.message(), "a membership ch
     made_progress || successes.contains(&true)
 }
 
-
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -240,11 +259,12 @@ mod tests {
     async fn a_paused_leader_does_not_count_nodes_as_silent() {
         let mut controller = Controller::new();
         let received_at = controller.started_at;
-        controller.last_reports.insert(1, (received_at, ObserveNodeResponse::default()));
+        controller
+            .last_reports
+            .insert(1, (received_at, ObserveNodeResponse::default()));
         controller.compensate_for_pause(IDLE_INTERVAL);
         assert_eq!(controller.last_reports[&1].0, received_at, "the usual interval");
         controller.compensate_for_pause(Duration::from_secs(30));
         assert_eq!(controller.last_reports[&1].0 - received_at, Duration::from_secs(28));
     }
 }
-

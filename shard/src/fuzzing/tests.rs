@@ -54,7 +54,7 @@ fn store(folder: &Path) -> Store {
 }
 
 #[test]
-fn every_file_of_the_corpora_is_harmless() {
+fn every_corpus_file_runs_within_the_time_limit() {
     let folder = tempfile::tempdir().unwrap();
     let store = store(folder.path());
     let corpora = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../integration-tests/fuzz/corpus");
@@ -81,7 +81,7 @@ fn every_file_of_the_corpora_is_harmless() {
 
 /// A seed that is rejected immediately would leave most of its target untested.
 #[test]
-fn the_seed_of_snapshots_is_valid() {
+fn the_snapshot_seed_is_valid() {
     let folder = tempfile::tempdir().unwrap();
     let state = crate::images::tests::open(&folder);
     let bytes: Vec<u8> = sample_snapshot()
@@ -96,14 +96,14 @@ fn the_seed_of_snapshots_is_valid() {
 
 /// A format change invalidates the whole corpus. If this test fails, replace the corpus with new seeds.
 #[test]
-fn the_corpus_of_graphs_has_the_present_format() {
+fn the_graph_corpus_has_the_current_format() {
     let seed = include_bytes!("../../../integration-tests/fuzz/corpus/graph/seed-0");
     LiveIndex::restore(omma_index::fuzzing::config(seed[0]), &seed[1..]).unwrap();
 }
 
 /// Writes the seeds to the folder `OMMA_FUZZ_SEEDS`, if that is set.
 #[test]
-fn every_seed_is_harmless() {
+fn every_seed_runs_without_panicking() {
     let folder = tempfile::tempdir().unwrap();
     let store = store(folder.path());
     let output_dir = std::env::var_os("OMMA_FUZZ_SEEDS").map(PathBuf::from);

@@ -227,8 +227,8 @@ impl GroupHost {
 
     /// Erases the log of `group`, even if it is damaged. The replica must be stopped, and must no longer be a member.
     ///
-    /// The vote and the last log id are kept. If the replica later rejoins the group, it votes only if its own log or
-    /// the candidate's has reached that log id.
+    /// The vote and the last log ID are kept. If the replica later rejoins the group, it votes only if its own log or
+    /// the candidate's has reached that log ID.
     ///
     /// # Errors
     /// Fails if the replica is still running, if its vote is damaged, if the host has been shut down, or if the write

@@ -159,7 +159,7 @@ impl RaftService for RaftApi {
 impl GroupHost {
     /// Returns the replica of `group`, provided that the request is addressed to this node.
     ///
-    /// A node whose data was wiped gets a new id, but may keep its address. It must not respond in place of its former
+    /// A node whose data was wiped gets a new ID, but may keep its address. It must not respond in place of its former
     /// self, whose log and votes are lost.
     fn find_replica(&self, group: GroupId, recipient: NodeId) -> Result<Replica, GroupError> {
         if recipient != self.node_id {

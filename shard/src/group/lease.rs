@@ -10,7 +10,7 @@
 //! returns `None`.
 //!
 //! This module tracks the send times itself, in addition to openraft. The network layer knows exactly which request a
-//! response belongs to, whereas openraft infers that from log ids and can credit a response to a later request.
+//! response belongs to, whereas openraft infers that from log IDs and can credit a response to a later request.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -89,7 +89,7 @@ impl Replica {
         }
     }
 
-    /// Returns the id of the replica's group.
+    /// Returns the ID of the replica's group.
     pub fn group(&self) -> GroupId {
         self.inner.group
     }
@@ -103,7 +103,7 @@ impl Replica {
         result.map_err(|error| self.fatal_error(&error))
     }
 
-    /// Bootstraps the group with `members`, given as node id and address, as its first voters. Does nothing if the
+    /// Bootstraps the group with `members`, given as node ID and address, as its first voters. Does nothing if the
     /// replica is already initialized.
     ///
     /// Call this on one of the members, or on several with the same list.
@@ -253,7 +253,7 @@ impl Replica {
         GroupError::new(Reason::MembersChanged, message)
     }
 
-    /// Returns a [`Reason::NotLeader`] error, with the leader's id and address if they are known. Nothing was proposed.
+    /// Returns a [`Reason::NotLeader`] error, with the leader's ID and address if they are known. Nothing was proposed.
     fn not_leader_error(&self, leader: Option<NodeId>) -> GroupError {
         let message = format!("this replica is not the leader of group {}", self.group());
         let mut error = ApiError::new(Reason::NotLeader, message);

@@ -88,7 +88,7 @@ pub type SnapshotChunks = Box<dyn Iterator<Item = Result<Bytes, StateError>> + S
 /// Applying must be deterministic. It may depend only on the state and the commands, and must not use a clock,
 /// randomness or floating-point arithmetic.
 ///
-/// The `raft_state` bytes encode the last applied log id and the membership, and are opaque to the state machine. It
+/// The `raft_state` bytes encode the last applied log ID and the membership, and are opaque to the state machine. It
 /// must store them atomically with the changes that they accompany, and return the latest ones after a restart.
 pub trait StateMachine: Send + Sync + 'static {
     /// Returns the last stored `raft_state`, or `None` if nothing has been applied or installed yet.

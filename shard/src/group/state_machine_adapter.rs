@@ -32,7 +32,7 @@ pub(super) struct StateMachineAdapter {
     state_machine: Arc<dyn StateMachine>,
     damage: DamageRegistry,
     lease: Arc<Lease>,
-    /// The last applied log id and membership.
+    /// The last applied log ID and membership.
     pub(super) applied: SnapshotMeta,
 }
 

@@ -15,7 +15,7 @@ const MAX_UNKNOWN_LAG: u64 = 1_000_000;
 /// One replica's view of its group. On a follower or a deposed leader, it can be out of date.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupState {
-    /// The id of the group.
+    /// The ID of the group.
     pub group: GroupId,
     /// The role of this replica.
     pub role: Role,

@@ -149,7 +149,7 @@ pub(super) fn decode_entry(entry: proto::RaftEntry) -> Result<Entry, Malformed> 
     })
 }
 
-/// Encodes the last applied log id and the membership. State machines store this message, and snapshot headers carry
+/// Encodes the last applied log ID and the membership. State machines store this message, and snapshot headers carry
 /// it.
 pub(super) fn encode_applied_state(meta: &SnapshotMeta) -> proto::RaftApplied {
     let stored_membership = proto::RaftStoredMembership {

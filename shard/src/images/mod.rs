@@ -32,7 +32,7 @@ pub use read::count::MAX_DELETES;
 pub use read::list::ListOptions;
 pub(crate) use read::neighbors::{Nearest, Scope, best_part};
 pub use read::recall;
-pub(crate) use read::scan::{Scan, Scanned};
+pub(crate) use read::scan::{Scan, ScanResult};
 pub(crate) use read::snapshot::{Selecting, Snapshot};
 pub use replica::digest_history;
 pub(crate) use replica::preload::Preloads;

@@ -167,7 +167,7 @@ impl ImageState {
         Ok(oldest.transpose()?.is_some())
     }
 
-    /// The slot move in which the group takes part, and the id of the latest move in which it took part.
+    /// The slot move in which the group takes part, and the ID of the latest move in which it took part.
     pub fn slot_move(&self) -> (Option<StoredSlotMove>, u64) {
         let slots = self.data().slots();
         (slots.current_move.clone(), slots.last_move_id)
@@ -205,7 +205,7 @@ impl ImageState {
 
     /// Approximate size of the images and events of one collection in the store, in bytes.
     pub fn collection_disk_bytes(&self, uid: u64) -> u64 {
-        /// Approximate size of an image's id, record and keys.
+        /// Approximate size of an image's ID, record and keys.
         const OVERHEAD_BYTES_PER_IMAGE: u64 = 256;
 
         self.collection(uid).map_or(0, |collection| {

@@ -1,10 +1,11 @@
-//! The step of a job that backfills a field: its source computes the values of some images, and commands store them.
+//! Backfills a field: each step computes and stores the values for a batch of existing images.
 //!
-//! It first goes from the newest image to the oldest, because people look for recent ones most. Then the cursor passes
-//! over all from the oldest on: it counts those that are left as skipped, and follows further writes.
+//! The first pass runs from the newest image to the oldest, because recent images are searched most. A second pass runs
+//! forward from the oldest image. It counts the images that still lack the field as skipped, and then follows new
+//! writes.
 //!
-//! Each value names its document, so that an image with another picture by now does not get it. The new document of
-//! such an image lies beyond the cursor.
+//! Each value refers to a document ID, so it is discarded if the image file has been replaced in the meantime. The
+//! image's new document is then ahead of the cursor.
 
 use std::time::Duration;
 
@@ -26,23 +27,23 @@ use super::{STEP_TIME, Step};
 use crate::features::deriver::Draft;
 use crate::features::find_deriver;
 use crate::group::state_machine::StateError;
-use crate::images::{DocId, Document, Scan, Scanned, schema_of};
+use crate::images::{DocId, Document, Scan, ScanResult, schema_of};
 use crate::node::Node;
 use crate::runtime::{blocking, cores};
 
-/// Most images of a step.
-const MAX_IMAGES: usize = 4096;
-/// Most pictures under way for the sake of fast helpers. A tenant has room for not many more in an encoder.
+/// The maximum number of images in one step.
+const MAX_IMAGES_PER_STEP: usize = 4096;
+/// The maximum number of images in flight to keep fast remote encoders busy. It is close to a tenant's share of an
+/// encoder's queue.
 const MAX_IN_FLIGHT: usize = 160;
-/// Most images of a command.
-const MAX_PER_COMMAND: usize = 512;
-/// Most numbers in the embeddings of a command, even if each picture has all the regions that it can have: half of a
-/// message.
-const MAX_NUMBERS: usize = MAX_MESSAGE_BYTES / 2 / size_of::<f32>();
-/// `JobPart.last_doc` once the way from the newest image has ended.
-const AT_OLDEST: DocId = 1;
-/// Time limit for one image. On a busy node it only gets a share of the processors.
-const TIMEOUT: Duration = Duration::from_secs(60);
+/// The maximum number of images in one command.
+const MAX_IMAGES_PER_COMMAND: usize = 512;
+/// The maximum number of floats in the embeddings of one command, which fill half of a message.
+const MAX_FLOATS_PER_COMMAND: usize = MAX_MESSAGE_BYTES / 2 / size_of::<f32>();
+/// The value of `JobPart.last_doc` after the backward pass has ended.
+const BACKWARD_PASS_DONE: DocId = 1;
+/// The timeout for computing the values of one step. On a busy node, jobs get only a share of the CPU.
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Step<'_> {
     pub(super) async fn backfill(&mut self, id: FieldId) -> Result<(), ApiError> {
@@ -57,70 +58,77 @@ impl Step<'_> {
         {
             self.shard.announce_schema(&header).await?;
         }
+
         self.begin_read().await?;
         let state = self.shard.state.clone();
         let scan = self.next_scan(field);
-        let goes_back = self.part.last_doc != AT_OLDEST;
-        let (
-            Scanned {
-                documents,
-                passed_over,
-                cursor,
-                is_end,
-                ..
-            },
-            total,
-        ) = blocking(move || {
+        let is_backward_pass = self.part.last_doc != BACKWARD_PASS_DONE;
+        let (batch, missing_count) = blocking(move || {
             let snapshot = state.snapshot_of(uid)?;
-            let found = if goes_back {
+            let batch = if is_backward_pass {
                 snapshot.scan_back(&scan)?
             } else {
                 snapshot.scan(&scan)?
             };
-            let total = snapshot.missing(id, &scan.slots, found.is_end && !goes_back)?;
-            Ok::<_, StateError>((found, total))
+            let missing_count = snapshot.missing(id, &scan.slots, batch.is_end && !is_backward_pass)?;
+            Ok::<_, StateError>((batch, missing_count))
         })
         .await?;
+        let ScanResult {
+            documents,
+            skipped_count,
+            cursor,
+            is_end,
+            ..
+        } = batch;
+
         let count = documents.len() as u64;
-        let mut unusable = 0;
+        let mut unusable_count = 0;
         if count > 0 {
-            // These hold if the step fails.
-            (self.part.finished, self.part.remaining_count) = (false, total.saturating_sub(self.part.skipped_count));
+            // Update the progress first, so that it is correct even if the step fails.
+            self.part.finished = false;
+            self.part.remaining_count = missing_count.saturating_sub(self.part.skipped_count);
             self.node
                 .admission
                 .check_can_store(self.shard, uid, Deadline::after(Duration::ZERO))
                 .await?;
-            unusable = self.compute_and_store(&header, field, documents).await?;
+            unusable_count = self.compute_and_store(&header, field, documents).await?;
         }
-        let left = total.saturating_sub(count) + unusable;
+
+        let still_missing = missing_count.saturating_sub(count) + unusable_count;
         let part = &mut *self.part;
-        if goes_back {
-            (part.last_doc, part.finished) = (if is_end { AT_OLDEST } else { cursor }, false);
-            part.remaining_count = left.saturating_sub(part.skipped_count);
+        if is_backward_pass {
+            part.last_doc = if is_end { BACKWARD_PASS_DONE } else { cursor };
+            part.finished = false;
+            part.remaining_count = still_missing.saturating_sub(part.skipped_count);
             return Ok(());
         }
+
         part.skipped_count = if is_end {
-            left
+            still_missing
         } else {
-            left.min(part.skipped_count + passed_over + unusable)
+            still_missing.min(part.skipped_count + skipped_count + unusable_count)
         };
-        // An image that was replaced meanwhile may lack the field again. Only a further step can tell.
-        let is_certain = self.done_count + unusable == count;
-        (part.cursor, part.finished, part.remaining_count) = (cursor, is_end && is_certain, left - part.skipped_count);
+        // An image that was replaced during this step may lack the field again, which only another step can detect.
+        let all_processed = self.done_count + unusable_count == count;
+        part.cursor = cursor;
+        part.finished = is_end && all_processed;
+        part.remaining_count = still_missing - part.skipped_count;
         Ok(())
     }
 
     fn next_scan(&self, field: FieldView) -> Scan {
-        let in_step_time = (self.part.images_per_second * STEP_TIME.as_secs_f64()) as usize;
+        let images_per_step = (self.part.images_per_second * STEP_TIME.as_secs_f64()) as usize;
         let cursor = match self.part.last_doc {
             0 => DocId::MAX,
-            AT_OLDEST => self.part.cursor,
-            reached => reached,
+            BACKWARD_PASS_DONE => self.part.cursor,
+            last_doc => last_doc,
         };
         Scan {
-            lacking: field.id,
-            // Text needs the picture itself. No image that lacks it has it, so all of them are only counted.
-            needed: Some(if field.is_text() {
+            missing_field: field.id,
+            // OCR needs the original image file, which is not stored. Requiring the missing field itself makes the scan
+            // skip and count all such images.
+            required_field: Some(if field.is_text() {
                 field.id
             } else {
                 field.computed_from().map_or(THUMBNAIL, |input| input.id)
@@ -129,27 +137,26 @@ impl Step<'_> {
             cursor,
             last_doc: DocId::MAX,
             slots: self.slots.clone(),
-            // The first step only counts, so that people see at once how much there is to do.
-            most: self
-                .part
-                .report_time
-                .map_or(0, |_| in_step_time.max(self.in_flight(field)).min(MAX_IMAGES)),
+            // The first step only counts, so that users immediately see the total amount of work.
+            limit: self.part.report_time.map_or(0, |_| {
+                images_per_step.max(self.concurrency(field)).min(MAX_IMAGES_PER_STEP)
+            }),
         }
     }
 
-    /// How many pictures keep all nodes busy.
-    fn in_flight(&self, field: FieldView) -> usize {
-        let of_model = self
+    /// Returns the number of images to process concurrently, which is enough to keep all nodes busy.
+    fn concurrency(&self, field: FieldView) -> usize {
+        let model_capacity = self
             .node
             .models
             .get(field.space_id())
             .map_or(0, |model| model.job_capacity());
-        of_model
+        model_capacity
             .clamp(1, MAX_IN_FLIGHT)
             .max(self.node.cluster.metadata.current().nodes.len().max(1) * 2 * cores())
     }
 
-    /// Stores the values that can be computed. Returns the number of unusable images, or the first other error.
+    /// Computes and stores as many values as possible. Returns the number of unusable images, or the first other error.
     async fn compute_and_store(
         &mut self,
         header: &GroupRequestHeader,
@@ -157,47 +164,51 @@ impl Step<'_> {
         documents: Vec<Document>,
     ) -> Result<u64, ApiError> {
         let node = self.node;
-        // All end by the same deadline, so that the step does.
-        let deadline = Deadline::after(TIMEOUT);
-        let calls: Vec<_> = documents
+        // All images share one deadline, which bounds the duration of the step.
+        let deadline = Deadline::after(STEP_TIMEOUT);
+        let tasks: Vec<_> = documents
             .into_iter()
             .map(|document| compute(node, header, field, document, deadline))
             .collect();
-        let in_flight = self.in_flight(field);
+        let concurrency = self.concurrency(field);
         let permit = self.permit.take();
-        let per_command = MAX_PER_COMMAND.min(MAX_NUMBERS / (field.dimension().max(1) * (MAX_REGIONS + 1)));
-        // The models go on while a command is stored.
-        let (computed, unstored) = mpsc::channel(per_command);
+        let per_command =
+            MAX_IMAGES_PER_COMMAND.min(MAX_FLOATS_PER_COMMAND / (field.dimension().max(1) * (MAX_REGIONS + 1)));
+
+        // The channel lets inference continue while a command is being replicated.
+        let (sender, receiver) = mpsc::channel(per_command);
         let compute = async move {
-            let mut results = futures::stream::iter(calls).buffer_unordered(in_flight);
-            while let Some(result) = results.next().await
-                && computed.send(result).await.is_ok()
-            {}
+            let mut results = futures::stream::iter(tasks).buffer_unordered(concurrency);
+            while let Some(result) = results.next().await {
+                if sender.send(result).await.is_err() {
+                    break;
+                }
+            }
             drop(permit);
         };
         let store = async {
-            let mut unusable = 0;
+            let mut unusable_count = 0;
             let mut failure = None;
-            let mut chunks = ReceiverStream::new(unstored).chunks(per_command);
+            let mut chunks = ReceiverStream::new(receiver).chunks(per_command);
             while let Some(results) = chunks.next().await {
                 let mut values = Vec::new();
                 for result in results {
                     match result {
                         Ok(value) => values.push(value),
-                        Err(error) if error.reason.code() == Code::InvalidArgument => unusable += 1,
+                        Err(error) if error.reason.code() == Code::InvalidArgument => unusable_count += 1,
                         Err(error) => failure = failure.or(Some(error)),
                     }
                 }
                 values.sort_unstable_by_key(|value| value.doc);
                 self.done_count += self.set_values(field.id, header, values).await?;
             }
-            failure.map_or(Ok(unusable), Err)
+            failure.map_or(Ok(unusable_count), Err)
         };
         tokio::join!(compute, store).1
     }
 }
 
-/// A document's value of a field, and those of the fields whose input that is.
+/// Computes a document's value for `field`, and for all fields that are derived from it.
 async fn compute(
     node: &Node,
     header: &GroupRequestHeader,
@@ -215,31 +226,33 @@ async fn compute(
         urgent: false,
     };
     let mut draft = Draft {
-        of_job: Some((header, &document.record.id)),
+        job_image: Some((header, &document.record.id)),
         ..Draft::new(node, flow, deadline, document.values)
     };
     let schema = Schema::from(header);
-    let mut computed = Values::new();
-    for own in schema
+    let mut values = Values::new();
+
+    let targets: Vec<_> = schema
         .added()
         .filter(|other| other.id == field.id || other.base().id == field.id)
-        .collect::<Vec<_>>()
-    {
-        let Some(deriver) = find_deriver(own)? else { continue };
-        let value = match deriver.derive(own, &draft).await {
-            // A decoder may crash by accident, and the cursor would pass the image for good.
-            Err(error) if error.reason.code() == Code::InvalidArgument => deriver.derive(own, &draft).await?,
+        .collect();
+    for target in targets {
+        let Some(deriver) = find_deriver(target)? else { continue };
+        let value = match deriver.derive(target, &draft).await {
+            // Retry once. The decoder may have crashed for an unrelated reason, and a skipped image stays skipped.
+            Err(error) if error.reason.code() == Code::InvalidArgument => deriver.derive(target, &draft).await?,
             value => value?,
         };
-        draft.values.insert(own.id, value.clone());
-        computed.insert(own.id, value);
+        draft.values.insert(target.id, value.clone());
+        values.insert(target.id, value);
     }
-    let value = computed.remove(&field.id).unwrap_or_default();
+
+    let value = values.remove(&field.id).unwrap_or_default();
     Ok(ComputedValue {
         doc: document.doc,
         value,
         input_version,
-        dependents: computed,
+        dependents: values,
         replaces: false,
     })
 }

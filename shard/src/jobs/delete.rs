@@ -1,4 +1,4 @@
-//! The step of a job that deletes by filter. It needs no cursor: what is deleted no longer matches.
+//! Deletes images by filter. The job needs no cursor, because deleted images no longer match.
 
 use std::time::{Duration, Instant};
 
@@ -19,35 +19,41 @@ impl Step<'_> {
     pub(super) async fn delete(&mut self, filter: &Filter) -> Result<(), ApiError> {
         let uid = self.uid;
         let filter = &self.with_current_kept_copies(filter).await?;
-        let step_begun = Instant::now();
-        while step_begun.elapsed() < STEP_TIME {
-            let begun = Instant::now();
+        let step_start = Instant::now();
+        while step_start.elapsed() < STEP_TIME {
+            let batch_start = Instant::now();
             self.begin_read().await?;
             let state = self.shard.state.clone();
             let filter = filter.clone();
             let slots = self.slots.clone();
-            let found = blocking(move || state.matching(uid, &filter, &slots)).await?;
-            let count = found.ids.len();
-            let mut deleted = 0;
+            let deletion = blocking(move || state.matching(uid, &filter, &slots)).await?;
+
+            let count = deletion.ids.len();
+            let mut deleted_count = 0;
             if count > 0 {
                 let deadline = Deadline::after(PROPOSAL_TIMEOUT);
-                let (outcome, index) = self.shard.propose("", uid, Command::Delete(found), deadline).await?;
-                (deleted, self.part.applied_index) = (outcome.deleted_count as usize, index);
-                self.done_count += deleted as u64;
+                let (outcome, index) = self.shard.propose("", uid, Command::Delete(deletion), deadline).await?;
+                deleted_count = outcome.deleted_count as usize;
+                self.part.applied_index = index;
+                self.done_count += deleted_count as u64;
             }
-            // An image that has changed meanwhile is kept, but may still match.
-            if count < MAX_DELETES && deleted == count {
-                (self.part.finished, self.part.remaining_count) = (true, 0);
+
+            // An image that has changed in the meantime was not deleted, but may still match.
+            if count < MAX_DELETES && deleted_count == count {
+                self.part.finished = true;
+                self.part.remaining_count = 0;
                 return Ok(());
             }
-            // Requests get the group for at least half of the time.
-            tokio::time::sleep(begun.elapsed().min(STEP_TIME)).await;
+            // Leave the group to client requests for at least half of the time.
+            tokio::time::sleep(batch_start.elapsed().min(STEP_TIME)).await;
         }
+
         let state = self.shard.state.clone();
         let filter = filter.clone();
         let slots = self.slots.clone();
         let remaining = blocking(move || state.count(uid, Some(&filter), &[], Some(&slots))).await?;
-        (self.part.finished, self.part.remaining_count) = (false, remaining.image_count);
+        self.part.finished = false;
+        self.part.remaining_count = remaining.image_count;
         Ok(())
     }
 
@@ -64,8 +70,8 @@ impl Step<'_> {
         let orphans = RemoteCollection::new(&self.node.cluster, header, Purpose::Job, deadline)
             .orphans()
             .await?;
-        for found in hidden_conditions(&mut filter) {
-            orphans.restrict(found.condition);
+        for occurrence in hidden_conditions(&mut filter) {
+            orphans.restrict(occurrence.condition);
         }
         Ok(filter)
     }

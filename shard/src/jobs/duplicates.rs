@@ -1,5 +1,5 @@
-//! The steps of a job that finds duplicates. Each shard group stores the matches of its images; then one forms the
-//! groups.
+//! The steps of a duplicate detection job. First, each shard group stores the matches of its images. Then the leader of
+//! one shard group forms the duplicate groups for the whole collection.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,131 +18,147 @@ use super::{STEP_TIME, Step, progress, report};
 use crate::cluster::remote_collection::Purpose;
 use crate::features::duplicates::{Finder, Regrouping, Subject};
 use crate::images::command::RECORDS_PER_COMMAND;
-use crate::images::{DocId, Document, Scan, Scanned};
+use crate::images::{DocId, Document, Scan, ScanResult};
 use crate::runtime::blocking;
 
-/// Images of a step: at least, and at most.
-const IMAGES: (usize, usize) = (16, 2048);
-/// Time limit of a step. On a busy node, verification only gets a share of the processors.
-const TIMEOUT: Duration = Duration::from_secs(120);
+const MIN_IMAGES_PER_STEP: usize = 16;
+const MAX_IMAGES_PER_STEP: usize = 2048;
+/// The timeout of a step. On a busy node, verification gets only a share of the CPU.
+const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A grouping that has begun.
+/// The state of the grouping phase, which is kept between steps.
 pub(super) struct Grouping {
     work: Regrouping,
-    /// See [`super::StepPermits::begin_grouping`].
-    _only_one: Arc<()>,
+    /// Limits the tenant to one grouping at a time. See [`super::StepPermits::begin_grouping`].
+    _guard: Arc<()>,
 }
 
 impl<'a> Step<'a> {
-    /// For the collection as this node knows it now.
+    /// Creates a finder that uses the collection's current schema.
     fn finder(&self) -> Result<Finder<'a>, ApiError> {
         Finder::new(
             self.node,
             self.node.cluster.collection_header(self.uid)?,
             Purpose::Job,
-            Deadline::after(TIMEOUT),
+            Deadline::after(STEP_TIMEOUT),
         )
     }
 
-    /// Looks at some images: first at those that earlier jobs have skipped, then at the new ones.
+    /// Finds and stores the matches for a batch of images. Images that earlier jobs skipped come before new ones.
     pub(super) async fn match_images(&mut self) -> Result<(), ApiError> {
         let uid = self.uid;
         let finder = self.finder()?;
         self.begin_read().await?;
         let scan = self.next_images(finder.field());
-        if scan.most > 0 && self.awaits_backfill(finder.field(), &scan).await? {
+        if scan.limit > 0 && self.awaits_backfill(finder.field(), &scan).await? {
             return Ok(());
         }
+
         let state = self.shard.state.clone();
         let last_doc = scan.last_doc;
-        let behind = Scan {
+        let retry_scan = Scan {
             cursor: self.part.retry_cursor,
             last_doc: scan.cursor,
             ..scan.clone()
         };
-        let (
-            is_retry,
-            Scanned {
-                documents,
-                cursor,
-                remaining,
-                is_end,
-                ..
-            },
-        ) = blocking(move || {
-            let marked = state.scan_marked(uid, &behind)?;
-            let is_retry = !marked.is_end || !marked.documents.is_empty();
-            let new = state.snapshot_of(uid)?.scan(&Scan {
-                most: if is_retry { 0 } else { scan.most },
+        let (is_retry, batch) = blocking(move || {
+            let skipped_batch = state.scan_marked(uid, &retry_scan)?;
+            let is_retry = !skipped_batch.is_end || !skipped_batch.documents.is_empty();
+            let new_batch = state.snapshot_of(uid)?.scan(&Scan {
+                limit: if is_retry { 0 } else { scan.limit },
                 ..scan
             })?;
-            let retried = Scanned {
-                remaining: marked.remaining + new.remaining,
+            let retry_batch = ScanResult {
+                remaining: skipped_batch.remaining + new_batch.remaining,
                 is_end: false,
-                ..marked
+                ..skipped_batch
             };
-            Ok::<_, ApiError>((is_retry, if is_retry { retried } else { new }))
+            Ok::<_, ApiError>((is_retry, if is_retry { retry_batch } else { new_batch }))
         })
         .await?;
+        let ScanResult {
+            documents,
+            cursor,
+            remaining,
+            is_end,
+            ..
+        } = batch;
 
-        let subject =
-            |one: &Document| Subject::new(&one.record.id, &one.record.content_digest, &one.values, finder.field());
+        let subject = |document: &Document| {
+            Subject::new(
+                &document.record.id,
+                &document.record.content_digest,
+                &document.values,
+                finder.field(),
+            )
+        };
         let mut matches = Vec::new();
         let result = finder
-            .matches(documents.iter().map(subject).collect(), &mut matches)
+            .find_matches(documents.iter().map(subject).collect(), &mut matches)
             .await;
         self.permit = None;
-        let (done, not_yet) = documents.split_at(matches.len());
-        let values = done
+
+        let (processed, unprocessed) = documents.split_at(matches.len());
+        let values = processed
             .iter()
             .zip(matches)
-            .filter_map(|(one, found)| changed_value(&finder, one, found))
+            .filter_map(|(document, matches)| changed_value(&finder, document, matches))
             .collect();
         self.set_values(MATCHES, &finder.collection.header, values).await?;
+
         let state = self.shard.state.clone();
         let slots = self.slots.clone();
-        let is_end = is_end && not_yet.is_empty();
+        let is_end = is_end && unprocessed.is_empty();
         self.part.skipped_count = blocking(move || state.count_not_compared(uid, &slots, is_end)).await?;
 
-        let cursor = not_yet
-            .first()
-            .map_or(if is_end { cursor.max(last_doc) } else { cursor }, |first| {
-                first.doc - 1
-            });
-        let part = &mut *self.part;
-        (part.retry_cursor, part.cursor) = if is_retry {
-            (cursor, part.cursor)
-        } else {
-            (DocId::MAX, cursor)
+        let cursor = match unprocessed.first() {
+            Some(document) => document.doc - 1,
+            None if is_end => cursor.max(last_doc),
+            None => cursor,
         };
-        (part.last_doc, part.finished, part.remaining_count) = (last_doc, is_end, remaining + not_yet.len() as u64);
-        (self.done_count, self.has_advanced) = (done.len() as u64, result.is_ok());
+        let part = &mut *self.part;
+        if is_retry {
+            part.retry_cursor = cursor;
+        } else {
+            part.retry_cursor = DocId::MAX;
+            part.cursor = cursor;
+        }
+        part.last_doc = last_doc;
+        part.finished = is_end;
+        part.remaining_count = remaining + unprocessed.len() as u64;
+        self.done_count = processed.len() as u64;
+        self.has_advanced = result.is_ok();
         result
     }
 
     fn next_images(&self, field: FieldId) -> Scan {
-        let in_step_time = (self.part.images_per_second * STEP_TIME.as_secs_f64()) as usize;
-        // What is written from now on is left to the next job, so that this one ends under any load.
+        let images_per_step = (self.part.images_per_second * STEP_TIME.as_secs_f64()) as usize;
+        // Images written after the job's first step are left to the next job, so that this one ends under any write
+        // load.
         let newest = (self.part.applied_index + 1) * RECORDS_PER_COMMAND as u64 - 1;
         Scan {
-            lacking: MATCHES,
-            needed: None,
+            missing_field: MATCHES,
+            required_field: None,
             fields: vec![FILE, THUMBNAIL, MATCHES, field],
             cursor: self.part.cursor,
-            last_doc: Some(self.part.last_doc).filter(|doc| *doc != 0).unwrap_or(newest),
+            last_doc: if self.part.last_doc == 0 {
+                newest
+            } else {
+                self.part.last_doc
+            },
             slots: self.slots.clone(),
-            // The first step only counts, so that people see at once how much there is to do.
-            most: if self.part.last_doc == 0 {
+            // The first step only counts, so that users immediately see the total amount of work.
+            limit: if self.part.last_doc == 0 {
                 0
             } else {
-                in_step_time.clamp(IMAGES.0, IMAGES.1)
+                images_per_step.clamp(MIN_IMAGES_PER_STEP, MAX_IMAGES_PER_STEP)
             },
         }
     }
 
-    /// Whether another job has yet to give `field` to images of this one. Until then the index cannot name them as
-    /// candidates. Fails if that job does not run.
-    async fn awaits_backfill(&self, field: FieldId, own: &Scan) -> Result<bool, ApiError> {
+    /// Returns whether a backfill has yet to compute `field` for images in the range of `job_scan`. Until then,
+    /// searches cannot find them as candidates. Fails if that backfill is paused or has failed.
+    async fn awaits_backfill(&self, field: FieldId, job_scan: &Scan) -> Result<bool, ApiError> {
         let uid = self.uid;
         let metadata = self.node.cluster.metadata.current();
         let state = self.shard.state.clone();
@@ -153,14 +169,15 @@ impl<'a> Step<'a> {
         let Some(job) = job.filter(|job| !matches!(job.state(), JobState::Done | JobState::Cancelled)) else {
             return Ok(false);
         };
+
         let cursor = progress::resume(job, self.part.group_id, &self.part.slots).cursor;
         let scan = Scan {
-            lacking: field,
-            needed: Some(THUMBNAIL),
+            missing_field: field,
+            required_field: Some(THUMBNAIL),
             fields: Vec::new(),
             cursor,
-            most: 1,
-            ..own.clone()
+            limit: 1,
+            ..job_scan.clone()
         };
         let is_behind = !blocking(move || state.snapshot_of(uid)?.scan(&scan))
             .await?
@@ -175,28 +192,29 @@ impl<'a> Step<'a> {
         Ok(is_behind)
     }
 
-    /// Goes on with the grouping for the time of a step, and ends the job after it.
+    /// Advances the grouping phase for the duration of one step, and completes the job when it is done.
     pub(super) async fn form_groups(&mut self, job_id: u64) -> Result<(), StepError> {
         let finder = self.finder()?;
-        let begun = Instant::now();
+        let started_at = Instant::now();
         if self.grouping.is_none() {
-            let begin = |only_one| Grouping {
+            let begin = |guard| Grouping {
                 work: Regrouping::default(),
-                _only_one: only_one,
+                _guard: guard,
             };
             *self.grouping = self.permits.begin_grouping(self.tenant).map(begin);
         }
         let Some(Grouping { work, .. }) = self.grouping else {
             return Ok(());
         };
+
         while !work.is_done() {
-            if begun.elapsed() >= STEP_TIME {
+            if started_at.elapsed() >= STEP_TIME {
                 return Ok(());
             }
             self.shard.replica.check_leader()?;
-            // What it has taken so far is only freed once the job has failed.
+            // Fail quickly, because the grouping's memory is not freed until the job has failed.
             work.check_memory(&finder)
-                .map_err(|error| StepError(Severity::Lasting, error))?;
+                .map_err(|error| StepError(Severity::Permanent, error))?;
             work.advance(&finder).await?;
             self.has_advanced = true;
         }
@@ -204,19 +222,22 @@ impl<'a> Step<'a> {
     }
 }
 
-/// The value that stores what was `found` for a document, unless it has that value. It is marked if another try may
-/// find more.
-fn changed_value(finder: &Finder, document: &Document, mut found: Matches) -> Option<ComputedValue> {
+/// Returns the value that stores `matches` for a document, or `None` if it is unchanged. Sets a skip reason if a later
+/// job may find more matches.
+fn changed_value(finder: &Finder, document: &Document, mut matches: Matches) -> Option<ComputedValue> {
     let may_get_thumbnail = !document.record.content_digest.is_empty() && !finder.collection.header.without_thumbnails;
-    match [THUMBNAIL, finder.field()].map(|field| document.values.contains_key(&field)) {
-        [true, false] => found.set_skip_reason(SkipReason::NoEmbedding),
-        [false, has_embedding] if may_get_thumbnail || !has_embedding => found.set_skip_reason(SkipReason::NoThumbnail),
-        _ => {}
+    let has_thumbnail = document.values.contains_key(&THUMBNAIL);
+    let has_embedding = document.values.contains_key(&finder.field());
+    if has_thumbnail && !has_embedding {
+        matches.set_skip_reason(SkipReason::NoEmbedding);
+    } else if !has_thumbnail && (may_get_thumbnail || !has_embedding) {
+        matches.set_skip_reason(SkipReason::NoThumbnail);
     }
-    let value = matches_value(&found);
+
+    let value = matches_value(&matches);
     let old = document.values.get(&MATCHES);
-    let differs = old.map_or(!value.is_empty(), |old| *old != value);
-    differs.then(|| ComputedValue {
+    let has_changed = old.map_or(!value.is_empty(), |old| *old != value);
+    has_changed.then(|| ComputedValue {
         doc: document.doc,
         value,
         replaces: old.is_some(),

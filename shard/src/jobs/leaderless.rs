@@ -1,4 +1,5 @@
-//! Fails the jobs that need a shard group without a leader. Nobody takes their steps, so nobody else would.
+//! Fails jobs that are stuck because a shard group has no leader. Such a group has no worker that could report the
+//! failure.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -9,45 +10,47 @@ use omma_proto::v1::JobState;
 use super::{PROPOSAL_TIMEOUT, progress, report};
 use crate::node::Node;
 
-/// Runs as long as the node, and acts while it leads the metadata group.
+/// Checks for stuck jobs whenever this node leads the metadata group. Never returns.
 pub(super) async fn watch(node: &Node) {
     let deadline = Duration::from_secs(node.config.flags.job_progress_deadline);
-    let mut since = HashMap::new();
+    let mut stuck_since = HashMap::new();
     loop {
         tokio::time::sleep(deadline / 10).await;
         let metadata = node.cluster.metadata.current();
-        let before = std::mem::take(&mut since);
-        let running: Vec<&JobEntry> = metadata
+        let previously_stuck = std::mem::take(&mut stuck_since);
+        let running_jobs: Vec<&JobEntry> = metadata
             .jobs
             .iter()
             .filter(|job| job.state() == JobState::Running)
             .collect();
-        if running.is_empty() || !node.replicas.metadata.leads() {
+        if running_jobs.is_empty() || !node.replicas.metadata.leads() {
             continue;
         }
+
         let reports = node
             .cluster
             .observe_nodes(metadata.nodes.iter().collect(), PROPOSAL_TIMEOUT)
             .await;
-        let mut leaderless: Vec<_> = metadata.groups.iter().map(|group| group.group_id).collect();
-        leaderless.retain(|group| {
+        let mut leaderless_groups: Vec<_> = metadata.groups.iter().map(|group| group.group_id).collect();
+        leaderless_groups.retain(|group| {
             !reports
                 .values()
-                .flat_map(|of| &of.replicas)
-                .any(|own| own.group_id == *group && own.leads)
+                .flat_map(|report| &report.replicas)
+                .any(|replica| replica.group_id == *group && replica.leads)
         });
-        for job in running {
-            let Some(&group) = leaderless
+
+        for job in running_jobs {
+            let Some(&group) = leaderless_groups
                 .iter()
                 .find(|group| progress::has_work(&metadata, job, **group))
             else {
                 continue;
             };
             let key = (job.id, job.attempt, group);
-            let begun: Instant = before.get(&key).copied().unwrap_or_else(Instant::now);
-            since.insert(key, begun);
-            if begun.elapsed() >= deadline {
-                let seconds = begun.elapsed().as_secs();
+            let since: Instant = previously_stuck.get(&key).copied().unwrap_or_else(Instant::now);
+            stuck_since.insert(key, since);
+            if since.elapsed() >= deadline {
+                let seconds = since.elapsed().as_secs();
                 report::fail(
                     node,
                     job,

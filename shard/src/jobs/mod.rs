@@ -49,9 +49,9 @@ use crate::runtime::blocking;
 /// How long a step should take. This is also the delay of reports, pauses and cancellations.
 const STEP_TIME: Duration = Duration::from_secs(2);
 /// How often a node checks for groups that it has begun to lead, and a waiting job checks for new documents.
-const TICK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How often a waiting job takes a step while its collection does not change.
-const IDLE_TIME: Duration = Duration::from_secs(5);
+const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One step of a job in one shard group.
@@ -61,7 +61,7 @@ struct Step<'a> {
     shard: &'a LocalReplica,
     /// The group's Raft term when the step began.
     term: u64,
-    /// The uid of the job's collection.
+    /// The UID of the job's collection.
     uid: u64,
     /// The slots that the group owns.
     slots: SlotSet,
@@ -109,7 +109,7 @@ async fn start_workers(node: &Node) {
             Some(ended) = workers.next() => {
                 running.remove(&ended);
             }
-            _ = tokio::time::timeout(TICK, changes.changed()) => {}
+            _ = tokio::time::timeout(POLL_INTERVAL, changes.changed()) => {}
         }
     }
 }
@@ -145,7 +145,7 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
             part = progress::resume(&job, group, &slots);
         }
         if attempt.is_some_and(|previous| previous != job.attempt) {
-            stall.end(&mut part);
+            stall.reset(&mut part);
         }
         attempt = Some(job.attempt);
 
@@ -165,40 +165,40 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
             permit,
             grouping: &mut grouping,
         };
-        let result = step.take(&job).await;
+        let result = step.run(&job).await;
         let step_time = started_at.elapsed();
         let done_count = step.done_count;
         let has_advanced = step.has_advanced || done_count > 0;
         drop(step);
         drop(shard);
-        progress::note_step(&mut part, done_count, requested_at.elapsed());
+        progress::record_step(&mut part, done_count, requested_at.elapsed());
 
         // An outage does not fail a job that has nothing to do.
         let is_idle = job.state() == JobState::Waiting && part.finished;
         let is_harmless =
             |StepError(_, error): &StepError| has_advanced || (is_idle && error.reason.code() == Code::Unavailable);
         let next_delay = match result {
-            Err(error) if !is_harmless(&error) => stall.note(&mut part, &error, step_time, progress_deadline),
+            Err(error) if !is_harmless(&error) => stall.record_failure(&mut part, &error, step_time, progress_deadline),
             _ => {
-                stall.end(&mut part);
+                stall.reset(&mut part);
                 Ok(delay_after_step(&job, &part, has_advanced, step_time))
             }
         };
-        reporter.note_step(&job, &mut part, done_count).await;
+        reporter.record_step(&job, &mut part, done_count).await;
         if let Err(failure) = &next_delay {
             report::fail(node, &job, failure.clone()).await;
         }
-        tokio::time::sleep(next_delay.unwrap_or(TICK)).await;
+        tokio::time::sleep(next_delay.unwrap_or(POLL_INTERVAL)).await;
 
         // A tenant may have hundreds of jobs that only follow writes.
         while is_idle
-            && started_at.elapsed() < IDLE_TIME
+            && started_at.elapsed() < IDLE_INTERVAL
             && node
                 .replicas
                 .get(group)
                 .is_some_and(|shard| shard.state.collection(uid) == collection_before)
         {
-            tokio::time::sleep(TICK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -207,7 +207,7 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
     blocking(move || drop(grouping)).await;
 }
 
-/// Returns the job with this id if it has work in the group.
+/// Returns the job with this ID if it has work in the group.
 fn job_with_work(node: &Node, job_id: u64, group: GroupId) -> Option<JobEntry> {
     let metadata = node.cluster.metadata.current();
     metadata
@@ -222,17 +222,17 @@ fn delay_after_step(job: &JobEntry, part: &JobPart, has_advanced: bool, step_tim
     match job.work {
         Some(Work::FindDuplicates(_)) if has_advanced && (!part.finished || job.work == GROUPING) => Duration::ZERO,
         // The job waits for its next stage, or for another job.
-        Some(Work::FindDuplicates(_)) if part.finished => TICK,
-        Some(Work::FindDuplicates(_)) => (step_time * 10).clamp(TICK, STEP_TIME),
+        Some(Work::FindDuplicates(_)) if part.finished => POLL_INTERVAL,
+        Some(Work::FindDuplicates(_)) => (step_time * 10).clamp(POLL_INTERVAL, STEP_TIME),
         _ if !part.finished => Duration::ZERO,
-        _ if has_advanced => TICK,
+        _ if has_advanced => POLL_INTERVAL,
         // Looking for work may be expensive while slots move.
-        _ => (step_time * 10).clamp(TICK, 10 * STEP_TIME),
+        _ => (step_time * 10).clamp(POLL_INTERVAL, 10 * STEP_TIME),
     }
 }
 
 impl Step<'_> {
-    async fn take(&mut self, job: &JobEntry) -> Result<(), StepError> {
+    async fn run(&mut self, job: &JobEntry) -> Result<(), StepError> {
         let unreadable = || ApiError::new(Reason::Internal, "the filter of the job is unreadable");
         match &job.work {
             Some(Work::DeleteMatching(filter)) => {
@@ -293,14 +293,14 @@ impl Step<'_> {
         if values.is_empty() {
             return Ok(0);
         }
-        let set = Command::SetFields(SetFields {
+        let command = Command::SetFields(SetFields {
             schema: Some(stored::of(header)),
             field_id,
             values,
         });
         let (outcome, index) = self
             .shard
-            .propose("", self.uid, set, Deadline::after(PROPOSAL_TIMEOUT))
+            .propose("", self.uid, command, Deadline::after(PROPOSAL_TIMEOUT))
             .await?;
         self.part.applied_index = index;
         Ok(outcome

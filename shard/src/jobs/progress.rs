@@ -1,4 +1,4 @@
-//! Where a job stands in one shard group, from the reports in the metadata. Pure.
+//! Derives a job's progress in one shard group from the reports in the metadata.
 
 use std::time::Duration;
 
@@ -8,15 +8,15 @@ use omma_proto::internal::v1::{JobEntry, JobPart, Metadata, SlotRange};
 
 use crate::metadata::jobs::{GROUPING, may_step};
 
-/// Seconds between the reports of a job that makes no progress.
-const STALL_INTERVAL: f64 = 15.0;
+/// The interval between the reports of a stalled job, in seconds.
+const STALL_REPORT_SECONDS: f64 = 15.0;
 
-/// The slots that the cluster map gives to a group.
+/// Returns the slots that the cluster map assigns to a group.
 pub(super) fn slots_of(metadata: &Metadata, group: GroupId) -> &[SlotRange] {
     metadata
         .groups
         .iter()
-        .find(|known| known.group_id == group)
+        .find(|entry| entry.group_id == group)
         .map_or(&[], |group| &group.slots)
 }
 
@@ -25,18 +25,18 @@ fn parts_in<'a>(job: &'a JobEntry, slots: &'a [SlotRange]) -> impl Iterator<Item
     job.parts.iter().filter(move |part| part.slots.iter().any(overlaps))
 }
 
-/// Whether the group's leader takes steps of the job. A field is backfilled until its job ends, since further images
-/// may lack it.
+/// Returns whether the group's leader should run steps of the job. A backfill keeps running until the whole job ends,
+/// because new images may lack the field. The grouping phase runs in the group that owns slot 0.
 pub(super) fn has_work(metadata: &Metadata, job: &JobEntry, group: GroupId) -> bool {
     if job.work == GROUPING {
         return may_step(job) && slots_of(metadata, group).iter().any(|range| range.first == 0);
     }
-    let goes_on = matches!(job.work, Some(Work::Backfill(_)));
-    may_step(job) && parts_in(job, slots_of(metadata, group)).any(|part| goes_on || !part.finished)
+    let is_backfill = matches!(job.work, Some(Work::Backfill(_)));
+    may_step(job) && parts_in(job, slots_of(metadata, group)).any(|part| is_backfill || !part.finished)
 }
 
-/// Where a new leader goes on. If another group has had some of the slots, their images have other document ids here,
-/// and it begins with the first one.
+/// Returns the progress from which a new leader resumes. If some of the slots were moved here from another group, their
+/// images have new document IDs, so the job restarts from the beginning.
 pub(super) fn resume(job: &JobEntry, group: GroupId, slots: &[SlotRange]) -> JobPart {
     let parts = parts_in(job, slots);
     let earliest = parts
@@ -56,9 +56,9 @@ pub(super) fn resume(job: &JobEntry, group: GroupId, slots: &[SlotRange]) -> Job
     }
 }
 
-/// Updates the rate of `part` after a step.
-pub(super) fn note_step(part: &mut JobPart, done_count: u64, took: Duration) {
-    let rate = done_count as f64 / took.as_secs_f64().max(1e-3);
+/// Updates the moving average of the throughput in `part` after a step.
+pub(super) fn record_step(part: &mut JobPart, done_count: u64, elapsed: Duration) {
+    let rate = done_count as f64 / elapsed.as_secs_f64().max(1e-3);
     let is_first = part.images_per_second == 0.0;
     part.images_per_second = if is_first || part.finished {
         rate
@@ -67,14 +67,19 @@ pub(super) fn note_step(part: &mut JobPart, done_count: u64, took: Duration) {
     };
 }
 
-/// The report in the metadata that says the same as `part` about the job's state, if there is one.
-pub(super) fn reported<'a>(job: &'a JobEntry, part: &JobPart) -> Option<&'a JobPart> {
-    // The words of a problem may change with each try.
-    let stall = |p: &JobPart| ((p.stalled_seconds / STALL_INTERVAL) as u64, p.last_error.is_empty());
-    let state = |p: &JobPart| (p.group_id, p.finished.then_some(p.skipped_count), stall(p));
+/// Returns the stored report that shows the same job state as `part`, if there is one.
+pub(super) fn equivalent_report<'a>(job: &'a JobEntry, part: &JobPart) -> Option<&'a JobPart> {
+    // Ignore the text of the error, which may change with each attempt.
+    let stall = |part: &JobPart| {
+        (
+            (part.stalled_seconds / STALL_REPORT_SECONDS) as u64,
+            part.last_error.is_empty(),
+        )
+    };
+    let state = |part: &JobPart| (part.group_id, part.finished.then_some(part.skipped_count), stall(part));
     job.parts
         .iter()
-        .find(|known| known.slots == part.slots && state(known) == state(part))
+        .find(|entry| entry.slots == part.slots && state(entry) == state(part))
 }
 
 #[cfg(test)]

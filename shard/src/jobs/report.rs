@@ -15,17 +15,18 @@ use super::{PROPOSAL_TIMEOUT, progress};
 use crate::cluster::peers;
 use crate::node::Node;
 
-/// Least time between two reports that only have new counts. Every node stores the whole metadata after each one.
+/// The minimum interval between reports that change only counters. Each report makes every node store the whole
+/// metadata.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The same for a report that only has a new cursor. That tells which images are skipped.
+/// The minimum interval between reports that change only the cursor, which is needed to list skipped images.
 const CURSOR_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Reports for one job in one shard group.
+/// Reports the progress of one job in one shard group.
 pub(super) struct Reporter<'a> {
     node: &'a Node,
     job_id: u64,
-    /// Images that were dealt with since the latest report.
+    /// The number of images processed since the last report.
     done_count: u64,
     reported_at: Option<Instant>,
 }
@@ -41,20 +42,22 @@ impl<'a> Reporter<'a> {
     }
 
     /// Reports a step, or keeps its count for the next report.
-    pub(super) async fn note_step(&mut self, job: &JobEntry, part: &mut JobPart, done_count: u64) {
+    pub(super) async fn record_step(&mut self, job: &JobEntry, part: &mut JobPart, done_count: u64) {
         self.done_count += done_count;
-        let is_due = |interval| self.reported_at.is_none_or(|at| at.elapsed() >= interval);
-        let is_worth_it = match progress::reported(job, part) {
-            Some(known) if self.done_count > 0 || known.remaining_count != part.remaining_count => is_due(MIN_INTERVAL),
-            Some(known) => part.skipped_count > 0 && known.cursor != part.cursor && is_due(CURSOR_INTERVAL),
+        let is_due = |interval| self.reported_at.is_none_or(|time| time.elapsed() >= interval);
+        let should_report = match progress::equivalent_report(job, part) {
+            Some(previous) if self.done_count > 0 || previous.remaining_count != part.remaining_count => {
+                is_due(MIN_INTERVAL)
+            }
+            Some(previous) => part.skipped_count > 0 && previous.cursor != part.cursor && is_due(CURSOR_INTERVAL),
             None => true,
         };
-        if is_worth_it {
+        if should_report {
             self.report(part).await;
         }
     }
 
-    /// Reports what is left to report.
+    /// Reports any progress that has not been reported yet.
     pub(super) async fn finish(mut self, part: &mut JobPart) {
         if self.done_count > 0 {
             self.report(part).await;
@@ -62,9 +65,10 @@ impl<'a> Reporter<'a> {
     }
 
     async fn report(&mut self, part: &mut JobPart) {
-        (part.report_time, self.reported_at) = (Some(SystemTime::now().into()), Some(Instant::now()));
+        part.report_time = Some(SystemTime::now().into());
+        self.reported_at = Some(Instant::now());
         let done_count = std::mem::take(&mut self.done_count);
-        // If the report is lost, so is its count. The next one says how far the job is.
+        // A lost report loses only its count. The next report restores the job's position.
         let _ = propose(
             self.node,
             Command::ReportJob(ReportJob {
@@ -77,7 +81,7 @@ impl<'a> Reporter<'a> {
     }
 }
 
-/// Fails unless the leader of the metadata says that a step may begin.
+/// Checks with the metadata leader that the job is still running.
 pub(super) async fn confirm(node: &Node, job_id: u64) -> Result<(), ApiError> {
     propose(
         node,
@@ -89,7 +93,7 @@ pub(super) async fn confirm(node: &Node, job_id: u64) -> Result<(), ApiError> {
     .await
 }
 
-/// Gives up on a job. If that is lost, the caller comes to the same decision again.
+/// Marks a job as failed. If the proposal is lost, the caller will reach the same decision again.
 pub(super) async fn fail(node: &Node, job: &JobEntry, failure: String) {
     tracing::warn!(job = job.id, collection = job.collection, "a job has failed: {failure}");
     let _ = propose(
@@ -103,7 +107,7 @@ pub(super) async fn fail(node: &Node, job: &JobEntry, failure: String) {
     .await;
 }
 
-/// Ends a job whose groups of duplicates are stored.
+/// Completes a duplicate detection job after its groups have been stored.
 pub(super) async fn complete_duplicates(node: &Node, job_id: u64) -> Result<(), ApiError> {
     propose(
         node,
@@ -115,7 +119,7 @@ pub(super) async fn complete_duplicates(node: &Node, job_id: u64) -> Result<(), 
     .await
 }
 
-/// Sends a report to the leader of the metadata, again if its outcome is unknown.
+/// Sends a report to the metadata leader, and retries while its outcome is unknown.
 async fn propose(node: &Node, report: Command) -> Result<(), ApiError> {
     let command = MetadataCommand {
         command: Some(report),
@@ -123,6 +127,7 @@ async fn propose(node: &Node, report: Command) -> Result<(), ApiError> {
     };
     let deadline = Deadline::after(PROPOSAL_TIMEOUT);
     let mut backoff = Backoff::in_cluster();
+
     let outcome = loop {
         let leader = node
             .replicas
@@ -130,7 +135,7 @@ async fn propose(node: &Node, report: Command) -> Result<(), ApiError> {
             .status()
             .leader
             .filter(|leader| *leader != node.cluster.node_id);
-        let answer = match leader.and_then(|leader| node.cluster.addresses.get(leader)) {
+        let response = match leader.and_then(|leader| node.cluster.addresses.get(leader)) {
             None => node.cluster.propose(command.clone(), deadline).await.ok(),
             Some(address) => {
                 let request = ProposeMetadataRequest {
@@ -140,11 +145,11 @@ async fn propose(node: &Node, report: Command) -> Result<(), ApiError> {
                 peers::propose_metadata(&node.cluster.dialer, &address, request)
                     .await
                     .ok()
-                    .and_then(|answer| answer.outcome)
+                    .and_then(|response| response.outcome)
             }
         };
-        match answer {
-            Some(answer) => break answer.outcome,
+        match response {
+            Some(response) => break response.outcome,
             None if backoff.sleep(deadline).await => {}
             None => {
                 return Err(ApiError::new(
@@ -154,6 +159,7 @@ async fn propose(node: &Node, report: Command) -> Result<(), ApiError> {
             }
         }
     };
+
     match outcome {
         Some(Outcome::Done(_)) => Ok(()),
         _ => Err(ApiError::new(Reason::JobEnded, "the job is paused or has ended")),

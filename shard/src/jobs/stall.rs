@@ -1,4 +1,4 @@
-//! Decides what failed steps mean: whether people are told, and when the job is given up. Pure.
+//! The retry policy for failed job steps: when to show the error to users, and when to fail the job.
 
 use std::time::Duration;
 
@@ -6,25 +6,25 @@ use omma_common::error::{ApiError, Reason};
 use omma_proto::internal::v1::JobPart;
 use tonic::Code;
 
-/// Most bytes of a problem's description in the metadata.
-const MAX_PROBLEM_BYTES: usize = 400;
-/// Failures in a row that are no accident.
-const TRIES: u32 = 3;
-/// Least and most seconds between two tries.
-const RETRY_WAIT: (f64, f64) = (0.5, 5.0);
+/// The maximum length of an error message in the metadata, in bytes.
+const MAX_ERROR_BYTES: usize = 400;
+/// The number of consecutive failures after which an error is no longer considered a one-off.
+const CONFIRMING_FAILURES: u32 = 3;
+const MIN_RETRY_SECONDS: f64 = 0.5;
+const MAX_RETRY_SECONDS: f64 = 5.0;
 
-/// Why a step has failed.
+/// How likely it is that retrying a failed step will help.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Severity {
-    /// It passes by itself, and needs nobody's attention.
+    /// The error resolves itself, and is not shown to users.
     Busy,
-    /// It may pass.
-    Problem,
-    /// It stays until somebody changes something.
-    Lasting,
+    /// The error may resolve itself.
+    Recoverable,
+    /// The error persists until an operator intervenes.
+    Permanent,
 }
 
-/// A step that has not done all that it set out to do.
+/// The error of a failed step, with its severity.
 #[derive(Debug)]
 pub(super) struct StepError(pub(super) Severity, pub(super) ApiError);
 
@@ -36,58 +36,63 @@ impl<E: Into<ApiError>> From<E> for StepError {
                 Severity::Busy
             }
             Reason::SlotsMoved | Reason::NotLeader | Reason::SchemaChanged | Reason::JobEnded => Severity::Busy,
-            reason if reason.code() == Code::InvalidArgument => Severity::Lasting,
-            _ => Severity::Problem,
+            reason if reason.code() == Code::InvalidArgument => Severity::Permanent,
+            _ => Severity::Recoverable,
         };
         Self(severity, error)
     }
 }
 
-/// The failures of one job in one shard group since its last progress. Their time is in the `JobPart`, so that it
-/// outlasts a leader.
+/// The failures of one job in one shard group since it last made progress. The duration of the stall is stored in the
+/// [`JobPart`], so that it survives a failover.
 #[derive(Debug, Default)]
 pub(super) struct Stall {
-    /// For each severity, how many were of it or of a worse one.
+    /// For each severity, the number of failures with that or a higher severity.
     failures: [u32; 3],
 }
 
 impl Stall {
-    pub(super) fn end(&mut self, part: &mut JobPart) {
-        (self.failures, part.stalled_seconds, part.last_error) = Default::default();
+    pub(super) fn reset(&mut self, part: &mut JobPart) {
+        self.failures = [0; 3];
+        part.stalled_seconds = 0.0;
+        part.last_error.clear();
     }
 
-    /// Notes a step without progress that `took` so long. Returns the wait before the next one, or why the job fails.
-    /// `deadline` is `--job-progress-deadline`.
-    pub(super) fn note(
+    /// Records a step that failed without progress. Returns the delay before the retry, or an error message if the job
+    /// should fail. `deadline` is the value of `--job-progress-deadline`.
+    pub(super) fn record_failure(
         &mut self,
         part: &mut JobPart,
         step_error: &StepError,
-        took: Duration,
+        elapsed: Duration,
         deadline: Duration,
     ) -> Result<Duration, String> {
         let StepError(severity, ApiError { message, .. }) = step_error;
-        self.failures[..=*severity as usize]
-            .iter_mut()
-            .for_each(|count| *count += 1);
-        let is_confirmed = self.failures[*severity as usize] >= TRIES;
-        let problem = &message[..message.floor_char_boundary(MAX_PROBLEM_BYTES)];
+        for count in &mut self.failures[..=*severity as usize] {
+            *count += 1;
+        }
+        let is_confirmed = self.failures[*severity as usize] >= CONFIRMING_FAILURES;
+        let problem = &message[..message.floor_char_boundary(MAX_ERROR_BYTES)];
         if is_confirmed && *severity != Severity::Busy {
             problem.clone_into(&mut part.last_error);
         }
+
         let timeout = match severity {
             Severity::Busy => deadline * 12,
-            Severity::Problem => deadline,
-            Severity::Lasting => deadline / 20,
+            Severity::Recoverable => deadline,
+            Severity::Permanent => deadline / 20,
         };
-        let stalled = part.stalled_seconds + took.as_secs_f64();
-        if is_confirmed && stalled >= timeout.as_secs_f64() {
+        let stalled_seconds = part.stalled_seconds + elapsed.as_secs_f64();
+        if is_confirmed && stalled_seconds >= timeout.as_secs_f64() {
             return Err(format!(
-                "shard group {} has made no progress for {stalled:.0} s: {problem}",
+                "shard group {} has made no progress for {stalled_seconds:.0} s: {problem}",
                 part.group_id
             ));
         }
-        let wait = Duration::try_from_secs_f64((stalled / 10.0).clamp(RETRY_WAIT.0, RETRY_WAIT.1)).unwrap_or(deadline);
-        part.stalled_seconds = stalled + wait.as_secs_f64();
+
+        let wait_seconds = (stalled_seconds / 10.0).clamp(MIN_RETRY_SECONDS, MAX_RETRY_SECONDS);
+        let wait = Duration::try_from_secs_f64(wait_seconds).unwrap_or(deadline);
+        part.stalled_seconds = stalled_seconds + wait.as_secs_f64();
         Ok(wait)
     }
 }
@@ -96,17 +101,18 @@ impl Stall {
 mod tests {
     use super::*;
 
-    /// Seconds until a job fails whose steps fail for these reasons in turn, and whether it has shown a problem before.
-    fn given_up(reasons: &[Reason]) -> (u32, bool) {
+    /// Simulates steps that fail with `reasons` in a cycle. Returns the seconds until the job fails, and whether an
+    /// error was shown to users before that.
+    fn run_until_failure(reasons: &[Reason]) -> (u32, bool) {
         let mut stall = Stall::default();
         let mut part = JobPart::default();
         let step_errors = reasons
             .iter()
             .cycle()
             .map(|reason| StepError::from(ApiError::new(*reason, "why")));
-        let failure = step_errors.take(10_000).find_map(|one| {
+        let failure = step_errors.take(10_000).find_map(|error| {
             stall
-                .note(&mut part, &one, Duration::ZERO, Duration::from_secs(300))
+                .record_failure(&mut part, &error, Duration::ZERO, Duration::from_secs(300))
                 .err()
         });
         assert!(failure.unwrap().ends_with(": why"));
@@ -114,25 +120,25 @@ mod tests {
     }
 
     #[test]
-    fn no_error_is_tried_for_ever_and_a_busy_machine_is_no_problem() {
+    fn retries_are_bounded_and_overload_is_not_reported_as_an_error() {
         assert!(
             Reason::ALL
                 .iter()
-                .all(|reason| (15..3606).contains(&given_up(&[*reason]).0))
+                .all(|reason| (15..3606).contains(&run_until_failure(&[*reason]).0))
         );
         assert!(matches!(
-            given_up(&[Reason::DeadlineExceeded, Reason::Overloaded]),
+            run_until_failure(&[Reason::DeadlineExceeded, Reason::Overloaded]),
             (3600.., false)
         ));
         assert!(matches!(
-            given_up(&[Reason::WorkerKilled, Reason::Overloaded]),
+            run_until_failure(&[Reason::WorkerKilled, Reason::Overloaded]),
             (300..311, true)
         ));
-        assert!(matches!(given_up(&[Reason::MessageTooLarge]), (15..18, true)));
+        assert!(matches!(run_until_failure(&[Reason::MessageTooLarge]), (15..18, true)));
     }
 
     #[test]
-    fn one_error_after_a_long_busy_time_fails_no_job() {
+    fn a_single_error_after_a_long_overload_does_not_fail_the_job() {
         let mut part = JobPart {
             stalled_seconds: 1000.0,
             ..JobPart::default()
@@ -140,7 +146,7 @@ mod tests {
         let election = ApiError::new(Reason::GroupUnavailable, "why").into();
         assert!(
             Stall::default()
-                .note(&mut part, &election, Duration::ZERO, Duration::from_secs(300))
+                .record_failure(&mut part, &election, Duration::ZERO, Duration::from_secs(300))
                 .is_ok()
         );
         assert_eq!(part.last_error, "");

@@ -1,5 +1,5 @@
-//! The step of a job that updates attributes by filter. The filter is also the condition of each update, so an image
-//! that has changed since it was found is only updated if it still satisfies it.
+//! Updates attributes by filter. The filter is also the write condition of each update, so an image that has changed
+//! since the scan is updated only if it still matches.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,14 +16,15 @@ use crate::replicas::propose::upsert_records;
 use crate::runtime::blocking;
 use crate::upsert::Upsert;
 
-/// Most images of one command.
+/// The maximum number of images in one command.
 const MAX_IMAGES: usize = 512;
-/// About the most bytes of attributes that it writes.
+/// The approximate maximum size of the attributes that one command writes.
 const MAX_BYTES: usize = 2 << 20;
-/// About the most names and texts that it sets or removes. Each takes its time, however short it is.
+/// The approximate maximum number of attributes and list items that one command sets or removes. Each has a fixed cost,
+/// regardless of its size.
 const MAX_VALUES: usize = 4096;
-/// Time limit for it. One that is given up is applied all the same, is not counted, and is then done again.
-const TIMEOUT: Duration = Duration::from_secs(30);
+/// The timeout of one command. A command that times out may still be applied. It is then repeated, and not counted.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Step<'_> {
     pub(super) async fn update(&mut self, MatchingUpdate { update, limits }: MatchingUpdate) -> Result<(), ApiError> {
@@ -33,28 +34,33 @@ impl Step<'_> {
             self.with_current_kept_copies(&update.condition.take().unwrap_or_default())
                 .await?,
         );
+
         let bytes = update.encoded_len() + self.shard.state.mean_bytes(uid).0;
-        let texts = update.set.values().map(|value| match &value.kind {
+        let list_lengths = update.set.values().map(|value| match &value.kind {
             Some(Kind::StringListValue(list)) => list.values.len(),
             _ => 0,
         });
-        let values = update.set.len() + update.remove.len() + texts.sum::<usize>();
-        let most = (MAX_BYTES / bytes.max(1))
+        let values = update.set.len() + update.remove.len() + list_lengths.sum::<usize>();
+        let batch_size = (MAX_BYTES / bytes.max(1))
             .min(MAX_VALUES / values.max(1))
             .clamp(1, MAX_IMAGES);
-        let step_begun = Instant::now();
-        while step_begun.elapsed() < STEP_TIME {
-            let begun = Instant::now();
+
+        let step_start = Instant::now();
+        while step_start.elapsed() < STEP_TIME {
+            let batch_start = Instant::now();
             self.begin_read().await?;
             let state = self.shard.state.clone();
-            let wanted = filter.clone();
+            let scan_filter = filter.clone();
             let slots = self.slots.clone();
             let cursor = self.part.cursor;
-            let (found, following) = blocking(move || state.next_matching(uid, &wanted, &slots, cursor, most)).await?;
-            (self.part.finished, self.part.remaining_count) = (found.is_empty(), (found.len() + following) as u64);
+            let (images, remaining) =
+                blocking(move || state.next_matching(uid, &scan_filter, &slots, cursor, batch_size)).await?;
+            self.part.finished = images.is_empty();
+            self.part.remaining_count = (images.len() + remaining) as u64;
             if self.part.finished {
                 break;
             }
+
             self.node.admission.check_disk_and_memory(self.shard)?;
             let header = &GroupRequestHeader {
                 group_id: self.shard.replica.group(),
@@ -67,10 +73,10 @@ impl Step<'_> {
             };
             let command = UpsertRecords {
                 limits,
-                ..upsert_records(header, found.iter().map(record).collect())
+                ..upsert_records(header, images.iter().map(record).collect())
             };
             let condition = filter.condition.is_some().then(|| filter.clone());
-            let passed = self
+            let processed_count = self
                 .propose_updates(Upsert {
                     header,
                     request_id: "",
@@ -78,30 +84,30 @@ impl Step<'_> {
                     condition,
                 })
                 .await?;
-            self.part.cursor = found
-                .iter()
-                .take(passed)
-                .next_back()
-                .ok_or_else(|| self.node.upserter.event_limit_error())?
-                .0;
-            self.part.remaining_count -= passed as u64;
-            // Looking again would never end while new images keep coming.
-            (self.has_advanced, self.part.finished) = (true, self.part.remaining_count == 0);
+            let Some((last_doc, _)) = images.iter().take(processed_count).next_back() else {
+                return Err(self.node.upserter.event_limit_error());
+            };
+
+            self.has_advanced = true;
+            self.part.cursor = *last_doc;
+            self.part.remaining_count -= processed_count as u64;
+            // Finish without another scan. Otherwise the job would never end while new images keep arriving.
+            self.part.finished = self.part.remaining_count == 0;
             if self.part.finished {
                 break;
             }
-            // Requests get the group for at least half of the time.
-            tokio::time::sleep(begun.elapsed().min(STEP_TIME)).await;
+            // Leave the group to client requests for at least half of the time.
+            tokio::time::sleep(batch_start.elapsed().min(STEP_TIME)).await;
         }
         Ok(())
     }
 
-    /// Returns how many of the first records are dealt with.
+    /// Proposes the updates, and returns the length of the prefix of the records that was processed.
     async fn propose_updates(&mut self, upsert: Upsert<'_>) -> Result<usize, ApiError> {
         let (outcome, index) = self
             .node
             .upserter
-            .propose(self.shard, upsert, Deadline::after(TIMEOUT))
+            .propose(self.shard, upsert, Deadline::after(COMMAND_TIMEOUT))
             .await?;
         let skipped = outcome
             .remarks

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 pub struct Damage {
     /// A description of what is damaged, and where.
     pub reason: String,
-    /// Whether the replica's persisted vote is lost. If so, the node must rejoin the cluster under a new id, because it
+    /// Whether the replica's persisted vote is lost. If so, the node must rejoin the cluster under a new ID, because it
     /// could otherwise vote twice in the same term.
     pub vote_lost: bool,
 }

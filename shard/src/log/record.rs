@@ -7,7 +7,7 @@
 //! | the rest | a protobuf message from `raft_service.proto` |
 //!
 //! The checksum also covers the record's key, so decoding detects both a damaged record and an intact record in the
-//! wrong place. Its input is the group id (4 bytes, big-endian), the [`RecordKind`] (1 byte), the log index (8 bytes,
+//! wrong place. Its input is the group ID (4 bytes, big-endian), the [`RecordKind`] (1 byte), the log index (8 bytes,
 //! big-endian; 0 for metadata) and the message.
 
 use std::fmt::Display;
@@ -28,13 +28,13 @@ const HEADER_BYTES: usize = 5;
 pub(crate) enum RecordKind {
     /// The replica's Raft vote.
     Vote = 0,
-    /// Log id of the last purged entry.
+    /// Log ID of the last purged entry.
     Purged = 1,
-    /// Log id of the last entry that is known to be committed.
+    /// Log ID of the last entry that is known to be committed.
     Committed = 2,
     /// A log entry.
     Entry = 3,
-    /// Last log id of a log that was erased because its replica left the group.
+    /// Last log ID of a log that was erased because its replica left the group.
     Erased = 4,
 }
 

@@ -18,7 +18,7 @@ pub(crate) struct MemoryShares {
     /// The bytes for image files that are waiting to be decoded: 1/8.
     pub(crate) waiting: usize,
     /// The bytes for read responses that have not been sent yet: 1/16.
-    pub(crate) answers: usize,
+    pub(crate) responses: usize,
 }
 
 impl MemoryShares {
@@ -34,7 +34,7 @@ impl MemoryShares {
                 cache: 512 << 20,
                 decode: decode_memory,
                 waiting: waiting_bytes,
-                answers: 256 << 20,
+                responses: 256 << 20,
             };
         };
 
@@ -44,7 +44,7 @@ impl MemoryShares {
             cache: fraction(16),
             decode: bytes / 2,
             waiting: fraction(8),
-            answers: fraction(16),
+            responses: fraction(16),
         }
     }
 
@@ -65,7 +65,7 @@ mod tests {
         for limit in [0, 512, 1024, 65_536] {
             let shares = MemoryShares::from_limit_mib(Some(limit));
             let budget = limit.max(MIN_MEMORY_MIB) << 20;
-            let sum = 2 * shares.cache as u64 + shares.decode + (shares.waiting + shares.answers) as u64;
+            let sum = 2 * shares.cache as u64 + shares.decode + (shares.waiting + shares.responses) as u64;
             assert!(sum <= budget / 16 * 13 && sum > budget / 16 * 13 - 8, "{limit}");
             assert!(shares.pixels() * MAX_DECODE_BYTES_PER_PIXEL <= shares.decode);
         }

@@ -99,7 +99,7 @@ pub(super) fn restore(metadata: &mut Metadata, restore: RestoreCollection) -> Co
     Ok(Effect::without_job(collection, true))
 }
 
-/// Returns the id that a subscription's field has in `collection`, or 0 if the subscription has no embedding.
+/// Returns the ID that a subscription's field has in `collection`, or 0 if the subscription has no embedding.
 fn subscribed_field_id(collection: &Collection, entry: &SubscriptionEntry) -> Result<FieldId, MetadataRejection> {
     if entry.embedding.is_empty() {
         return Ok(0);

@@ -1,6 +1,6 @@
 //! Commands for resharding: they add and retire shard groups, and move slots between them.
 //!
-//! Each command carries the epoch of the map or the id of the slot move that it was planned for, so delayed and
+//! Each command carries the epoch of the map or the ID of the slot move that it was planned for, so delayed and
 //! duplicated commands have no effect.
 
 use std::collections::BTreeSet;
@@ -15,7 +15,7 @@ use super::effect::ChangeResult;
 use super::nodes::replication_factor;
 use crate::images::slots::{slot_ranges, slot_set};
 
-/// Maximum number of retired group ids that are remembered.
+/// Maximum number of retired group IDs that are remembered.
 const MAX_RETIRED_IDS: usize = 10_000;
 
 /// Sets the number of groups that the planner should reach.
@@ -59,13 +59,13 @@ pub(super) fn check_epoch(metadata: &Metadata, epoch: u64) -> Result<(), Metadat
     Ok(())
 }
 
-/// Returns the highest id that a group has ever had, including retired groups.
+/// Returns the highest ID that a group has ever had, including retired groups.
 fn highest_group_id(metadata: &Metadata) -> GroupId {
     let highest_existing = metadata.groups.iter().map(|group| group.group_id).max().unwrap_or(0);
     highest_existing.max(metadata.last_group_id)
 }
 
-/// Adds a group without slots. Group ids are never reused.
+/// Adds a group without slots. Group IDs are never reused.
 ///
 /// # Errors
 /// `StaleEpoch` if the map has changed. `Invalid` unless the replicas are on distinct, known nodes and their number is

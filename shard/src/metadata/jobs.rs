@@ -141,7 +141,7 @@ pub(super) fn complete_duplicates(metadata: &mut Metadata, complete: CompleteDup
     Ok(true)
 }
 
-/// Starts the backfill of a field, and returns the id of its job. A field has one job at a time: a running one
+/// Starts the backfill of a field, and returns the ID of its job. A field has one job at a time: a running one
 /// continues, and any other is replaced.
 pub(super) fn start_backfill(
     metadata: &mut Metadata,
@@ -162,7 +162,7 @@ pub(super) fn start_backfill(
     add(metadata, collection, Work::Backfill(field_id), time)
 }
 
-/// Adds a job, which runs at once unless it has to wait in a [`Queue`]. Returns its id.
+/// Adds a job, which runs at once unless it has to wait in a [`Queue`]. Returns its ID.
 fn add(metadata: &mut Metadata, collection: &Collection, work: Work, time: Option<Timestamp>) -> u64 {
     let field = collection.fields.iter().find(|field| work == Work::Backfill(field.id));
     let all_slots = JobPart {

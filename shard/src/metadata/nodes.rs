@@ -1,14 +1,14 @@
 //! Commands that add nodes, change their states and remove them.
 //!
 //! A node normally goes from active to draining to drained, and is then removed. It becomes replaced when a node with a
-//! different id announces its address.
+//! different ID announces its address.
 
 use omma_proto::internal::v1::{Group, Metadata, MetadataRejection, Node, PutNode, SetNodeState};
 use omma_proto::v1::NodeState;
 
 use super::effect::ChangeResult;
 
-/// Maximum number of removed node ids that are remembered, to keep those nodes from rejoining.
+/// Maximum number of removed node IDs that are remembered, to keep those nodes from rejoining.
 const MAX_REMOVED_IDS: usize = 1000;
 
 /// Whether `node` may hold replicas.
@@ -37,7 +37,7 @@ fn node_position(metadata: &Metadata, node_id: u64) -> Result<usize, usize> {
 /// marked as replaced.
 ///
 /// # Errors
-/// `NodeRemoved` if the node was removed or replaced. `Invalid` if it has no id or no address.
+/// `NodeRemoved` if the node was removed or replaced. `Invalid` if it has no ID or no address.
 pub(super) fn upsert(metadata: &mut Metadata, upsert: PutNode) -> ChangeResult {
     let mut node = upsert.node.ok_or(MetadataRejection::Invalid)?;
     if node.node_id == 0 || node.address.is_empty() {
@@ -121,7 +121,7 @@ pub(crate) fn replication_factor(metadata: &Metadata) -> usize {
         .unwrap_or(0)
 }
 
-/// Removes a node. A node with the same id can never join again.
+/// Removes a node. A node with the same ID can never join again.
 ///
 /// # Errors
 /// `NodeInUse` unless the node is drained or replaced, and has no replicas. `NodeNotFound` if it is unknown.

@@ -17,10 +17,10 @@ fn identity(remembered: &RememberedRequest) -> Option<&RequestIdentity> {
     remembered.command.as_ref()?.request.as_ref()
 }
 
-/// Returns the remembered request that `command` retries, or `None` if the command is new or has no request id.
+/// Returns the remembered request that `command` retries, or `None` if the command is new or has no request ID.
 ///
 /// # Errors
-/// `RequestIdReused` if the caller has used the same request id for a different request.
+/// `RequestIdReused` if the caller has used the same request ID for a different request.
 pub(super) fn find_original(
     metadata: &Metadata,
     command: &MetadataCommand,
@@ -42,7 +42,7 @@ pub(super) fn find_original(
     }
 }
 
-/// Remembers an executed command if it has a request id. Returns whether it was remembered.
+/// Remembers an executed command if it has a request ID. Returns whether it was remembered.
 pub(super) fn remember(metadata: &mut Metadata, mut command: MetadataCommand, effect: &Effect) -> bool {
     if command.request.is_none() {
         return false;

@@ -7,7 +7,8 @@ use omma_proto::v1::{Collection, Model};
 
 use super::effect::{ChangeResult, CommandResult, Effect};
 use super::{
-    aliases, answers, collections, feature_level, fields, groups, jobs, models, moves, nodes, requests, subscriptions,
+    aliases, collections, feature_level, fields, groups, jobs, models, moves, nodes, requests, saved_responses,
+    subscriptions,
 };
 
 /// Applies the command at log position `index`. If the metadata change, `index` becomes their version.

@@ -1,6 +1,6 @@
 //! Commands that create and delete subscriptions.
 //!
-//! The subscriptions of all collections are stored in one list, sorted by collection uid and then by id.
+//! The subscriptions of all collections are stored in one list, sorted by collection UID and then by ID.
 
 use std::ops::Range;
 
@@ -24,12 +24,12 @@ fn positions(metadata: &Metadata, uid: u64) -> Range<usize> {
     lower_bound(uid)..lower_bound(uid.saturating_add(1))
 }
 
-/// Returns the subscriptions of a collection, ordered by id.
-pub(crate) fn of_collection(metadata: &Metadata, uid: u64) -> &[SubscriptionEntry] {
+/// Returns the subscriptions of a collection, ordered by ID.
+pub(crate) fn collection_subscriptions(metadata: &Metadata, uid: u64) -> &[SubscriptionEntry] {
     &metadata.subscriptions[positions(metadata, uid)]
 }
 
-/// Whether `entry` holds the collection with this uid.
+/// Whether `entry` holds the collection with this UID.
 pub(crate) fn has_uid(entry: &CollectionEntry, uid: u64) -> bool {
     entry
         .collection
@@ -37,7 +37,7 @@ pub(crate) fn has_uid(entry: &CollectionEntry, uid: u64) -> bool {
         .is_some_and(|collection| collection.uid == uid)
 }
 
-/// Returns the highest subscription id that the collection has ever assigned, or `None` if the collection was deleted.
+/// Returns the highest subscription ID that the collection has ever assigned, or `None` if the collection was deleted.
 pub(crate) fn last_id(metadata: &Metadata, uid: u64) -> Option<u64> {
     match metadata.collections.iter().find(|entry| has_uid(entry, uid)) {
         Some(entry) => Some(entry.last_subscription_id),
@@ -54,7 +54,7 @@ fn subscription_name(entry: &SubscriptionEntry) -> &str {
         .map_or("", |subscription| &subscription.name)
 }
 
-/// The size of a subscription as limits count it, in bytes. Its ids do not count, because a restore assigns new ones.
+/// The size of a subscription as limits count it, in bytes. Its IDs do not count, because a restore assigns new ones.
 pub(super) fn size(entry: &SubscriptionEntry) -> usize {
     let ids = SubscriptionEntry {
         id: entry.id,
@@ -65,7 +65,7 @@ pub(super) fn size(entry: &SubscriptionEntry) -> usize {
     entry.encoded_len() - ids.encoded_len()
 }
 
-/// Creates a subscription and assigns its id.
+/// Creates a subscription and assigns its ID.
 ///
 /// # Errors
 /// Fails if the collection or the field does not exist, if the subscription is invalid, if its name is taken, or if the
@@ -79,7 +79,7 @@ pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> ChangeR
         .ok_or(MetadataRejection::CollectionNotFound)?;
     validate(&new, &metadata.collections[position])?;
 
-    let existing = of_collection(metadata, uid);
+    let existing = collection_subscriptions(metadata, uid);
     if existing
         .iter()
         .any(|other| subscription_name(other) == subscription_name(&new))
@@ -132,7 +132,7 @@ fn validate(new: &SubscriptionEntry, entry: &CollectionEntry) -> Result<(), Meta
 /// # Errors
 /// Fails if [`create`] does.
 pub(super) fn restore(metadata: &mut Metadata, new: SubscriptionEntry) -> ChangeResult {
-    for existing in of_collection(metadata, new.collection_uid) {
+    for existing in collection_subscriptions(metadata, new.collection_uid) {
         let identical = SubscriptionEntry {
             id: existing.id,
             ..new.clone()

@@ -16,7 +16,7 @@ pub(super) fn empty_cluster() -> Metadata {
     }
 }
 
-/// Applies a command that has no request id at log position `index`.
+/// Applies a command that has no request ID at log position `index`.
 pub(super) fn apply_at(metadata: &mut Metadata, index: u64, command: Command) -> MetadataOutcome {
     let command = MetadataCommand {
         command: Some(command),

@@ -194,7 +194,7 @@ impl Loader {
             let size = file.size_bytes;
             let is_local = blocking(move || files.has(digest, size)).await;
             if !is_local && self.peers_with(file).next().await.is_none() {
-                let problem = format!("({}) is on no shard node that answers: upload it again", file.path);
+                let problem = format!("({}) is not on any reachable shard node: upload it again", file.path);
                 return Err(ApiError::field(format!("files[{index}]"), problem));
             }
         }
@@ -230,7 +230,7 @@ impl Loader {
 
     /// Downloads `file` from a peer. If that peer fails, the download resumes from the next one.
     async fn download(&self, file: &ModelFile) -> Result<(), ApiError> {
-        let mut last_failure = "no node that answers has it; `omma model add` hands it over again".to_owned();
+        let mut last_failure = "no reachable node has it; upload it again with `omma model add`".to_owned();
         let mut tried = HashSet::new();
         // Probe again in each round, because the other probes would time out during a long download.
         while let Some((address, peer)) = self

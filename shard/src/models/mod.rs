@@ -164,7 +164,7 @@ impl Models {
         }
     }
 
-    /// Returns the traits of the loaded embedding models, by the id of their vector space.
+    /// Returns the traits of the loaded embedding models, by the ID of their vector space.
     pub(crate) fn traits(&self) -> BTreeMap<String, ModelTraits> {
         let mut traits = BTreeMap::new();
         for model in self.embedding_models() {

@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_start_recognises_damage_in_any_error() {
+    fn startup_recognizes_damage_in_any_error() {
         let fatal = NodeError::Group(GroupError::fatal(METADATA_GROUP, "cannot be read"));
         let path = std::path::PathBuf::from("raft");
         let damaged = StoreError::Damaged {

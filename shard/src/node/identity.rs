@@ -19,7 +19,7 @@ struct IdentityFile {
     node_id: NodeId,
 }
 
-/// A node id, and the lock on its data folder.
+/// A node ID, and the lock on its data folder.
 #[derive(Debug)]
 pub(super) struct Identity {
     /// A random number, chosen when the folder was created.
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn data_of_another_version_are_refused_and_left_alone() {
+    fn data_of_another_format_is_rejected_and_not_modified() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("node.json");
         for format in [2, FORMAT_VERSION - 1, FORMAT_VERSION + 1] {

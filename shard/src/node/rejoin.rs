@@ -48,7 +48,7 @@ pub(super) fn read_damage_marker(data_dir: &Path) -> Option<String> {
     )
 }
 
-/// Gives this node a new id and an empty data folder. Fails and changes nothing if the cluster may need the old data.
+/// Gives this node a new ID and an empty data folder. Fails and changes nothing if the cluster may need the old data.
 pub(super) async fn reset_node(
     config: &ShardConfig,
     dialer: &Dialer,
@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn old_data_are_set_aside_and_the_node_has_a_new_id() {
+    fn old_data_is_quarantined_and_the_node_gets_a_new_id() {
         let dir = tempfile::tempdir().unwrap();
         let mut identity = Identity::open(dir.path()).unwrap();
         for round in 0..2 {

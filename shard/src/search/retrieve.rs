@@ -295,7 +295,7 @@ impl<'a> Search<'a> {
                 field: *field,
                 embedding,
                 k,
-                least: min_score,
+                min_score,
                 accuracy: self.query.accuracy.unwrap_or(1.0),
             };
             let nearest = self.snapshot.nearest(query, scope)?.into_iter();

@@ -161,7 +161,7 @@ fn assert_matches_brute_force(state: &ImageState, seeds_by_id: &BTreeMap<String,
 }
 
 #[test]
-fn the_best_part_counts_and_an_image_is_a_hit_once() {
+fn an_image_is_returned_once_with_the_score_of_its_best_part() {
     let dir = tempfile::tempdir().unwrap();
     let rng = &mut StdRng::seed_from_u64(seed());
     let mut seeds_by_id: BTreeMap<_, _> = (0..IMAGE_COUNT).map(|n| (format!("i{n}"), n)).collect();
@@ -275,7 +275,7 @@ fn several_fields_rank_by_the_weighted_sum_of_their_scores() {
 }
 
 #[test]
-fn words_add_to_the_score_whatever_their_weight_and_however_many_images_have_them() {
+fn hybrid_search_matches_brute_force_for_any_keyword_weight() {
     let dir = tempfile::tempdir().unwrap();
     let rng = &mut StdRng::seed_from_u64(seed());
     let names = ["red kettle", "kettle", "red kettles", "kettel", "lamp", "lamp", "lamp"];

@@ -197,7 +197,7 @@ fn is_rest_all_zeros(journal: &mut BufReader<File>) -> io::Result<bool> {
 
 /// The fields of a journal batch that the checks need.
 struct BatchInfo {
-    /// fjall's id of the table. Omma never writes to more than one table in a batch.
+    /// fjall's ID of the table. Omma never writes to more than one table in a batch.
     table_id: u64,
     sequence: u64,
 }

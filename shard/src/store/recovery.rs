@@ -62,7 +62,7 @@ pub(super) fn recover(path: &Path, open: impl Fn(&Path) -> fjall::Result<Databas
 /// Advances the sequence number past any that were used before the restart.
 ///
 /// fjall resumes counting from the newest entry of any table, and forgets the sequence numbers that it has used since
-/// then to create and drop tables. If a new table reused the id of a dropped one, it would appear older than that drop,
+/// then to create and drop tables. If a new table reused the ID of a dropped one, it would appear older than that drop,
 /// and the next startup would delete it.
 pub(super) fn skip_used_sequence_numbers(path: &Path, database: &Database) -> fjall::Result<()> {
     let next_sequence = database.seqno() + SEQUENCE_NUMBER_GAP;

@@ -154,7 +154,7 @@ impl TableView {
             .sum()
     }
 
-    /// Returns the id and size in bytes of each SSTable in the table's latest state.
+    /// Returns the ID and size in bytes of each SSTable in the table's latest state.
     fn current_sstables(&self) -> Vec<(TableId, u64)> {
         self.keyspace
             .tree

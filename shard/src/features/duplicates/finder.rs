@@ -69,7 +69,7 @@ struct Findings {
 }
 
 impl Findings {
-    /// Converts the findings for the image `subject` into a response, without its id.
+    /// Converts the findings for the image `subject` into a response, without its ID.
     fn into_duplicates(self, subject: Identity) -> DuplicatesOfImage {
         let incomplete = self.lacks_input || self.comparisons.values().any(Result::is_err);
         let duplicates = self

@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn similar_shot_does_not_stand_in_for_a_copy_whose_original_is_gone() {
+    fn a_similar_shot_does_not_replace_a_deleted_kept_copy() {
         for was_representative in [false, true] {
             let mut images = [1, 2].map(|n| Entry {
                 id: n.to_string(),

@@ -17,7 +17,7 @@ pub(super) struct QualitySignals {
     is_edited: bool,
     /// An unaltered copy is clearly better: this image is downscaled, upscaled or damaged.
     is_inferior: bool,
-    /// Of an image and its mirrored copy, the one that has unaltered copies is more likely the original.
+    /// Between an image and its mirrored copy, the one that has unaltered copies is more likely the original.
     has_plain_copy: bool,
 }
 

@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bursts_and_raw_files_are_no_copies() {
+    fn burst_shots_and_raw_pairs_are_not_duplicates() {
         let subject_with = |file: serde_json::Value| {
             let file = omma_common::file_attributes::from_json(file.as_object().unwrap());
             Subject::new("", &[], &[(FILE, values::of_attributes(file, Bytes::new()))].into(), 0)

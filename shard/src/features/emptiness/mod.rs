@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn a_blank_picture_of_any_size_is_empty() {
+    fn a_blank_image_of_any_size_is_empty() {
         for (width, height) in [(1, 1), (1, 20), (20, 1), (67, 65), (900, 3)] {
             assert_eq!(emptiness(&RgbImage::new(width, height)), 1.0, "{width} × {height}");
         }

@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn blank_and_tiny_pictures_are_in_range() {
+    fn blank_and_tiny_images_are_in_range() {
         for (width, height) in [(1, 1), (1, 20), (20, 1), (2, 2), (64, 64)] {
             assert_eq!(sharpness(&RgbImage::from_pixel(width, height, Rgb([9, 99, 199]))), 0.0);
             let checkerboard = RgbImage::from_fn(width, height, |x, y| Rgb([((x + y) % 2 * 255) as u8; 3]));

@@ -17,17 +17,17 @@ use crate::log::record::{RecordKind, damaged, decode_record};
 pub(in crate::group) struct GroupLogState {
     /// The replica's vote. Unlike the other fields, it changes only after the write is durable.
     pub(in crate::group) vote: Option<Vote>,
-    /// Log id of the last entry that is known to be committed.
+    /// Log ID of the last entry that is known to be committed.
     pub(in crate::group) committed: Option<LogId>,
     /// The value of `committed` that was last sent to the WAL.
     pub(super) persisted_committed: Option<LogId>,
-    /// Log id of the last purged entry.
+    /// Log ID of the last purged entry.
     pub(in crate::group) purged: Option<LogId>,
-    /// The highest log id of any earlier log of this group that was erased on this node.
+    /// The highest log ID of any earlier log of this group that was erased on this node.
     pub(super) erased: Option<LogId>,
     /// Index of the first entry, if there is one.
     pub(in crate::group) first_index: u64,
-    /// Log id of the last entry. If there are no entries, it equals `purged`.
+    /// Log ID of the last entry. If there are no entries, it equals `purged`.
     pub(in crate::group) last_log_id: Option<LogId>,
     pub(super) cache: EntryCache,
     /// Sequence number of the most recently queued write operation.
@@ -78,7 +78,7 @@ impl GroupLogState {
         })
     }
 
-    /// Loads just enough of a damaged log to erase it: the vote, and an upper bound for the last log id.
+    /// Loads just enough of a damaged log to erase it: the vote, and an upper bound for the last log ID.
     ///
     /// # Errors
     /// Fails if the vote itself is damaged.

@@ -97,7 +97,7 @@ impl LogStore {
         }
     }
 
-    /// Returns the change that sets or removes a metadata record that holds a log id.
+    /// Returns the change that sets or removes a metadata record that holds a log ID.
     fn log_id_change(&self, kind: RecordKind, log_id: Option<LogId>) -> Change {
         self.metadata_change(kind, log_id.map(wire::encode_log_id))
     }
@@ -162,7 +162,7 @@ impl LogStore {
         state.last_log_id.max(candidate_last_log_id) >= state.erased
     }
 
-    /// Durably removes all entries. It keeps the vote, and records the last log id for [`Self::may_vote_for`]. The
+    /// Durably removes all entries. It keeps the vote, and records the last log ID for [`Self::may_vote_for`]. The
     /// replica must not be running.
     ///
     /// # Errors

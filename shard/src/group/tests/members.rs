@@ -47,7 +47,7 @@ async fn lagging_and_new_replicas_catch_up_by_snapshot() {
         "the lagging replica caught up without a snapshot"
     );
 
-    // A wiped node must return under a new id, because its old votes are lost.
+    // A wiped node must return under a new ID, because its old votes are lost.
     cluster.kill(lagging).await;
     cluster.wipe(lagging);
     cluster.start(4).await;

@@ -122,7 +122,7 @@ impl Cluster {
         cluster
     }
 
-    /// Returns the id and address of each running node.
+    /// Returns the ID and address of each running node.
     fn members(&self) -> Vec<(NodeId, String)> {
         self.nodes
             .keys()

@@ -31,7 +31,7 @@ pub(super) struct PendingChanges<'a> {
     pub(super) staged: Staged<'a>,
     /// The collections that the batch changes.
     pub(super) collections: HashMap<u64, StoredCollection>,
-    /// The index updates of the batch, in order, by collection uid.
+    /// The index updates of the batch, in order, by collection UID.
     pub(super) index_changes: BTreeMap<u64, Vec<IndexChange>>,
     /// The subscriptions whose events the batch changes.
     pub(super) subscriptions: HashSet<SubscriptionKey>,

@@ -16,7 +16,7 @@ const PART_BITS: u32 = 52;
 /// Length of a request's [`fingerprint`].
 const FINGERPRINT_BYTES: usize = 16;
 
-/// Builds a command whose request id is scoped to its collection. An empty `request_id` disables retry detection.
+/// Builds a command whose request ID is scoped to its collection. An empty `request_id` disables retry detection.
 pub(crate) fn new(request_id: &str, collection_uid: u64, command: Command) -> ImageCommand {
     ImageCommand {
         request_id: request_id.to_owned(),
@@ -40,7 +40,7 @@ pub fn decode_outcome(outcome: &Bytes) -> ImageOutcome {
 }
 
 /// A 16-byte hash of what the client sent. It distinguishes a retry from a different request that reuses the request
-/// id.
+/// ID.
 pub(in crate::images) fn fingerprint(command: &Command) -> Bytes {
     let mut hasher = blake3::Hasher::new();
     match command {
@@ -57,7 +57,7 @@ pub(in crate::images) fn fingerprint(command: &Command) -> Bytes {
             }
         }
         Command::Drop(_) => hash_bytes(&mut hasher, b"drop"),
-        // The remaining commands carry no request id.
+        // The remaining commands carry no request ID.
         Command::StepSlots(_) | Command::Import(_) | Command::Purge(_) | Command::Forget(_) => {}
         Command::ForgetEvents(_) | Command::AdoptEvents(_) | Command::SetFields(_) => {}
     }

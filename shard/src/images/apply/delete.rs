@@ -13,7 +13,7 @@ use crate::images::store::{etag, keys};
 use crate::images::{Document, schema_of};
 
 impl PendingChanges<'_> {
-    /// Deletes images by id. An image whose expected version or etag does not match is kept, and reported as not found.
+    /// Deletes images by ID. An image whose expected version or etag does not match is kept, and reported as not found.
     pub(super) fn delete(&mut self, uid: u64, index: u64, delete: DeleteRecords) -> Result<ImageOutcome, StateError> {
         if delete.ids.len() > RECORDS_PER_COMMAND {
             return Ok(rejected(ImageRejection::Invalid));

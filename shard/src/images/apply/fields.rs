@@ -23,8 +23,8 @@ use crate::images::store::keys::{self, Version};
 impl PendingChanges<'_> {
     /// Merges the schema `new` into the collection's schema.
     ///
-    /// Field ids only grow, so the merge is safe even if `new` is stale. A field above the collection's `last_id` is
-    /// added. A field that `new` lacks is dropped only if its id is at most `new.last_id`. The values of dropped fields
+    /// Field IDs only grow, so the merge is safe even if `new` is stale. A field above the collection's `last_id` is
+    /// added. A field that `new` lacks is dropped only if its ID is at most `new.last_id`. The values of dropped fields
     /// are removed in the background.
     pub(super) fn set_schema(&mut self, uid: u64, new: &StoredSchema) -> Result<(), ImageRejection> {
         if self.is_dropped(uid) == Some(true) {

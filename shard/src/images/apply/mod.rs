@@ -130,7 +130,7 @@ fn changed_documents(changes: &[IndexChange]) -> ChangedDocuments {
     }
 }
 
-/// Encodes each document id as its difference from the previous one, which keeps the varints short.
+/// Encodes each document ID as its difference from the previous one, which keeps the varints short.
 fn delta_encode(docs: BTreeSet<DocId>) -> Vec<u64> {
     let mut deltas = Vec::with_capacity(docs.len());
     let mut previous = 0;

@@ -15,9 +15,9 @@ use prost::Message;
 
 use super::command::{RECORDS_PER_COMMAND, decode_outcome, rejected};
 
-/// Number of stored outcomes at which a request id stops accepting new images.
+/// Number of stored outcomes at which a request ID stops accepting new images.
 const MAX_OUTCOMES: usize = 1024;
-/// Total number of parts in its stored outcomes above which a request id stops accepting new images. It exceeds the
+/// Total number of parts in its stored outcomes above which a request ID stops accepting new images. It exceeds the
 /// size of a command, because an image can appear in the outcomes of several attempts.
 const MAX_PARTS: usize = 2 * RECORDS_PER_COMMAND;
 
@@ -25,10 +25,10 @@ const MAX_PARTS: usize = 2 * RECORDS_PER_COMMAND;
 /// otherwise.
 pub(in crate::images) type Effect = i32;
 
-/// Compares a request with the `stored` outcomes that have the same request id.
+/// Compares a request with the `stored` outcomes that have the same request ID.
 ///
 /// Returns `Break` with an encoded outcome if nothing is left to execute. This is the original outcome if the request
-/// is an exact retry, or a rejection if the id belongs to a different request.
+/// is an exact retry, or a rejection if the ID belongs to a different request.
 ///
 /// Otherwise returns `Continue` with the known effect on each image, or `None` for an image that is new. The list is
 /// empty if there are no stored outcomes.
@@ -49,7 +49,7 @@ pub(super) fn look_up(
         return ControlFlow::Break(original.outcome.clone());
     }
 
-    // Without these limits, a client could keep adding images under one request id forever.
+    // Without these limits, a client could keep adding images under one request ID forever.
     let stored_parts: usize = stored.iter().map(|outcome| outcome.parts.len()).sum();
     let has_room = stored.len() < MAX_OUTCOMES && stored_parts <= MAX_PARTS;
     let accepts_new_images = has_room && stored.iter().all(|outcome| outcome.position > 0 || outcome.is_partial);
@@ -80,7 +80,7 @@ pub(in crate::images) fn known_effects(stored: &[StoredOutcome], parts: &[u64]) 
 
 /// Merges the duplicates reported by the `stored` outcomes with those found for the images in the `remaining` command.
 ///
-/// The result is sorted by image id. If an image appears in both, the stored report takes precedence.
+/// The result is sorted by image ID. If an image appears in both, the stored report takes precedence.
 pub(in crate::images) fn duplicates(stored: &[StoredOutcome], remaining: Option<&Command>) -> Vec<DuplicatesOfImage> {
     let records = if let Some(Command::Upsert(upsert)) = remaining {
         &upsert.records[..]
@@ -103,7 +103,7 @@ pub(in crate::images) fn duplicates(stored: &[StoredOutcome], remaining: Option<
     by_id.into_values().collect()
 }
 
-/// The remarks in the `stored` outcomes, by image id.
+/// The remarks in the `stored` outcomes, by image ID.
 pub(in crate::images) fn remarks(stored: &[StoredOutcome]) -> BTreeMap<String, RecordRemark> {
     stored
         .iter()
@@ -111,7 +111,7 @@ pub(in crate::images) fn remarks(stored: &[StoredOutcome]) -> BTreeMap<String, R
         .collect()
 }
 
-/// The ids of the images that `command` writes. Empty for any command other than an upsert.
+/// The IDs of the images that `command` writes. Empty for any command other than an upsert.
 pub(super) fn written_ids(command: &Command) -> HashSet<String> {
     match command {
         Command::Upsert(upsert) => upsert.records.iter().map(|record| record.id.clone()).collect(),

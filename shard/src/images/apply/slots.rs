@@ -74,7 +74,7 @@ impl PendingChanges<'_> {
                 if !arriving.contains(slot_of(&record.id)) {
                     continue;
                 }
-                // The image must inherit nothing from an earlier import of its id: the source may have deleted that one
+                // The image must inherit nothing from an earlier import of its ID: the source may have deleted that one
                 // since.
                 self.delete_id(uid, &record.id)?;
                 self.writer(uid)

@@ -78,7 +78,7 @@ fn run(changes: &mut PendingChanges<'_>, index: u64, command: &Bytes) -> ImageOu
 }
 
 #[test]
-fn puts_are_created_replaced_or_unchanged() {
+fn upserts_are_created_updated_or_unchanged() {
     let (_dir, data) = empty();
     let mut changes = PendingChanges::new(&data);
     let effects = |outcome: ImageOutcome| outcome.effects().collect::<Vec<_>>();

@@ -114,7 +114,7 @@ fn has_expected_etag(schema: &StoredSchema, live: Option<&Document>, write: &Ups
 }
 
 impl Writer<'_, '_> {
-    /// Stores an event for each subscription that `record` matched. `origin` is the id of the group that wrote it.
+    /// Stores an event for each subscription that `record` matched. `origin` is the ID of the group that wrote it.
     fn add_match_events(&mut self, record: &UpsertRecord, origin: GroupId, version: Version, write_micros: i64) {
         for matched in &record.matches {
             let place = EventPlace {

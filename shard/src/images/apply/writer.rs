@@ -44,12 +44,12 @@ impl<'a> Writer<'_, 'a> {
         }
     }
 
-    /// Looks up an image by id, and loads all of its values.
+    /// Looks up an image by ID, and loads all of its values.
     pub(super) fn find(&self, id: &str) -> Result<Option<Document>, StateError> {
         self.images().find(id, self.images().all_fields())
     }
 
-    /// Creates a document. Its image id must not be in use.
+    /// Creates a document. Its image ID must not be in use.
     pub(super) fn insert(&mut self, doc: DocId, record: StoredRecord, values: Values) {
         write_record(&mut self.staged.batch, self.collection, doc, &record);
         let attributes = values::filterable(schema_of(self.collection), &values);
@@ -106,7 +106,7 @@ impl<'a> Writer<'_, 'a> {
 
     /// Logs that an image was changed or removed, if its slot is being exported.
     ///
-    /// New documents need no entry, because the export finds them by their higher document ids.
+    /// New documents need no entry, because the export finds them by their higher document IDs.
     pub(super) fn log_change_for_move(&mut self, version: Version, id: &str) {
         if let Some(current_move) = &self.slots.current_move
             && self.slots.state(slot_of(id)) == SlotState::Leaving

@@ -1,4 +1,4 @@
-//! A size-bounded cache of decoded image ids and embeddings.
+//! A size-bounded cache of decoded image IDs and embeddings.
 //!
 //! A search rescores its candidates with their stored embeddings. Reading one from the store takes two lookups of a few
 //! microseconds each, mostly spent on CPU cache misses. For all candidates together, that costs more than the graph
@@ -17,7 +17,7 @@ use quick_cache::sync::Cache;
 
 use crate::images::store::keys::Version;
 
-/// Memory that an entry uses in addition to its id and embeddings: its key, its slot, an `Arc` and three allocations.
+/// Memory that an entry uses in addition to its ID and embeddings: its key, its slot, an `Arc` and three allocations.
 const ENTRY_OVERHEAD_BYTES: usize = 160;
 /// Assumed size of an entry in bytes, for the initial capacity.
 const TYPICAL_ENTRY_BYTES: usize = 1024;
@@ -29,7 +29,7 @@ pub(crate) struct CachedRecord {
     pub(in crate::images) embeddings: Embeddings,
 }
 
-/// The id of the [`CachePart`], the collection uid, the field id and the version of the value.
+/// The ID of the [`CachePart`], the collection UID, the field ID and the version of the value.
 type CacheKey = (u64, u64, FieldId, Version);
 
 #[derive(Debug, Clone)]
@@ -65,7 +65,7 @@ impl RecordCache {
     }
 }
 
-/// Identifies a value by collection uid, field id and version.
+/// Identifies a value by collection UID, field ID and version.
 pub(in crate::images) type ValuePlace = (u64, FieldId, Version);
 
 /// The entries of one table in a [`RecordCache`].

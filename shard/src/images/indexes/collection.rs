@@ -128,7 +128,7 @@ impl Indexes {
         total
     }
 
-    /// Approximate memory of all indexes, with ids and attributes, in bytes.
+    /// Approximate memory of all indexes, with IDs and attributes, in bytes.
     pub(in crate::images) fn memory_bytes(&self) -> u64 {
         let vectors: usize = self.all_vectors().iter().map(|vector| vector.memory_bytes()).sum();
         // A recursive read does not queue behind a writer that is waiting for a slow read. The timeout avoids waiting
@@ -156,7 +156,7 @@ impl Indexes {
     }
 }
 
-/// The position of an image in the cluster-wide insertion order: its creation time, with a hash of its id to break
+/// The position of an image in the cluster-wide insertion order: its creation time, with a hash of its ID to break
 /// ties.
 ///
 /// The position does not change when the image is replaced or moves to another group.

@@ -20,7 +20,7 @@ pub struct Goals(Arc<RwLock<Targets>>);
 
 #[derive(Debug, Default)]
 struct Targets {
-    /// The target recall of each collection that sets one, by uid.
+    /// The target recall of each collection that sets one, by UID.
     recalls: HashMap<u64, f64>,
     /// The fraction of all slots that each group owns. Groups without slots are omitted.
     shares: HashMap<GroupId, f32>,

@@ -1,7 +1,7 @@
 //! The vector index of one field.
 //!
 //! The index is keyed by the version of each value, so the old and the new embeddings of a document can coexist. The
-//! version usually equals the document id; [`LaterVersions`] maps the exceptions. A removed value is first *retired*:
+//! version usually equals the document ID; [`LaterVersions`] maps the exceptions. A removed value is first *retired*:
 //! it stays in the index, hidden from new snapshots, until no older snapshot needs it.
 
 use std::collections::{BTreeSet, HashMap};
@@ -115,7 +115,7 @@ impl VectorIndex {
         selected: Option<&Selection>,
         exact: impl FnMut(&[Version]) -> Result<Vec<Option<f32>>, StateError>,
     ) -> Result<Vec<Hit>, StateError> {
-        // If every version equals its document id, the selection can be used without translation.
+        // If every version equals its document ID, the selection can be used without translation.
         let needs_translation = !self.later.read().docs.is_empty();
         let translated = selected.filter(|_| needs_translation).map(|docs| AllowedVersions {
             vector: self,

@@ -380,7 +380,7 @@ fn clear_dropped_fields(data: &ReplicaData) -> Result<(), StateError> {
     Ok(())
 }
 
-/// Removes a batch of change log entries of finished slot moves. Move ids increase, so these form one key range.
+/// Removes a batch of change log entries of finished slot moves. Move IDs increase, so these form one key range.
 fn delete_old_changes(data: &ReplicaData) -> Result<(), StateError> {
     let slots = data.slots();
     let first_needed = slots

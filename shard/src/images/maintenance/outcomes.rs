@@ -27,7 +27,7 @@ pub(super) fn remove_forgotten(data: &ReplicaData, removed: &mut u64) -> Result<
     let mut batch = Batch::default();
     for outcome in &expired {
         batch.remove(keys::outcome(outcome.index, outcome.position));
-        // Keep the entry for the request id if the request also has a newer outcome.
+        // Keep the entry for the request ID if the request also has a newer outcome.
         let scope = scope_of(outcome);
         if find_by_request(&*data.table, forgotten, scope, &outcome.request_id)?.is_empty() {
             batch.remove(keys::request(scope, &outcome.request_id));
@@ -42,7 +42,7 @@ pub(super) fn remove_forgotten(data: &ReplicaData, removed: &mut u64) -> Result<
     Ok(expired.len() == BATCH_SIZE)
 }
 
-/// Approximate size of an outcome and of the entry under its request id.
+/// Approximate size of an outcome and of the entry under its request ID.
 fn stored_bytes(outcome: &StoredOutcome) -> u64 {
     2 * prost::Message::encoded_len(outcome) as u64
 }

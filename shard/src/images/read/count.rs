@@ -115,7 +115,7 @@ impl ImageState {
 
     /// Finds up to `limit` images in `slots` that match `filter`, after the document `cursor`.
     ///
-    /// Returns their document ids and image ids, and the number of matches that follow them. Fails unless all of
+    /// Returns their document IDs and image IDs, and the number of matches that follow them. Fails unless all of
     /// `slots` are writable.
     pub(crate) fn next_matching(
         &self,

@@ -93,7 +93,7 @@ impl ImageState {
 
     /// Finds a batch of events to remove from a collection.
     ///
-    /// `kept_from` maps a subscription id to the time, in microseconds since the Unix epoch, from which its events are
+    /// `kept_from` maps a subscription ID to the time, in microseconds since the Unix epoch, from which its events are
     /// kept. It returns `None` for a deleted subscription, whose events and log heads are all removed.
     ///
     /// # Errors
@@ -129,7 +129,7 @@ impl ImageState {
 
     /// Reads the next batch of events to hand over to another group.
     ///
-    /// `after` is the collection uid and position of the last exported event. Returns the uid of one collection with a
+    /// `after` is the collection UID and position of the last exported event. Returns the UID of one collection with a
     /// batch of its events, or `None` if no events are left.
     ///
     /// # Errors

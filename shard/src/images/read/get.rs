@@ -1,4 +1,4 @@
-//! Reads images by id.
+//! Reads images by ID.
 
 use omma_common::ids::FieldId;
 use omma_common::schema::built_in::{ATTRIBUTES, LAST_RESERVED, THUMBNAIL};

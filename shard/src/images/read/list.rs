@@ -1,4 +1,4 @@
-//! Lists images with pagination, ordered by id, by creation time, by an attribute, or shuffled.
+//! Lists images with pagination, ordered by ID, by creation time, by an attribute, or shuffled.
 
 use std::ops::Bound;
 
@@ -18,7 +18,7 @@ use crate::images::store::keys;
 
 /// A page ends after its images exceed this size.
 const PAGE_BYTES: usize = 4 << 20;
-/// Maximum number of non-matching ids that a table scan skips before the attribute index is used instead. Skipping this
+/// Maximum number of non-matching IDs that a table scan skips before the attribute index is used instead. Skipping this
 /// many takes about a millisecond.
 const MAX_SKIPPED: usize = 1_000;
 
@@ -27,9 +27,9 @@ const MAX_SKIPPED: usize = 1_000;
 pub struct ListOptions<'a> {
     /// Only images that satisfy this filter.
     pub filter: Option<&'a Filter>,
-    /// Only ids with this prefix.
+    /// Only IDs with this prefix.
     pub id_prefix: &'a str,
-    /// The sort order, or `None` to sort by id.
+    /// The sort order, or `None` to sort by ID.
     pub order: Option<&'a ImageOrder>,
     /// The sort key of the previous page's last image; empty for the first page.
     pub after: &'a [u8],
@@ -120,9 +120,9 @@ pub(super) fn page(
     Ok(page)
 }
 
-/// Scans the table in id order for the next page, plus one extra document if more follow.
+/// Scans the table in ID order for the next page, plus one extra document if more follow.
 ///
-/// Gives up and returns `None` after skipping more than [`MAX_SKIPPED`] ids that do not match.
+/// Gives up and returns `None` after skipping more than [`MAX_SKIPPED`] IDs that do not match.
 fn ids_in_order(
     snapshot: &Snapshot,
     selection: Option<&Selection>,
@@ -131,7 +131,7 @@ fn ids_in_order(
     let uid = snapshot.collection().uid;
     let prefix = keys::id(uid, options.id_prefix);
     let after = keys::id(uid, options.after);
-    // On the first page the bound is inclusive, because an image's id may equal the prefix.
+    // On the first page the bound is inclusive, because an image's ID may equal the prefix.
     let continues_within_prefix = !options.after.is_empty() && after >= prefix;
     let from = if continues_within_prefix {
         Bound::Excluded(after)

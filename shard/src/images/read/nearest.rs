@@ -79,7 +79,7 @@ impl Rescorer<'_> {
         scores.into_iter().collect()
     }
 
-    /// Reads the image id and the embeddings of each of `versions`.
+    /// Reads the image ID and the embeddings of each of `versions`.
     fn read_records(&self, versions: &[Version]) -> Vec<Result<Option<Arc<CachedRecord>>, StateError>> {
         let reader = self.reader.clone();
         let vector = self.vector.clone();
@@ -97,7 +97,7 @@ impl Snapshot {
             field,
             embedding,
             k,
-            least,
+            min_score,
             accuracy,
         } = query;
         self.check_field(field)?;
@@ -122,7 +122,7 @@ impl Snapshot {
         let options = SearchOptions {
             accuracy,
             share: self.share,
-            least,
+            min_score,
             max_ties,
             left_out,
             ..defaults
@@ -133,7 +133,7 @@ impl Snapshot {
 
         let versions: Vec<Version> = hits
             .iter()
-            .filter(|hit| hit.score >= least)
+            .filter(|hit| hit.score >= min_score)
             .map(|hit| hit.key)
             .collect();
         let mut top = TopK::new(k);

@@ -29,7 +29,7 @@ pub(crate) struct Nearest<'a> {
     /// Maximum number of hits.
     pub(crate) k: usize,
     /// The score threshold. Images with a lower score may be omitted.
-    pub(crate) least: f32,
+    pub(crate) min_score: f32,
     /// See [`omma_index::SearchOptions::accuracy`].
     pub(crate) accuracy: f32,
 }
@@ -120,7 +120,7 @@ impl EmbeddingReader {
         value.map(|value| open_embeddings(&value.bytes)).transpose()
     }
 
-    /// Reads and caches a document's image id and embeddings. Returns `None` if its value does not have this `version`.
+    /// Reads and caches a document's image ID and embeddings. Returns `None` if its value does not have this `version`.
     pub(super) fn record(&self, doc: DocId, version: Version) -> Result<Option<Arc<CachedRecord>>, StateError> {
         let place = (self.collection.uid, self.field, version);
         if let Some(cached) = self.cache.get(place) {

@@ -54,50 +54,50 @@ impl ImageState {
     /// Fails if the collection or the field is dropped, or if the table cannot be read.
     pub fn recall(
         &self,
-        answered: &RecallSample,
+        sample: &RecallSample,
         mut may_continue: impl FnMut() -> bool,
     ) -> Result<Option<Recall>, StateError> {
         let data = self.data();
         let vector = data
             .collections
-            .live(answered.uid)
-            .and_then(|collection| collection.vector(answered.field));
+            .live(sample.uid)
+            .and_then(|collection| collection.vector(sample.field));
         let ground_truth = if vector.is_some_and(|vector| vector.index.has_codes()) {
             let query = Nearest {
-                field: answered.field,
-                embedding: &answered.query,
-                k: answered.k,
-                least: f32::MIN,
+                field: sample.field,
+                embedding: &sample.query,
+                k: sample.k,
+                min_score: f32::MIN,
                 accuracy: SearchOptions::EXACT,
             };
-            let neighbors = self.snapshot_of(answered.uid)?.nearest(query, &Scope::default())?;
+            let neighbors = self.snapshot_of(sample.uid)?.nearest(query, &Scope::default())?;
             let hits = neighbors.iter().map(|hit| (hit.record.id.as_str(), hit.score.value));
-            let scores = self.unchanged_scores(answered, hits)?;
+            let scores = self.unchanged_scores(sample, hits)?;
             may_continue().then_some(scores)
         } else {
-            exact_scores(&data.table, answered, may_continue)?
+            exact_scores(&data.table, sample, may_continue)?
         };
 
-        let hits = answered.hits.iter().map(|hit| (hit.id.as_str(), hit.score));
-        let scores = self.unchanged_scores(answered, hits)?;
-        let changed_hits = answered.hits.len() - scores.len();
-        Ok(ground_truth.map(|exact| compare(&exact, &scores, answered.k.saturating_sub(changed_hits))))
+        let hits = sample.hits.iter().map(|hit| (hit.id.as_str(), hit.score));
+        let scores = self.unchanged_scores(sample, hits)?;
+        let changed_hits = sample.hits.len() - scores.len();
+        Ok(ground_truth.map(|exact| compare(&exact, &scores, sample.k.saturating_sub(changed_hits))))
     }
 
     /// The scores of the `(id, score)` hits whose embeddings still exist and were written before the query.
     fn unchanged_scores<'a>(
         &self,
-        answered: &RecallSample,
+        sample: &RecallSample,
         hits: impl Iterator<Item = (&'a str, f32)>,
     ) -> Result<Vec<f32>, StateError> {
         let mut scores = Vec::new();
         for (id, score) in hits {
             let document = self
-                .snapshot_of(answered.uid)?
-                .document(id, [answered.field])?
+                .snapshot_of(sample.uid)?
+                .document(id, [sample.field])?
                 .unwrap_or_default();
-            let version = document.versions.get(&answered.field);
-            if version.is_some_and(|version| keys::index_of(*version) <= answered.applied) {
+            let version = document.versions.get(&sample.field);
+            if version.is_some_and(|version| keys::index_of(*version) <= sample.applied) {
                 scores.push(score);
             }
         }
@@ -111,21 +111,21 @@ impl ImageState {
 /// [`Table::view`]).
 fn exact_scores(
     table: &Table,
-    answered: &RecallSample,
+    sample: &RecallSample,
     mut may_continue: impl FnMut() -> bool,
 ) -> Result<Option<Vec<f32>>, StateError> {
-    let mut top = TopK::new(answered.k);
+    let mut top = TopK::new(sample.k);
     let mut next = 0;
     while may_continue() {
         let first = next;
-        for entry in values_from(table, answered.uid, answered.field, first).take(RECORDS_PER_CHECK) {
+        for entry in values_from(table, sample.uid, sample.field, first).take(RECORDS_PER_CHECK) {
             let (doc, value) = entry?;
-            if keys::index_of(doc) > answered.applied {
+            if keys::index_of(doc) > sample.applied {
                 break;
             }
             next = doc + 1;
-            let score = best_part(&answered.query, &open_embeddings(&value.bytes)?);
-            if let Some(score) = score.filter(|_| keys::index_of(value.version) <= answered.applied) {
+            let score = best_part(&sample.query, &open_embeddings(&value.bytes)?);
+            if let Some(score) = score.filter(|_| keys::index_of(value.version) <= sample.applied) {
                 top.push((doc, score.value));
             }
         }

@@ -18,9 +18,10 @@ pub(super) const MAX_BYTES: usize = 16 << 20;
 #[derive(Debug, Clone)]
 pub(crate) struct Scan {
     /// The field to backfill. If it is computed from another field, only documents that have that input are returned.
-    pub(crate) lacking: FieldId,
-    /// A field that the job requires. Documents without it are counted in [`Scanned::passed_over`], and not returned.
-    pub(crate) needed: Option<FieldId>,
+    pub(crate) missing_field: FieldId,
+    /// A field that the job requires. Documents without it are counted in [`ScanResult::skipped_count`], and not
+    /// returned.
+    pub(crate) required_field: Option<FieldId>,
     /// The fields whose values to return.
     pub(crate) fields: Vec<FieldId>,
     /// The scan starts after this document.
@@ -30,16 +31,16 @@ pub(crate) struct Scan {
     /// Only documents in these slots are returned. The slots must be writable.
     pub(crate) slots: SlotSet,
     /// Maximum number of documents to return.
-    pub(crate) most: usize,
+    pub(crate) limit: usize,
 }
 
 /// The result of one [`Scan`].
 #[derive(Debug, Default)]
-pub(crate) struct Scanned {
+pub(crate) struct ScanResult {
     /// The documents that lack the field, in scan order.
     pub(crate) documents: Vec<Document>,
-    /// Number of documents that lack both the field and [`Scan::needed`].
-    pub(crate) passed_over: u64,
+    /// Number of documents that lack both the field and [`Scan::required_field`].
+    pub(crate) skipped_count: u64,
     /// The last document that was scanned.
     pub(crate) cursor: DocId,
     /// Approximate number of documents that are left to scan.
@@ -50,33 +51,33 @@ pub(crate) struct Scanned {
 
 impl Snapshot {
     /// Scans the documents after the cursor, oldest first.
-    pub(crate) fn scan(&self, scan: &Scan) -> Result<Scanned, StateError> {
+    pub(crate) fn scan(&self, scan: &Scan) -> Result<ScanResult, StateError> {
         self.collect_lacking(self.images().scan(scan.cursor.saturating_add(1), &[]), scan)
     }
 
-    /// Scans the documents before the cursor, newest first. [`Scanned::remaining`] is meaningless in the result.
-    pub(crate) fn scan_back(&self, scan: &Scan) -> Result<Scanned, StateError> {
+    /// Scans the documents before the cursor, newest first. [`ScanResult::remaining`] is meaningless in the result.
+    pub(crate) fn scan_back(&self, scan: &Scan) -> Result<ScanResult, StateError> {
         self.collect_lacking(self.images().scan_back(scan.cursor), scan)
     }
 
     /// Collects the `documents` that lack the field, until a limit is reached.
-    fn collect_lacking(&self, documents: Documents, scan: &Scan) -> Result<Scanned, StateError> {
+    fn collect_lacking(&self, documents: Documents, scan: &Scan) -> Result<ScanResult, StateError> {
         self.check_owned(&scan.slots)?;
-        self.check_field(scan.lacking)?;
+        self.check_field(scan.missing_field)?;
 
         let images = self.images();
-        let mut found = Scanned {
+        let mut found = ScanResult {
             cursor: scan.cursor,
-            ..Scanned::default()
+            ..ScanResult::default()
         };
         let mut bytes = 0;
-        let is_backfilled = self.missing_by_counts(scan.lacking) == 0;
+        let is_backfilled = self.missing_by_counts(scan.missing_field) == 0;
         for (scanned, document) in documents.take_while(|_| !is_backfilled).enumerate() {
             let Document { doc, record, .. } = document?;
             if doc > scan.last_doc {
                 break;
             }
-            if found.documents.len() >= scan.most || bytes > MAX_BYTES || scanned == MAX_SCANNED {
+            if found.documents.len() >= scan.limit || bytes > MAX_BYTES || scanned == MAX_SCANNED {
                 let index = self
                     .view
                     .indexes
@@ -85,22 +86,25 @@ impl Snapshot {
                 let remaining = index
                     .transpose()?
                     .map_or(0, |index| index.count_between(found.cursor, scan.last_doc));
-                return Ok(Scanned { remaining, ..found });
+                return Ok(ScanResult { remaining, ..found });
             }
 
             found.cursor = doc;
-            if !scan.slots.contains(slot_of(&record.id)) || !self.lacks(scan.lacking, doc)? {
+            if !scan.slots.contains(slot_of(&record.id)) || !self.lacks(scan.missing_field, doc)? {
                 continue;
             }
-            let document = images.with_values(doc, record, scan.fields.iter().copied().chain(scan.needed))?;
-            if scan.needed.is_some_and(|needed| !document.values.contains_key(&needed)) {
-                found.passed_over += 1;
+            let document = images.with_values(doc, record, scan.fields.iter().copied().chain(scan.required_field))?;
+            if scan
+                .required_field
+                .is_some_and(|required_field| !document.values.contains_key(&required_field))
+            {
+                found.skipped_count += 1;
             } else {
                 bytes += document.values.values().map(Bytes::len).sum::<usize>();
                 found.documents.push(document);
             }
         }
-        Ok(Scanned { is_end: true, ..found })
+        Ok(ScanResult { is_end: true, ..found })
     }
 
     /// Counts the images in `slots` that lack `field`, on either side of the job's cursor.

@@ -15,7 +15,7 @@ use omma_proto::internal::v1::{ListGroupResponse as Page, ListedImage};
 use omma_proto::v1::SkipReason;
 
 use super::list::{ListOptions, page};
-use super::scan::{MAX_BYTES, Scan, Scanned};
+use super::scan::{MAX_BYTES, Scan, ScanResult};
 use crate::group::state_machine::StateError;
 use crate::images::{DocId, ImageState};
 
@@ -87,20 +87,20 @@ impl ImageState {
     }
 
     /// Returns the next documents in the range of `scan` that are marked for a retry.
-    pub(crate) fn scan_marked(&self, uid: u64, scan: &Scan) -> Result<Scanned, StateError> {
+    pub(crate) fn scan_marked(&self, uid: u64, scan: &Scan) -> Result<ScanResult, StateError> {
         let (snapshot, marked) = self.snapshot_with(uid, Some(&scan.slots), |selector| {
             selector.select(&exists(SKIPPED), None)
         })?;
         snapshot.check_owned(&scan.slots)?;
 
         let images = snapshot.images();
-        let mut found = Scanned {
+        let mut found = ScanResult {
             cursor: scan.cursor,
-            ..Scanned::default()
+            ..ScanResult::default()
         };
         let mut bytes = 0;
         for doc in marked.keys().filter(|doc| *doc > scan.cursor && *doc <= scan.last_doc) {
-            if found.documents.len() >= scan.most || bytes > MAX_BYTES {
+            if found.documents.len() >= scan.limit || bytes > MAX_BYTES {
                 found.remaining += 1;
                 continue;
             }

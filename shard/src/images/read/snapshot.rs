@@ -87,7 +87,7 @@ impl ImageState {
         Ok((snapshot, selected))
     }
 
-    /// Takes a snapshot that is not restricted to any slots. Reads by id use it, and check the slot of each id
+    /// Takes a snapshot that is not restricted to any slots. Reads by ID use it, and check the slot of each ID
     /// themselves.
     pub(crate) fn snapshot_of(&self, uid: u64) -> Result<Snapshot, StateError> {
         let data = self.data();
@@ -105,12 +105,12 @@ impl ImageState {
 pub(crate) struct Selecting<'a> {
     pub(crate) index: &'a AttributeIndex,
     only: Option<&'a SlotSet>,
-    /// Looks up the document of an image id. If a lookup fails, taking the snapshot fails.
+    /// Looks up the document of an image ID. If a lookup fails, taking the snapshot fails.
     doc_of: KeyOf<'a>,
 }
 
 impl Selecting<'_> {
-    /// Whether the read may return the image with this id.
+    /// Whether the read may return the image with this ID.
     pub(crate) fn wants(self, id: &str) -> bool {
         self.only.is_none_or(|only| only.contains(slot_of(id)))
     }
@@ -152,7 +152,7 @@ impl Snapshot {
         &self.view.collection
     }
 
-    /// Whether the read may return the image with this id.
+    /// Whether the read may return the image with this ID.
     pub(super) fn wants(&self, id: &str) -> bool {
         self.only.as_ref().is_none_or(|only| only.contains(slot_of(id)))
     }
@@ -177,12 +177,12 @@ impl Snapshot {
         }
     }
 
-    /// Looks up the document id of an image id.
+    /// Looks up the document ID of an image ID.
     pub(crate) fn doc_of(&self, id: &str) -> Result<Option<DocId>, StateError> {
         self.images().doc_of(id)
     }
 
-    /// The image id of a document found in an index, or `None` if the image is outside the requested slots.
+    /// The image ID of a document found in an index, or `None` if the image is outside the requested slots.
     pub(crate) fn id_of(&self, doc: DocId) -> Result<Option<String>, StateError> {
         let id = self.images().known_record(doc)?.id;
         Ok(self.wants(&id).then_some(id))
@@ -201,7 +201,7 @@ impl Snapshot {
         self.images().attributes(doc)
     }
 
-    /// Returns up to `limit` documents from `selection` with the lowest image ids. Skips documents that `is_wanted`
+    /// Returns up to `limit` documents from `selection` with the lowest image IDs. Skips documents that `is_wanted`
     /// rejects, and those outside the requested slots.
     pub(crate) fn first_by_id(
         &self,

@@ -33,7 +33,7 @@ struct OpenSnapshot {
     finished: bool,
 }
 
-/// The backup snapshots of a replica, by id.
+/// The backup snapshots of a replica, by ID.
 #[derive(Default)]
 pub(in crate::images) struct Backups(Mutex<HashMap<u64, OpenSnapshot>>);
 
@@ -43,7 +43,7 @@ impl Backups {
         self.0.lock().retain(|_, open| open.last_used.elapsed() < IDLE_TIMEOUT);
     }
 
-    /// Registers a snapshot, and returns its id.
+    /// Registers a snapshot, and returns its ID.
     ///
     /// A tenant can use up to half of the capacity that other tenants are not using. Each snapshot may pin a memtable,
     /// so a tenant gets only one if `memory` is low.

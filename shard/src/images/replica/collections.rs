@@ -55,7 +55,7 @@ impl Collections {
             .collect()
     }
 
-    /// The schemas, counts and digests of all live collections, in uid order.
+    /// The schemas, counts and digests of all live collections, in UID order.
     pub(in crate::images) fn live_stored(&self) -> Vec<StoredCollection> {
         self.0
             .read()
@@ -65,7 +65,7 @@ impl Collections {
             .collect()
     }
 
-    /// All live collections in uid order, followed by all dropped collections.
+    /// All live collections in UID order, followed by all dropped collections.
     pub(in crate::images) fn all_stored(&self) -> Vec<StoredCollection> {
         let table = self.0.read();
         let live = table

@@ -43,7 +43,7 @@ pub(in crate::images) struct ReplicaData {
     pub(in crate::images) digest_history: Mutex<DigestHistory>,
     /// The subscriptions that have recently received events.
     pub(in crate::images) recent_events: Mutex<RecentEvents>,
-    /// This generation's part of the cache of image ids and embeddings.
+    /// This generation's part of the cache of image IDs and embeddings.
     pub(in crate::images) cache: CachePart,
     /// Approximate size in bytes of the data removed from the table since its last compaction.
     pub(in crate::images) removed_bytes: AtomicU64,

@@ -184,7 +184,7 @@ fn catch_up_attributes(images: &Images<TableView>, index: &mut AttributeIndex) -
     Ok(change_count)
 }
 
-/// Decodes document ids that are stored as differences from their predecessors. Stops if the sum overflows.
+/// Decodes document IDs that are stored as differences from their predecessors. Stops if the sum overflows.
 fn delta_decode(deltas: Vec<u64>) -> impl Iterator<Item = DocId> {
     deltas.into_iter().scan(0, |doc: &mut DocId, delta| {
         *doc = doc.checked_add(delta)?;

@@ -13,7 +13,7 @@ use crate::images::ImagesConfig;
 use crate::images::indexes::checkpoint::{self, numbered_folders};
 use crate::images::indexes::collection::Indexes;
 
-/// Indexes loaded from checkpoints, by generation and collection uid.
+/// Indexes loaded from checkpoints, by generation and collection UID.
 pub(crate) type Preloaded = HashMap<(u64, u64), Indexes>;
 
 /// The background tasks that load checkpoints, by group.

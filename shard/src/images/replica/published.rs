@@ -52,9 +52,9 @@ pub(in crate::images) struct PreparedBatch {
     pub(in crate::images) batch: Batch,
     /// Approximate size in bytes of the data that the batch removes.
     pub(in crate::images) removed_bytes: u64,
-    /// The collections that the batch changes, by uid.
+    /// The collections that the batch changes, by UID.
     pub(in crate::images) collections: HashMap<u64, StoredCollection>,
-    /// The index updates of the batch, in order, by collection uid.
+    /// The index updates of the batch, in order, by collection UID.
     pub(in crate::images) index_changes: BTreeMap<u64, Vec<IndexChange>>,
 }
 

@@ -1,6 +1,6 @@
 //! Reads documents from the replica's table.
 //!
-//! A document is a stored image. It consists of a *record* (image id, content digest and creation time) and one *value*
+//! A document is a stored image. It consists of a *record* (image ID, content digest and creation time) and one *value*
 //! for each field. Values are stored column by column, so a read pays only for the fields that it requests.
 
 use std::collections::BTreeMap;
@@ -118,7 +118,7 @@ impl<'a, T: Lookup> Images<'a, T> {
         self.collection.totals.keys().copied()
     }
 
-    /// Looks up the document id of an image id.
+    /// Looks up the document ID of an image ID.
     pub(in crate::images) fn doc_of(&self, id: &str) -> Result<Option<DocId>, StateError> {
         // Each replica removes the records of a dropped collection at its own pace, so they must not affect any result.
         if self.collection.dropped {
@@ -138,7 +138,7 @@ impl<'a, T: Lookup> Images<'a, T> {
             .transpose()
     }
 
-    /// Reads a record that must exist, because an id entry or an index from the same snapshot refers to it.
+    /// Reads a record that must exist, because an ID entry or an index from the same snapshot refers to it.
     ///
     /// # Errors
     /// A missing record is reported as corruption.
@@ -180,7 +180,7 @@ impl<'a, T: Lookup> Images<'a, T> {
         Ok(document)
     }
 
-    /// Looks up an image by id, and loads its values for `fields`.
+    /// Looks up an image by ID, and loads its values for `fields`.
     pub(in crate::images) fn find(
         &self,
         id: &str,
@@ -251,7 +251,7 @@ impl Images<'_, TableView> {
 /// The iterator returned by [`Images::scan`] and [`Images::scan_back`].
 pub(in crate::images) type Documents = Box<dyn Iterator<Item = Result<Document, StateError>> + Send>;
 
-/// Iterates over the values of one field with their document ids, from document `first` on.
+/// Iterates over the values of one field with their document IDs, from document `first` on.
 pub(in crate::images) fn values_from(
     table: &TableView,
     uid: u64,

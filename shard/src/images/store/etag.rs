@@ -19,7 +19,7 @@ pub(in crate::images) fn compute(schema: &StoredSchema, content_digest: &[u8], v
 
 /// Hashes what the client sent for an image: the content digest and the client-supplied field values.
 ///
-/// Computed values are excluded, because two leaders may compute results that differ in the last bit. Field ids are
+/// Computed values are excluded, because two leaders may compute results that differ in the last bit. Field IDs are
 /// excluded, because a restore may change them.
 pub(in crate::images) fn hash_client_data(
     hasher: &mut blake3::Hasher,

@@ -52,7 +52,7 @@ impl Expiry {
         }
 
         let attributes = values::attributes_value(values, ATTRIBUTES).attributes;
-        // The filter does not test the image id, so an empty one will do.
+        // The filter does not test the image ID, so an empty one will do.
         matches(&self.filter(), "", &attributes)
     }
 }

@@ -1,6 +1,6 @@
 //! The key space of a replica's table. Integers are big-endian, so keys sort in numeric order.
 //!
-//! In the table below, `uid` is the unique id of a collection.
+//! In the table below, `uid` is the unique ID of a collection.
 //!
 //! | prefix | key | value |
 //! |---|---|---|
@@ -31,7 +31,7 @@ use crate::group::state_machine::StateError;
 pub(crate) type Version = u64;
 /// Identifies a document by the version of the write that created it.
 ///
-/// An image keeps its document id until its content is replaced or its slot moves to another group.
+/// An image keeps its document ID until its content is replaced or its slot moves to another group.
 pub(crate) type DocId = Version;
 
 /// Maximum number of records in one command.
@@ -71,7 +71,7 @@ pub(in crate::images) const CLEARED: &[u8] = b"e";
 /// Prefix of all entries under [`dropped_field`].
 pub(in crate::images) const DROPPED_FIELDS: &[u8] = b"x";
 
-/// Builds a key from a prefix, a number (usually a collection uid) and a suffix.
+/// Builds a key from a prefix, a number (usually a collection UID) and a suffix.
 fn join(prefix: u8, number: u64, suffix: &[u8]) -> Vec<u8> {
     let mut key = Vec::with_capacity(HEADER_BYTES + suffix.len());
     key.push(prefix);
@@ -90,12 +90,12 @@ pub(in crate::images) fn cleared(uid: u64) -> Vec<u8> {
     join(b'e', uid, &[])
 }
 
-/// Key that maps an image id to its document id. `id` is taken as bytes, because a range bound need not be valid UTF-8.
+/// Key that maps an image ID to its document ID. `id` is taken as bytes, because a range bound need not be valid UTF-8.
 pub(in crate::images) fn id(uid: u64, id: impl AsRef<[u8]>) -> Vec<u8> {
     join(b'i', uid, id.as_ref())
 }
 
-/// Decodes an entry stored under an [`id`] key into the image id and its document id.
+/// Decodes an entry stored under an [`id`] key into the image ID and its document ID.
 pub(in crate::images) fn open_id(table_key: &[u8], value: &[u8]) -> Result<(String, DocId), StateError> {
     let image_id = table_key
         .get(HEADER_BYTES..)
@@ -105,7 +105,7 @@ pub(in crate::images) fn open_id(table_key: &[u8], value: &[u8]) -> Result<(Stri
     Ok((image_id.to_owned(), doc))
 }
 
-/// Key of a document's record: its image id, content digest and creation time.
+/// Key of a document's record: its image ID, content digest and creation time.
 pub(in crate::images) fn record(uid: u64, doc: DocId) -> Vec<u8> {
     join(b'r', uid, &doc.to_be_bytes())
 }
@@ -140,7 +140,7 @@ pub(in crate::images) fn dropped_field(uid: u64, field: FieldId) -> Vec<u8> {
     field_key(b'x', uid, field, &[])
 }
 
-/// Decodes a [`dropped_field`] key into the collection uid and the field id.
+/// Decodes a [`dropped_field`] key into the collection UID and the field ID.
 pub(in crate::images) fn open_dropped_field(table_key: &[u8]) -> Result<(u64, FieldId), StateError> {
     let (rest, field) = table_key
         .split_last_chunk()
@@ -157,7 +157,7 @@ pub(in crate::images) fn outcome(index: u64, position: u32) -> Vec<u8> {
     }
 }
 
-/// Key that maps a request id to the locations of its outcomes.
+/// Key that maps a request ID to the locations of its outcomes.
 pub(in crate::images) fn request(uid: u64, request_id: &str) -> Vec<u8> {
     join(b'u', uid, request_id.as_bytes())
 }
@@ -192,7 +192,7 @@ pub(in crate::images) fn field_contents(uid: u64, field: FieldId) -> [Vec<u8>; 3
     [b'v', b'l', b't'].map(|prefix| field_key(prefix, uid, field, &[]))
 }
 
-/// The document id, version or log index at the end of a table key.
+/// The document ID, version or log index at the end of a table key.
 pub(in crate::images) fn trailing_key(table_key: &[u8]) -> Result<DocId, StateError> {
     let key = table_key
         .last_chunk()

@@ -1,7 +1,7 @@
-//! Stores the outcomes of requests that had a request id, which makes retries idempotent: a retry has no second effect
+//! Stores the outcomes of requests that had a request ID, which makes retries idempotent: a retry has no second effect
 //! and receives the original outcome.
 //!
-//! An outcome is stored under its log index. A second entry, keyed by request id, points to it. When outcomes are older
+//! An outcome is stored under its log index. A second entry, keyed by request ID, points to it. When outcomes are older
 //! than the retry window, the leader proposes a command to forget them. All replicas therefore stop using an outcome at
 //! the same log index, even though each one deletes it from its table at a different time.
 
@@ -13,7 +13,7 @@ use crate::format::{damaged, message_with_checksum, read_message, read_payload, 
 use crate::group::state_machine::StateError;
 use crate::store::{Batch, Lookup, Table, TableView};
 
-/// The namespace in which a request id is unique: the command's `request_scope` if set, otherwise its collection.
+/// The namespace in which a request ID is unique: the command's `request_scope` if set, otherwise its collection.
 pub(in crate::images) fn scope(request_scope: u64, collection_uid: u64) -> u64 {
     if request_scope == 0 {
         collection_uid
@@ -22,7 +22,7 @@ pub(in crate::images) fn scope(request_scope: u64, collection_uid: u64) -> u64 {
     }
 }
 
-/// The [`scope`] of an outcome's request id.
+/// The [`scope`] of an outcome's request ID.
 pub(in crate::images) fn scope_of(outcome: &StoredOutcome) -> u64 {
     scope(outcome.request_scope, outcome.collection_uid)
 }
@@ -61,7 +61,7 @@ pub(in crate::images) fn find_by_request(
 }
 
 /// Adds `outcome` to `batch`. `known` must hold the other outcomes of the same request, because the entry for the
-/// request id is rewritten.
+/// request ID is rewritten.
 pub(in crate::images) fn add(batch: &mut Batch, mut known: Vec<StoredOutcome>, outcome: StoredOutcome) {
     let request_key = keys::request(scope_of(&outcome), &outcome.request_id);
     batch.insert(
@@ -93,7 +93,7 @@ pub(in crate::images) fn between(
 
 /// Prepares the outcomes in `table` for use, and returns the log index up to which they have been forgotten.
 ///
-/// A table without that index is new or was installed from a snapshot. Snapshots omit the entries keyed by request id,
+/// A table without that index is new or was installed from a snapshot. Snapshots omit the entries keyed by request ID,
 /// so these are rebuilt here.
 pub(in crate::images) fn open_table(table: &Table) -> Result<u64, StateError> {
     if let Some(value) = table.get(keys::FORGOTTEN)? {

@@ -25,7 +25,7 @@ pub(in crate::images) struct Slots {
     states: Option<Box<[SlotState]>>,
     /// The move in progress, if any.
     pub(in crate::images) current_move: Option<StoredSlotMove>,
-    /// Id of the most recent move that this group started. Move ids must increase.
+    /// Id of the most recent move that this group started. Move IDs must increase.
     pub(in crate::images) last_move_id: u64,
     /// Slots that have moved and may still have records here.
     held_slots: SlotSet,

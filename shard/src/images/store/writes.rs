@@ -14,7 +14,7 @@ use crate::store::Batch;
 /// Maximum length of a protobuf varint.
 const MAX_VARINT_BYTES: usize = 10;
 
-/// Adds a record to `batch`, with the entry that maps its image id to `doc`.
+/// Adds a record to `batch`, with the entry that maps its image ID to `doc`.
 pub(in crate::images) fn write_record(
     batch: &mut Batch,
     collection: &mut StoredCollection,
@@ -27,7 +27,7 @@ pub(in crate::images) fn write_record(
     digest::add(&mut collection.digest, digest::hash_record(collection.uid, doc, record));
 }
 
-/// Removes a record and its image id entry in `batch`. The document's values must be removed separately.
+/// Removes a record and its image ID entry in `batch`. The document's values must be removed separately.
 pub(in crate::images) fn remove_record(
     batch: &mut Batch,
     collection: &mut StoredCollection,
@@ -53,7 +53,7 @@ pub(in crate::images) fn write_value(
 ) {
     let uid = collection.uid;
 
-    // The version is stored as an offset from the document id, which is usually 0 and takes one byte.
+    // The version is stored as an offset from the document ID, which is usually 0 and takes one byte.
     let mut encoded = Vec::with_capacity(value.bytes.len() + MAX_VARINT_BYTES);
     encode_varint(value.version.saturating_sub(doc), &mut encoded);
     encoded.extend_from_slice(&value.bytes);

@@ -75,7 +75,7 @@ fn measuring_recall_retains_no_old_versions_of_the_store_while_paused() {
     let items: Vec<_> = (0..600).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
     apply(&state, 1, upsert(&items));
 
-    let answered = RecallSample {
+    let sample = RecallSample {
         uid: UID,
         field: FIRST,
         query: unit(&mut rng),
@@ -94,7 +94,7 @@ fn measuring_recall_retains_no_old_versions_of_the_store_while_paused() {
         true
     };
     assert_eq!(
-        state.recall(&answered, pause).unwrap(),
+        state.recall(&sample, pause).unwrap(),
         Some(Recall { expected: 1, found: 0 })
     );
 }
@@ -128,7 +128,7 @@ fn measure_recall(has_codes: bool) {
         ..nearest(FIRST, &query, 10)
     };
     let hits = state.find(high_accuracy, None).unwrap();
-    let answered = RecallSample {
+    let sample = RecallSample {
         uid: UID,
         field: FIRST,
         query,
@@ -136,21 +136,21 @@ fn measure_recall(has_codes: bool) {
         hits,
         applied: 1,
     };
-    let measured = |answered: &RecallSample| state.recall(answered, || true).unwrap().unwrap();
+    let measured = |sample: &RecallSample| state.recall(sample, || true).unwrap().unwrap();
     assert_eq!(
-        measured(&answered),
+        measured(&sample),
         Recall {
             expected: 10,
             found: 10
         }
     );
-    let mut worse = answered.clone();
+    let mut worse = sample.clone();
     worse.hits.remove(3);
     assert_eq!(measured(&worse), Recall { expected: 10, found: 9 });
-    assert_eq!(state.recall(&answered, || false).unwrap(), None);
+    assert_eq!(state.recall(&sample, || false).unwrap(), None);
 
     // Later deletes and writes do not count as misses.
-    let ids = vec![answered.hits[0].id.clone()];
+    let ids = vec![sample.hits[0].id.clone()];
     apply(
         &state,
         2,
@@ -160,5 +160,5 @@ fn measure_recall(has_codes: bool) {
         }),
     );
     apply(&state, 3, upsert(&[("new".to_owned(), answered.query.clone())]));
-    assert_eq!(measured(&answered), Recall { expected: 9, found: 9 });
+    assert_eq!(measured(&sample), Recall { expected: 9, found: 9 });
 }

@@ -42,9 +42,9 @@ fn upsert_record(id: &str, content: u64, fields: &[FieldId]) -> UpsertRecord {
     with_attributes(record, [("odd".to_owned(), float((content % 2) as f64))].into())
 }
 
-/// Simulates the backfill job: computes [`SECOND`] for up to `most` images that lack it. Returns the image ids and
+/// Simulates the backfill job: computes [`SECOND`] for up to `limit` images that lack it. Returns the image IDs and
 /// values.
-fn computed(state: &ImageState, most: usize) -> Vec<(String, ComputedValue)> {
+fn computed(state: &ImageState, limit: usize) -> Vec<(String, ComputedValue)> {
     let compute = |document: Document| {
         let Document {
             doc, record, values, ..
@@ -63,13 +63,13 @@ fn computed(state: &ImageState, most: usize) -> Vec<(String, ComputedValue)> {
     let fields = vec![THUMBNAIL];
     let slots = (0..SLOTS).collect();
     let scan = Scan {
-        lacking: SECOND,
-        needed: Some(THUMBNAIL),
+        missing_field: SECOND,
+        required_field: Some(THUMBNAIL),
         fields,
         cursor: 0,
         last_doc: u64::MAX,
         slots,
-        most,
+        limit,
     };
     state
         .snapshot_of(UID)
@@ -263,7 +263,7 @@ fn a_backfilled_embedding_keeps_its_document_and_is_exported_by_a_slot_move() {
 }
 
 #[test]
-fn a_stale_schema_rejects_a_put_and_never_restores_a_dropped_field() {
+fn a_stale_schema_rejects_an_upsert_and_never_restores_a_dropped_field() {
     let dir = tempfile::tempdir().unwrap();
     let state = open(&dir);
     apply(
@@ -348,7 +348,7 @@ fn an_image_keeps_its_embeddings_until_its_content_is_replaced() {
     );
 }
 
-/// Updated embeddings are indexed under versions that differ from their document ids.
+/// Updated embeddings are indexed under versions that differ from their document IDs.
 #[test]
 fn repeatedly_updated_embeddings_are_found_once_across_restarts() {
     const IMAGES: u64 = 2_000;

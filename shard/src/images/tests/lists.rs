@@ -25,7 +25,7 @@ use crate::group::state_machine::StateMachine;
 use crate::images::{ImageState, ListOptions};
 use crate::random_attributes::filter;
 
-/// Follows the pagination to the end, and returns all listed ids.
+/// Follows the pagination to the end, and returns all listed IDs.
 fn list_all_ids(state: &ImageState, options: &ListOptions<'_>) -> Vec<String> {
     let mut after = Vec::new();
     let mut ids = Vec::new();
@@ -97,7 +97,7 @@ fn check(history: &mut History, state: &ImageState) {
     }
 }
 
-/// Lists by `attribute`, excluded an id prefix. `matching` holds the ids that match the filter.
+/// Lists by `attribute`, excluded an ID prefix. `matching` holds the IDs that match the filter.
 fn check_order_by_attribute(
     history: &History,
     state: &ImageState,
@@ -131,7 +131,7 @@ fn check_order_by_attribute(
     assert_eq!(distinct_ids.len(), expected.len(), "an image is listed twice");
 }
 
-/// Lists by creation time. `expected` holds the ids that must be listed, in any order.
+/// Lists by creation time. `expected` holds the IDs that must be listed, in any order.
 fn check_order_by_create_time(
     history: &History,
     state: &ImageState,
@@ -161,7 +161,7 @@ fn check_order_by_create_time(
     );
 }
 
-/// Counts the values of `attribute`. `matching` holds the ids that match `filter`.
+/// Counts the values of `attribute`. `matching` holds the IDs that match `filter`.
 fn check_counts(history: &History, state: &ImageState, filter: &Filter, attribute: &str, matching: &[String]) {
     let counts = state.count(UID, Some(filter), &[attribute.to_owned()], None).unwrap();
     assert_eq!(counts.image_count, matching.len() as u64);

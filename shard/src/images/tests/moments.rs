@@ -23,13 +23,13 @@ fn image(id: &str, embedding: &[f32]) -> UpsertRecord {
     with_attributes(with_value(record, SUPPLIED, embedding_value(embedding)), numbered(0))
 }
 
-/// The ids and scores of the [`K`] nearest neighbors.
+/// The IDs and scores of the [`K`] nearest neighbors.
 fn top_hits(snapshot: &Snapshot, embedding: &[f32], scope: &Scope) -> Vec<(String, f32)> {
     let query = Nearest {
         field: SUPPLIED,
         embedding,
         k: K,
-        least: f32::MIN,
+        min_score: f32::MIN,
         accuracy: 1.0,
     };
     snapshot

@@ -46,7 +46,7 @@ fn forget(until_index: u64) -> (&'static str, Command) {
     ("", Command::Forget(ForgetOutcomes { until_index }))
 }
 
-/// Whether the table has any outcome or request id entry.
+/// Whether the table has any outcome or request ID entry.
 fn stores_outcomes(state: &ImageState) -> bool {
     [b"q", b"u"]
         .iter()
@@ -117,7 +117,7 @@ fn forgotten_outcomes_are_removed_from_the_table() {
     let state = open(&dir);
     let ids: Vec<String> = (0..1_000).map(|i| i.to_string()).collect();
     apply_all(&state, 1, &ids.iter().map(|id| (&**id, set_x(1))).collect::<Vec<_>>());
-    // The first request id is used again, before its old outcome is removed.
+    // The first request ID is used again, before its old outcome is removed.
     apply_all(&state, 1_001, &[forget(1_000), ("0", set_x(2)), ("", set_x(3))]);
     assert!(!state.remembers_outcomes(1_001).unwrap() && state.remembers_outcomes(1_002).unwrap());
     until("one outcome is left", || state.data().table.prefix(b"q").count() == 1);

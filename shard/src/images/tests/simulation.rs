@@ -24,7 +24,7 @@ use crate::images::{ImageState, ImagesConfig};
 use crate::store::Store;
 
 pub(super) const DIMENSION: usize = 8;
-/// Number of distinct image ids.
+/// Number of distinct image IDs.
 const IDS: u32 = 24;
 /// Number of entries in the generated log.
 const ENTRIES: usize = 150;

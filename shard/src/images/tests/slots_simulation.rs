@@ -43,7 +43,7 @@ const OTHER: u64 = UID + 1;
 /// A client request, which may be sent several times.
 struct Request {
     request_id: String,
-    /// The image ids and their embeddings. The request is a delete if the embeddings are `None`.
+    /// The image IDs and their embeddings. The request is a delete if the embeddings are `None`.
     items: Vec<(String, Option<Vec<f32>>)>,
     /// The first effect reported for each image.
     effects: BTreeMap<String, i32>,
@@ -57,7 +57,7 @@ struct Simulation {
     moving: SlotMove,
     /// The slots that move.
     slots: SlotSet,
-    /// The collection uid and document id at which the purge of the source continues.
+    /// The collection UID and document ID at which the purge of the source continues.
     purge_cursor: (u64, u64),
     purged: bool,
     move_finished: bool,
@@ -220,13 +220,13 @@ impl Simulation {
         assert_eq!(actual.len(), items.len());
         for ((id, embedding), actual) in items.iter().zip(actual) {
             let expected = match embedding {
-                Some(embedding) => self
-                    .model
-                    .get(id)
-                    .map_or(WriteEffect::Created, |old| match old == embedding {
-                        true => WriteEffect::Unchanged,
-                        false => WriteEffect::Updated,
-                    }) as i32,
+                Some(embedding) => self.model.get(id).map_or(WriteEffect::Created, |old| {
+                    if old == embedding {
+                        WriteEffect::Unchanged
+                    } else {
+                        WriteEffect::Updated
+                    }
+                }) as i32,
                 None => i32::from(self.model.contains_key(id)),
             };
             if let Some(first) = self.requests[request].effects.get(id) {

@@ -56,7 +56,7 @@ fn field(id: FieldId, dimension: usize) -> Field {
     }
 }
 
-/// A request header for a collection with the built-in fields and `ids`. `last_field_id` is the highest id ever
+/// A request header for a collection with the built-in fields and `ids`. `last_field_id` is the highest ID ever
 /// assigned.
 pub(crate) fn header(dimension: usize, last_field_id: FieldId, ids: &[FieldId]) -> GroupRequestHeader {
     let fields = ids.iter().map(|id| field(*id, dimension)).collect();

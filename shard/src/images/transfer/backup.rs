@@ -17,7 +17,7 @@ use crate::images::store::documents::Images;
 use crate::images::{Document, schema_of};
 
 impl ImageState {
-    /// Opens a snapshot for a backup of the fields listed in `header`. The caller fills in the node id of the response.
+    /// Opens a snapshot for a backup of the fields listed in `header`. The caller fills in the node ID of the response.
     ///
     /// # Errors
     /// - [`StateError::Dropped`] if the collection is dropped.

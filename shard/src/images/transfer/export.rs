@@ -1,7 +1,7 @@
 //! The source side of a slot move: exports the moving slots in batches, and afterwards finds the images to delete.
 //!
 //! The export runs in *passes*. Each pass covers the changes between two log indexes, which are contiguous key ranges:
-//! document ids grow with the log, updates and removals are logged by version during the move, and request outcomes are
+//! document IDs grow with the log, updates and removals are logged by version during the move, and request outcomes are
 //! keyed by log index. For each collection in turn, a pass reads the change log and then the new documents. It ends
 //! with the outcomes.
 //!
@@ -29,7 +29,7 @@ const MAX_ENTRIES: usize = 512;
 const MAX_BYTES: usize = 1 << 20;
 /// Maximum number of records or outcomes that one scan examines for a batch.
 const MAX_SCANNED: usize = 20_000;
-/// The collection uid in a cursor that points into the outcomes, which come after all collections.
+/// The collection UID in a cursor that points into the outcomes, which come after all collections.
 const OUTCOMES_UID: u64 = u64::MAX;
 
 impl ImageState {
@@ -122,9 +122,9 @@ fn moving_slots(data: &ReplicaData, move_id: u64, states: &[SlotState]) -> Resul
 pub struct Purge {
     /// The collection of the images.
     pub uid: u64,
-    /// The ids of the images. May be empty even if the scan is not finished.
+    /// The IDs of the images. May be empty even if the scan is not finished.
     pub ids: Vec<String>,
-    /// The collection uid and document id at which to continue.
+    /// The collection UID and document ID at which to continue.
     pub next: (u64, DocId),
 }
 

@@ -30,7 +30,7 @@ pub(crate) enum MoveAction {
 
 /// A group's state in the move `id`: `None` if it has not started the move, and `finished` if it has completed it.
 ///
-/// A group that has completed a move no longer reports it, but still reports its id as `last_move_id`.
+/// A group that has completed a move no longer reports it, but still reports its ID as `last_move_id`.
 fn state_in_move(id: u64, report: &StepSlotsResponse, finished: SlotState) -> Option<SlotState> {
     match &report.r#move {
         Some(current) if current.move_id == id => Some(current.state()),

@@ -139,7 +139,7 @@ fn events(table: &TableView, collection_uid: u64) -> impl Iterator<Item = Result
 fn changes(table: &TableView, move_id: u64) -> impl Iterator<Item = Result<Item, StateError>> + Send + use<> {
     table.prefix(&keys::moving_changes(move_id)).map(|entry| {
         let (table_key, value) = entry?;
-        // After its prefix, the key holds the move id, the collection uid and the version.
+        // After its prefix, the key holds the move ID, the collection UID and the version.
         let ([_, uid, key], []) = table_key[1..].as_chunks::<8>() else {
             return Err(damaged("a change's key is truncated"));
         };

@@ -10,7 +10,7 @@ use omma_proto::v1::JobState;
 
 use super::{finds_duplicates, has_ended, has_filter};
 
-/// A queue of one collection, which is identified by its uid. Backfills have no queue.
+/// A queue of one collection, which is identified by its UID. Backfills have no queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Queue {
     /// Updates and deletions by filter.

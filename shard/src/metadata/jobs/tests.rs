@@ -52,7 +52,7 @@ impl Cluster {
         cluster
     }
 
-    /// Applies a command, and returns the id of its job. Asserts that a rejected command changes nothing.
+    /// Applies a command, and returns the ID of its job. Asserts that a rejected command changes nothing.
     fn run(&mut self, command: Command) -> Result<u64, MetadataRejection> {
         let before = self.0.clone();
         let outcome = apply_at(&mut self.0, before.version + 1, command);

@@ -102,7 +102,7 @@ pub(crate) fn first_placement(nodes: &[Node], group_count: u32, replication: u32
 }
 
 /// Makes the changes that the planner would otherwise make right after the cluster has formed. `groups` must have the
-/// ids 1, 2, 3 and so on.
+/// IDs 1, 2, 3 and so on.
 fn rebalance(groups: &mut [Group], placement: &mut Placement) {
     while let Some(best) = placement.best_move(|_| true) {
         placement.apply(best, 0);

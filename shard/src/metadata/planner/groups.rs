@@ -43,7 +43,7 @@ pub(super) fn next(view: &ClusterView) -> Vec<Step> {
     start_slot_moves(view, &targets)
 }
 
-/// Returns how many slots each group should own. The groups with the lowest ids remain. If the slots cannot be divided
+/// Returns how many slots each group should own. The groups with the lowest IDs remain. If the slots cannot be divided
 /// evenly among them, those that already have the most get one more.
 fn target_slot_counts(metadata: &Metadata) -> BTreeMap<GroupId, i64> {
     let mut remaining: Vec<&Group> = metadata.groups.iter().collect();

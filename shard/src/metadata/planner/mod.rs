@@ -11,7 +11,7 @@
 //! 3. `SetVoters` replaces the old replica with the new one. If the old one is the leader, `TransferTo` comes first.
 //! 4. `FinishMove` records the new replica in the map.
 //!
-//! The planner also starts slot moves, which `node/slots.rs` carries out.
+//! The planner also starts slot moves, which `cluster/slot_moves.rs` carries out.
 
 mod first;
 mod groups;

@@ -142,7 +142,7 @@ fn restore(target: &mut Metadata, source: &Metadata, order: &[Collection], quota
     for saved in order {
         let command = Command::RestoreCollection(RestoreCollection {
             collection: Some(saved.clone()),
-            subscriptions: subscriptions::of_collection(source, saved.uid).to_vec(),
+            subscriptions: subscriptions::collection_subscriptions(source, saved.uid).to_vec(),
         });
         run(target, quotas, command)?;
     }
@@ -165,7 +165,7 @@ fn a_cluster_admin_can_restore_whatever_was_accepted_in_any_order() {
         let mut order = collections(&source);
         order.shuffle(&mut rng);
 
-        // Large uids take more bytes, which must not count.
+        // Large UIDs take more bytes, which must not count.
         let mut target = Metadata {
             next_collection_uid: 1 << 40,
             ..empty_cluster()

@@ -48,7 +48,7 @@ fn create(name: &str) -> Command {
     testing::create(testing::collection(name))
 }
 
-/// Creates a collection with a request id, so that the command can be retried.
+/// Creates a collection with a request ID, so that the command can be retried.
 fn create_with_id(metadata: &mut Metadata, index: u64, name: &str, request_id: &str) -> Outcome {
     let request = RequestIdentity {
         request_id: request_id.into(),

@@ -22,7 +22,7 @@ fn list_tables(store: &Store) -> BTreeMap<String, bool> {
     tables
 }
 
-/// Most tables stay empty, so that no journal refers to them and fjall reuses their ids. Set `OMMA_SEED` to repeat a
+/// Most tables stay empty, so that no journal refers to them and fjall reuses their IDs. Set `OMMA_SEED` to repeat a
 /// run.
 #[test]
 fn restarts_never_lose_or_rename_a_table() {

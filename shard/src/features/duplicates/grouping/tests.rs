@@ -65,7 +65,7 @@ fn form_groups(images: Vec<Entry>) -> BTreeMap<usize, usize> {
 }
 
 #[test]
-fn a_video_is_no_chain_and_a_representative_gets_copies_that_no_match_names() {
+fn video_frames_do_not_chain_and_indirect_matches_are_verified() {
     let video = (0..9).map(|index| {
         image(
             index,
@@ -88,7 +88,7 @@ fn separated_images_are_in_different_groups_even_if_they_are_identical() {
 }
 
 #[test]
-fn a_crowd_is_split_and_nobody_is_left_over() {
+fn an_oversized_group_is_split_without_losing_images() {
     let groups = form_groups(
         (0..MAX_GROUP_IMAGES + 2)
             .map(|id| image(id, 1, 1, [].into_iter()))
@@ -101,7 +101,7 @@ fn a_crowd_is_split_and_nobody_is_left_over() {
 }
 
 #[test]
-fn a_part_is_the_center_only_if_it_has_more_pixels_than_the_whole() {
+fn a_crop_is_the_representative_only_if_it_has_more_pixels() {
     for (pixels, representative) in [(100, 1), (101, 0)] {
         let mut part = image(0, 1, pixels, [2].into_iter());
         part.matches.matches[0]

@@ -62,7 +62,7 @@ impl World {
             3..8 => self.restart_nodes(),
             8 if self.nodes.len() < MAX_NODES => self.join(None),
             9 if self.can_lose(id) => {
-                // The node loses its disk, and returns with a new id at the same address.
+                // The node loses its disk, and returns with a new ID at the same address.
                 self.kill(id);
                 let replaced = self.metadata.nodes.iter().find(|node| node.node_id == id).cloned();
                 self.join(replaced);
@@ -124,7 +124,7 @@ impl World {
         }
     }
 
-    /// Adds a node with a new id. It gets the address and zone of `template`, or else a new address and a random zone.
+    /// Adds a node with a new ID. It gets the address and zone of `template`, or else a new address and a random zone.
     pub(super) fn join(&mut self, template: Option<Node>) {
         let id = self.next_node;
         self.next_node += 1;

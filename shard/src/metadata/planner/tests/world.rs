@@ -162,8 +162,8 @@ impl World {
         }
     }
 
-    /// Advances the slot moves like `node/slots.rs`: both groups need leaders, and a move ends some time after its
-    /// switch.
+    /// Advances the slot moves like `cluster/slot_moves.rs`: both groups need leaders, and a move ends some time after
+    /// its switch.
     pub(super) fn move_slots(&mut self) {
         for slot_move in self.metadata.slot_moves.clone() {
             let has_leader = |id: &GroupId| self.groups[id].leader.is_some();
