@@ -4,12 +4,11 @@ use std::path::PathBuf;
 
 use omma_common::error::ApiError;
 use omma_common::tls::SecurityError;
-use omma_encoder::Encoder;
 use tower::BoxError;
 
 use crate::group::GroupError;
 use crate::group::state_machine::StateError;
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 
 /// An error that prevents a node from starting, or that stops it.
 #[derive(Debug, thiserror::Error)]

@@ -6,6 +6,7 @@ use omma_proto::internal::v1::UpsertRecord;
 use omma_proto::v1::{DuplicatesOfImage, NewImage};
 use tonic::Code;
 
+use super::duplicates::find_duplicates;
 use super::shard_api::ApiResult;
 use crate::features::on_write::RecordBuilder;
 

@@ -7,9 +7,8 @@ use omma_proto::internal::v1::{
 };
 use omma_proto::v1::Filter;
 
-use super::read::{GroupRead, ResponseBudget};
+use super::read::{GroupRead, ResponseBudget, barrier};
 use super::shard_api::{BudgetedResult, ShardApi};
-use crate::api::read::barrier;
 use crate::images::slots::slot_set;
 use crate::images::{Expiry, ListOptions};
 use crate::runtime::blocking;

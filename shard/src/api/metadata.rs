@@ -24,7 +24,7 @@ use crate::node::Node;
 #[tonic::async_trait]
 impl MetadataService for Node {
     async fn get_metadata(&self, request: Request<GetMetadataRequest>) -> RpcResult<GetMetadataResponse> {
-        let deadline = Deadline::error_reason(request.metadata());
+        let deadline = Deadline::of(request.metadata());
         let request = request.into_inner();
         if request.linearizable {
             self.replicas
@@ -52,7 +52,7 @@ impl MetadataService for Node {
     }
 
     async fn propose_metadata(&self, request: Request<ProposeMetadataRequest>) -> RpcResult<ProposeMetadataResponse> {
-        let deadline = Deadline::error_reason(request.metadata());
+        let deadline = Deadline::of(request.metadata());
         let ProposeMetadataRequest {
             command,
             quotas,
@@ -78,7 +78,7 @@ impl MetadataService for Node {
     }
 
     async fn join(&self, request: Request<JoinRequest>) -> RpcResult<JoinResponse> {
-        let deadline = Deadline::error_reason(request.metadata());
+        let deadline = Deadline::of(request.metadata());
         let request = request.into_inner();
         let metadata = self.cluster.metadata.current();
         check_join(&metadata, &request)?;

@@ -217,7 +217,7 @@ pub(crate) async fn keep_registered(cluster: &Cluster) {
             .any(|node| (node.node_id, &node.address, &node.zone) == (local.node_id, &local.address, &local.zone));
         if let Some(problem) = cluster.model_mismatch() {
             // The cluster would reject the request. The replicas keep running, so that they can vote and be backed up.
-            tracing::error!(%problem, "this node cannot encode images, and will not become ready");
+            tracing::error!(%problem, "this node cannot encode images, and does not become ready");
         } else if !is_registered || !is_in_map || cluster.replicas.metadata.status().leader.is_none() {
             match request_join(cluster).await {
                 Ok(()) => is_registered = true,

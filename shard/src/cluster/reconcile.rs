@@ -2,12 +2,11 @@
 //! and updates the addresses of peers.
 
 use std::collections::HashMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::{StreamExt, stream};
 use omma_common::ids::{GroupId, NodeId};
 use omma_proto::internal::v1::{Group, Metadata, ObservedReplica};
-use tokio::time::Instant;
 
 use super::placement::OFFLINE_TIMEOUT;
 use super::{Cluster, replica_safety};

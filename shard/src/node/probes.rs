@@ -101,13 +101,13 @@ impl HealthSource for Node {
             let labels = [("queue", queue)];
             out.gauge(
                 "omma_queue_length",
-                "Entries of a queue that are waiting or in progress.",
+                "Number of queued or running entries.",
                 &labels,
                 length as f64,
             );
             out.gauge(
                 "omma_queue_limit",
-                "Length at which the queue rejects new entries.",
+                "Queue length at which new entries are rejected.",
                 &labels,
                 limit as f64,
             );
@@ -330,10 +330,7 @@ mod tests {
         assert_eq!(disk_usage(dir.path()), 0);
         fs::create_dir(dir.path().join("a")).unwrap();
         fs::write(dir.path().join("a/b"), vec![7; 100_000]).unwrap();
-        fs::File::open_count(dir.path().join("a/b"))
-            .unwrap()
-            .sync_all()
-            .unwrap();
+        fs::File::open(dir.path().join("a/b")).unwrap().sync_all().unwrap();
         assert!(
             (100_000..200_000).contains(&disk_usage(dir.path())),
             "{}",

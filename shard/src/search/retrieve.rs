@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use omma_common::ids::FieldId;
 use omma_common::plan::fusion::{self, Score};
-use omma_common::plan::previous_hits::ShownIds;
+use omma_common::plan::shown::ShownIds;
 use omma_common::topk::rank;
 use omma_common::vector;
 use omma_proto::internal::v1::retriever::Kind;

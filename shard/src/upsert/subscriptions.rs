@@ -23,7 +23,7 @@ use tokio::sync::RwLock;
 
 use crate::images::best_part;
 use crate::metadata::MetadataStateMachine;
-use crate::metadata::subscriptions::{collection_subscriptions, last_id};
+use crate::metadata::subscriptions::{last_id, of_collection};
 
 /// The subscriptions of a collection.
 #[derive(Default)]
@@ -129,7 +129,7 @@ impl SubscriptionCache {
     pub(crate) fn evict_unused(&self, metadata: &Metadata) {
         self.by_collection
             .lock()
-            .retain(|uid, _| !collection_subscriptions(metadata, *uid).is_empty());
+            .retain(|uid, _| !of_collection(metadata, *uid).is_empty());
     }
 
     /// Returns the subscriptions of a collection. First waits until the local metadata includes subscription `min_id`.
@@ -144,7 +144,7 @@ impl SubscriptionCache {
 
         let metadata = self.metadata.current();
         let last_id = last_id(&metadata, uid).unwrap_or(min_id);
-        let entries = collection_subscriptions(&metadata, uid);
+        let entries = of_collection(&metadata, uid);
         let mut cache = self.by_collection.lock();
         let subscriptions = cache.entry(uid).or_default();
         // Subscriptions never change, and their IDs are not reused.

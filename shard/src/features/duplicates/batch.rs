@@ -82,7 +82,7 @@ impl Batch {
         if !self.unread_ids.is_empty() {
             self.images.extend(read_last_page(finder, &mut self.unread_ids).await?);
         } else if !self.images.is_empty() {
-            let images = take(&mut self.read);
+            let images = take(&mut self.images);
             self.verification = Some(blocking(move || Verification::new(images)).await);
         } else if let Some(verification) = self.verification.take_if(|verification| verification.tasks.is_empty()) {
             (self.verification, self.pending_changes) = blocking(move || verification.next_round()).await;

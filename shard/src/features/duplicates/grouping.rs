@@ -14,7 +14,7 @@ use omma_common::limits::MAX_GROUP_IMAGES;
 use omma_proto::internal::v1::{DuplicateState, Matches};
 use omma_proto::v1::{DuplicateKind, Relation};
 
-use super::signals::QualitySignals;
+use super::quality_signals::QualitySignals;
 use super::subject::{Identity, directed_relation};
 
 /// The maximum number of distinct identities that are considered for one representative.
@@ -145,10 +145,10 @@ impl Graph {
                 .get(&pair(identity, **other))
                 .is_some_and(|relation| relation.as_ref().is_some_and(is_plain))
         };
-        self.vertices[&center]
+        self.vertices[&identity]
             .neighbors
             .iter()
-            .filter(accepts_kind)
+            .filter(is_unaltered)
             .filter_map(|other| self.vertices[other].images.first().copied())
     }
 
