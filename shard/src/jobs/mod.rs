@@ -1,9 +1,9 @@
 //! Runs jobs. The leader of each shard group takes steps in the group's slots, and reports them to the metadata group
 //! (`metadata/jobs.rs`). Steps are idempotent, so a new leader continues from the latest report.
 //!
-//! Work on an image has three outcomes. If it succeeds, the cursor advances. If it fails temporarily, the cursor stays, and `stall`
-//! decides how long the job retries. If it is impossible, the image is counted as skipped, and can be listed
-//! (`images/read/skipped.rs`).
+//! Work on an image has three outcomes. If it succeeds, the cursor advances. If it fails temporarily, the cursor stays,
+//! and `stall` decides how long the job retries. If it is impossible, the image is counted as skipped, and can be
+//! listed (`images/read/skipped.rs`).
 
 mod backfill;
 mod delete;
@@ -42,14 +42,16 @@ use self::stall::{Stall, StepError};
 use crate::group::{Barrier, Role};
 use crate::images::slots::slot_set;
 use crate::metadata::jobs::GROUPING;
-use crate::node::{LocalReplica, Node, blocking};
+use crate::node::Node;
+use crate::replicas::LocalReplica;
+use crate::runtime::blocking;
 
 /// How long a step should take. This is also the delay of reports, pauses and cancellations.
 const STEP_TIME: Duration = Duration::from_secs(2);
 /// How often a node checks for groups that it has begun to lead, and a waiting job checks for new documents.
-const TICK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How often a waiting job takes a step while its collection does not change.
-const IDLE_TIME: Duration = Duration::from_secs(5);
+const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One step of a job in one shard group.
@@ -59,7 +61,7 @@ struct Step<'a> {
     shard: &'a LocalReplica,
     /// The group's Raft term when the step began.
     term: u64,
-    /// The uid of the job's collection.
+    /// The UID of the job's collection.
     uid: u64,
     /// The slots that the group owns.
     slots: SlotSet,
@@ -85,12 +87,12 @@ pub(crate) async fn drive(node: &Node) {
 /// Keeps one worker running for each job in each group that this node leads.
 async fn start_workers(node: &Node) {
     let permits = &StepPermits::new();
-    let mut changes = node.metadata.watch();
+    let mut changes = node.cluster.metadata.watch();
     let mut workers = FuturesUnordered::new();
     let mut running = HashSet::new();
     loop {
         let metadata = changes.borrow_and_update().clone();
-        for shard in node.local_replicas().iter().filter(|shard| is_leader(shard)) {
+        for shard in node.replicas.shards().iter().filter(|shard| is_leader(shard)) {
             let group = shard.replica.group();
             for job in &metadata.jobs {
                 let job_id = job.id;
@@ -107,7 +109,7 @@ async fn start_workers(node: &Node) {
             Some(ended) = workers.next() => {
                 running.remove(&ended);
             }
-            _ = tokio::time::timeout(TICK, changes.changed()) => {}
+            _ = tokio::time::timeout(POLL_INTERVAL, changes.changed()) => {}
         }
     }
 }
@@ -128,22 +130,22 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
     while let Some(job) = job_with_work(node, job_id, group) {
         let requested_at = Instant::now();
         let uid = job.collection_uid;
-        let tenant = node.accounts.client_of(uid);
+        let tenant = node.admission.accounts.client_of(uid);
         let permit = permits.acquire(&job, tenant).await;
 
         // The job may have been paused during that wait, and leadership may have moved.
         let Some(job) = job_with_work(node, job_id, group) else {
             break;
         };
-        let Some(shard) = node.local_replica(group).filter(is_leader) else {
+        let Some(shard) = node.replicas.get(group).filter(is_leader) else {
             break;
         };
-        let slots = progress::slots_of(&node.metadata.current(), group).to_vec();
+        let slots = progress::slots_of(&node.cluster.metadata.current(), group).to_vec();
         if part.slots != slots {
             part = progress::resume(&job, group, &slots);
         }
         if attempt.is_some_and(|previous| previous != job.attempt) {
-            stall.end(&mut part);
+            stall.reset(&mut part);
         }
         attempt = Some(job.attempt);
 
@@ -163,39 +165,40 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
             permit,
             grouping: &mut grouping,
         };
-        let result = step.take(&job).await;
+        let result = step.run(&job).await;
         let step_time = started_at.elapsed();
         let done_count = step.done_count;
         let has_advanced = step.has_advanced || done_count > 0;
         drop(step);
         drop(shard);
-        progress::note_step(&mut part, done_count, requested_at.elapsed());
+        progress::record_step(&mut part, done_count, requested_at.elapsed());
 
         // An outage does not fail a job that has nothing to do.
         let is_idle = job.state() == JobState::Waiting && part.finished;
         let is_harmless =
             |StepError(_, error): &StepError| has_advanced || (is_idle && error.reason.code() == Code::Unavailable);
         let next_delay = match result {
-            Err(error) if !is_harmless(&error) => stall.note(&mut part, &error, step_time, progress_deadline),
+            Err(error) if !is_harmless(&error) => stall.record_failure(&mut part, &error, step_time, progress_deadline),
             _ => {
-                stall.end(&mut part);
+                stall.reset(&mut part);
                 Ok(delay_after_step(&job, &part, has_advanced, step_time))
             }
         };
-        reporter.note_step(&job, &mut part, done_count).await;
+        reporter.record_step(&job, &mut part, done_count).await;
         if let Err(failure) = &next_delay {
             report::fail(node, &job, failure.clone()).await;
         }
-        tokio::time::sleep(next_delay.unwrap_or(TICK)).await;
+        tokio::time::sleep(next_delay.unwrap_or(POLL_INTERVAL)).await;
 
         // A tenant may have hundreds of jobs that only follow writes.
         while is_idle
-            && started_at.elapsed() < IDLE_TIME
+            && started_at.elapsed() < IDLE_INTERVAL
             && node
-                .local_replica(group)
+                .replicas
+                .get(group)
                 .is_some_and(|shard| shard.state.collection(uid) == collection_before)
         {
-            tokio::time::sleep(TICK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -204,9 +207,9 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
     blocking(move || drop(grouping)).await;
 }
 
-/// Returns the job with this id if it has work in the group.
+/// Returns the job with this ID if it has work in the group.
 fn job_with_work(node: &Node, job_id: u64, group: GroupId) -> Option<JobEntry> {
-    let metadata = node.metadata.current();
+    let metadata = node.cluster.metadata.current();
     metadata
         .jobs
         .iter()
@@ -219,17 +222,17 @@ fn delay_after_step(job: &JobEntry, part: &JobPart, has_advanced: bool, step_tim
     match job.work {
         Some(Work::FindDuplicates(_)) if has_advanced && (!part.finished || job.work == GROUPING) => Duration::ZERO,
         // The job waits for its next stage, or for another job.
-        Some(Work::FindDuplicates(_)) if part.finished => TICK,
-        Some(Work::FindDuplicates(_)) => (step_time * 10).clamp(TICK, STEP_TIME),
+        Some(Work::FindDuplicates(_)) if part.finished => POLL_INTERVAL,
+        Some(Work::FindDuplicates(_)) => (step_time * 10).clamp(POLL_INTERVAL, STEP_TIME),
         _ if !part.finished => Duration::ZERO,
-        _ if has_advanced => TICK,
+        _ if has_advanced => POLL_INTERVAL,
         // Looking for work may be expensive while slots move.
-        _ => (step_time * 10).clamp(TICK, 10 * STEP_TIME),
+        _ => (step_time * 10).clamp(POLL_INTERVAL, 10 * STEP_TIME),
     }
 }
 
 impl Step<'_> {
-    async fn take(&mut self, job: &JobEntry) -> Result<(), StepError> {
+    async fn run(&mut self, job: &JobEntry) -> Result<(), StepError> {
         let unreadable = || ApiError::new(Reason::Internal, "the filter of the job is unreadable");
         match &job.work {
             Some(Work::DeleteMatching(filter)) => {
@@ -249,8 +252,8 @@ impl Step<'_> {
         }
     }
 
-    /// Waits for the last step of the previous job by filter, and confirms that `job` is still running: this node's metadata
-    /// may be stale. The caller holds the returned lock until the end of its step.
+    /// Waits for the last step of the previous job by filter, and confirms that `job` is still running: this node's
+    /// metadata may be stale. The caller holds the returned lock until the end of its step.
     async fn begin_filter_step(&self, job: &JobEntry) -> Result<Option<OwnedSemaphorePermit>, ApiError> {
         let lock = self
             .permits
@@ -262,7 +265,8 @@ impl Step<'_> {
 
     /// Waits until the replica has all acknowledged writes.
     ///
-    /// Fails if the group has had an election during this step, because another leader may have run a later job meanwhile.
+    /// Fails if the group has had an election during this step, because another leader may have run a later job
+    /// meanwhile.
     async fn begin_read(&mut self) -> Result<(), ApiError> {
         let barrier = self
             .shard
@@ -289,14 +293,14 @@ impl Step<'_> {
         if values.is_empty() {
             return Ok(0);
         }
-        let set = Command::SetFields(SetFields {
+        let command = Command::SetFields(SetFields {
             schema: Some(stored::of(header)),
             field_id,
             values,
         });
         let (outcome, index) = self
             .shard
-            .propose("", self.uid, set, Deadline::after(PROPOSAL_TIMEOUT))
+            .propose("", self.uid, command, Deadline::after(PROPOSAL_TIMEOUT))
             .await?;
         self.part.applied_index = index;
         Ok(outcome

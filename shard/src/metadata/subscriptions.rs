@@ -1,6 +1,6 @@
 //! Commands that create and delete subscriptions.
 //!
-//! The subscriptions of all collections are stored in one list, sorted by collection uid and then by id.
+//! The subscriptions of all collections are stored in one list, sorted by collection UID and then by ID.
 
 use std::ops::Range;
 
@@ -24,12 +24,13 @@ fn positions(metadata: &Metadata, uid: u64) -> Range<usize> {
     lower_bound(uid)..lower_bound(uid.saturating_add(1))
 }
 
-/// Returns the subscriptions of a collection, ordered by id.
+/// Returns the subscriptions of a collection, ordered by ID.
+// RENAME: collection_subscriptions
 pub(crate) fn of_collection(metadata: &Metadata, uid: u64) -> &[SubscriptionEntry] {
     &metadata.subscriptions[positions(metadata, uid)]
 }
 
-/// Whether `entry` holds the collection with this uid.
+/// Whether `entry` holds the collection with this UID.
 pub(crate) fn has_uid(entry: &CollectionEntry, uid: u64) -> bool {
     entry
         .collection
@@ -37,7 +38,7 @@ pub(crate) fn has_uid(entry: &CollectionEntry, uid: u64) -> bool {
         .is_some_and(|collection| collection.uid == uid)
 }
 
-/// Returns the highest subscription id that the collection has ever assigned, or `None` if the collection was deleted.
+/// Returns the highest subscription ID that the collection has ever assigned, or `None` if the collection was deleted.
 pub(crate) fn last_id(metadata: &Metadata, uid: u64) -> Option<u64> {
     match metadata.collections.iter().find(|entry| has_uid(entry, uid)) {
         Some(entry) => Some(entry.last_subscription_id),
@@ -54,7 +55,7 @@ fn subscription_name(entry: &SubscriptionEntry) -> &str {
         .map_or("", |subscription| &subscription.name)
 }
 
-/// The size of a subscription as limits count it, in bytes. Its ids do not count, because a restore assigns new ones.
+/// The size of a subscription as limits count it, in bytes. Its IDs do not count, because a restore assigns new ones.
 pub(super) fn size(entry: &SubscriptionEntry) -> usize {
     let ids = SubscriptionEntry {
         id: entry.id,
@@ -65,7 +66,7 @@ pub(super) fn size(entry: &SubscriptionEntry) -> usize {
     entry.encoded_len() - ids.encoded_len()
 }
 
-/// Creates a subscription and assigns its id.
+/// Creates a subscription and assigns its ID.
 ///
 /// # Errors
 /// Fails if the collection or the field does not exist, if the subscription is invalid, if its name is taken, or if the
@@ -98,8 +99,8 @@ pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> ChangeR
     Ok(true)
 }
 
-/// Checks the name, the retention and the query of a subscription. The query is either only a filter, or has an embedding
-/// with the dimension of its field.
+/// Checks the name, the retention and the query of a subscription. The query is either only a filter, or has an
+/// embedding with the dimension of its field.
 fn validate(new: &SubscriptionEntry, entry: &CollectionEntry) -> Result<(), MetadataRejection> {
     let has_valid_query = if new.field_id == 0 {
         new.embedding.is_empty() && !new.filter.is_empty()

@@ -74,8 +74,8 @@ pub(crate) struct Loader {
     pub(crate) address: String,
     pub(crate) memory_limit_mib: Option<u64>,
     pub(crate) node_memory: Memory,
-    /// The estimated bytes of each installed model. The lock is held during a load, so that concurrent loads cannot claim
-    /// the same free memory.
+    /// The estimated bytes of each installed model. The lock is held during a load, so that concurrent loads cannot
+    /// claim the same free memory.
     pub(crate) memory: Mutex<Vec<Weak<u64>>>,
 }
 
@@ -89,8 +89,8 @@ impl Loader {
     /// Downloads the missing files of `model`, and loads it.
     ///
     /// # Errors
-    /// `MODEL_NOT_READY` if no peer has sent a file, and `UNUSABLE_MODEL` if the model cannot be loaded or needs too much
-    /// memory. Also fails if the list of files is invalid, or on a disk error.
+    /// `MODEL_NOT_READY` if no peer has sent a file, and `UNUSABLE_MODEL` if the model cannot be loaded or needs too
+    /// much memory. Also fails if the list of files is invalid, or on a disk error.
     pub(super) async fn install(self: Arc<Self>, model: Model) -> Result<Installed, ApiError> {
         model_files::check_files(&model.files)?;
         for file in &model.files {
@@ -156,8 +156,8 @@ impl Loader {
         Ok(installed)
     }
 
-    /// Checks that a model fits into the node's free memory, and that together with the `reserved_bytes` of the installed
-    /// models it fits into half of `--memory-limit-mib`.
+    /// Checks that a model fits into the node's free memory, and that together with the `reserved_bytes` of the
+    /// installed models it fits into half of `--memory-limit-mib`.
     fn check_memory(&self, name: &str, needed_bytes: u64, reserved_bytes: u64) -> Result<(), ApiError> {
         let budget = self.memory_limit_mib.map(|limit_mib| Limit {
             free: (limit_mib.saturating_mul(MIB) / 2).saturating_sub(reserved_bytes),
@@ -194,7 +194,7 @@ impl Loader {
             let size = file.size_bytes;
             let is_local = blocking(move || files.has(digest, size)).await;
             if !is_local && self.peers_with(file).next().await.is_none() {
-                let problem = format!("({}) is on no shard node that answers: upload it again", file.path);
+                let problem = format!("({}) is not on any reachable shard node: upload it again", file.path);
                 return Err(ApiError::field(format!("files[{index}]"), problem));
             }
         }
@@ -230,7 +230,7 @@ impl Loader {
 
     /// Downloads `file` from a peer. If that peer fails, the download resumes from the next one.
     async fn download(&self, file: &ModelFile) -> Result<(), ApiError> {
-        let mut last_failure = "no node that answers has it; `omma model add` hands it over again".to_owned();
+        let mut last_failure = "no reachable node has it; upload it again with `omma model add`".to_owned();
         let mut tried = HashSet::new();
         // Probe again in each round, because the other probes would time out during a long download.
         while let Some((address, peer)) = self

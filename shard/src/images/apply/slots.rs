@@ -8,7 +8,7 @@ use omma_proto::internal::v1::{
 };
 
 use super::changes::PendingChanges;
-use super::put::is_malformed;
+use super::upsert::is_malformed;
 use crate::format::message_with_checksum;
 use crate::group::state_machine::StateError;
 use crate::images::Expiry;
@@ -74,11 +74,11 @@ impl PendingChanges<'_> {
                 if !arriving.contains(slot_of(&record.id)) {
                     continue;
                 }
-                // The image must inherit nothing from an earlier import of its id: the source may have deleted that one
+                // The image must inherit nothing from an earlier import of its ID: the source may have deleted that one
                 // since.
                 self.delete_id(uid, &record.id)?;
                 self.writer(uid)
-                    .put(keys::version(index, position), &record, 0, &Expiry::default())?;
+                    .upsert(keys::version(index, position), &record, 0, &Expiry::default())?;
             }
         }
 

@@ -1,6 +1,6 @@
 //! Reads documents from the replica's table.
 //!
-//! A document is a stored image. It consists of a *record* (image id, content digest and creation time) and one *value*
+//! A document is a stored image. It consists of a *record* (image ID, content digest and creation time) and one *value*
 //! for each field. Values are stored column by column, so a read pays only for the fields that it requests.
 
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ use omma_proto::internal::v1::{StoredCollection, StoredRecord, StoredSchema, Sto
 use prost::encoding::decode_varint;
 
 use super::keys::{self, DocId, Version};
-use crate::format::{damaged, open, open_message, open_u64};
+use crate::format::{damaged, read_message, read_payload, read_u64};
 use crate::group::state_machine::StateError;
 use crate::store::{Lookup, TableView};
 
@@ -69,7 +69,7 @@ impl Document {
     }
 
     /// Converts the document to a write that restores it. All of its values must be loaded.
-    pub(in crate::images) fn into_put(self) -> UpsertRecord {
+    pub(in crate::images) fn into_upsert(self) -> UpsertRecord {
         let StoredRecord {
             id,
             content_digest,
@@ -118,7 +118,7 @@ impl<'a, T: Lookup> Images<'a, T> {
         self.collection.totals.keys().copied()
     }
 
-    /// Looks up the document id of an image id.
+    /// Looks up the document ID of an image ID.
     pub(in crate::images) fn doc_of(&self, id: &str) -> Result<Option<DocId>, StateError> {
         // Each replica removes the records of a dropped collection at its own pace, so they must not affect any result.
         if self.collection.dropped {
@@ -126,7 +126,7 @@ impl<'a, T: Lookup> Images<'a, T> {
         }
         self.table
             .look_up(&keys::id(self.collection.uid, id))?
-            .map(|value| open_u64("id entry", &value))
+            .map(|value| read_u64("id entry", &value))
             .transpose()
     }
 
@@ -134,11 +134,11 @@ impl<'a, T: Lookup> Images<'a, T> {
     pub(in crate::images) fn record(&self, doc: DocId) -> Result<Option<StoredRecord>, StateError> {
         self.table
             .look_up(&keys::record(self.collection.uid, doc))?
-            .map(|value| open_message("record", &value))
+            .map(|value| read_message("record", &value))
             .transpose()
     }
 
-    /// Reads a record that must exist, because an id entry or an index from the same snapshot refers to it.
+    /// Reads a record that must exist, because an ID entry or an index from the same snapshot refers to it.
     ///
     /// # Errors
     /// A missing record is reported as corruption.
@@ -180,7 +180,7 @@ impl<'a, T: Lookup> Images<'a, T> {
         Ok(document)
     }
 
-    /// Looks up an image by id, and loads its values for `fields`.
+    /// Looks up an image by ID, and loads its values for `fields`.
     pub(in crate::images) fn find(
         &self,
         id: &str,
@@ -215,7 +215,7 @@ impl Images<'_, TableView> {
         Box::new(records.map(move |entry| {
             let (key, record) = entry?;
             let doc = keys::trailing_key(&key)?;
-            let record = open_message("record", &record)?;
+            let record = read_message("record", &record)?;
             let mut document = Document {
                 doc,
                 record,
@@ -241,7 +241,7 @@ impl Images<'_, TableView> {
             let (key, record) = entry?;
             Ok(Document {
                 doc: keys::trailing_key(&key)?,
-                record: open_message("record", &record)?,
+                record: read_message("record", &record)?,
                 ..Document::default()
             })
         }))
@@ -251,7 +251,7 @@ impl Images<'_, TableView> {
 /// The iterator returned by [`Images::scan`] and [`Images::scan_back`].
 pub(in crate::images) type Documents = Box<dyn Iterator<Item = Result<Document, StateError>> + Send>;
 
-/// Iterates over the values of one field with their document ids, from document `first` on.
+/// Iterates over the values of one field with their document IDs, from document `first` on.
 pub(in crate::images) fn values_from(
     table: &TableView,
     uid: u64,
@@ -269,7 +269,7 @@ pub(in crate::images) fn values_from(
 
 /// Verifies and decodes a stored value: a varint with the offset of its version from `doc`, followed by its bytes.
 pub(in crate::images) fn open_value(doc: DocId, stored: &[u8]) -> Result<StoredValue, StateError> {
-    let mut rest = open("value", stored)?;
+    let mut rest = read_payload("value", stored)?;
     let version = decode_varint(&mut rest).ok().and_then(|offset| doc.checked_add(offset));
     Ok(StoredValue {
         version: version.ok_or_else(|| damaged("value", "it has no version"))?,
@@ -286,6 +286,6 @@ pub(in crate::images) fn open_embeddings(value: &Bytes) -> Result<Embeddings, St
 pub(in crate::images) fn payload(table: &TableView, key: &[u8], what: &str) -> Result<Option<Bytes>, StateError> {
     table
         .get(key)?
-        .map(|value| open(what, &value).map(Bytes::copy_from_slice))
+        .map(|value| read_payload(what, &value).map(Bytes::copy_from_slice))
         .transpose()
 }

@@ -19,13 +19,13 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::filters::{History, numbered};
-use super::support::{FIRST, attributes_value, embedded, nearest, one_vector, put_in, update, with_attributes};
+use super::support::{FIRST, attributes_value, embedded, nearest, one_vector, update, upsert_in, with_attributes};
 use super::{DIMENSION, UID, apply, open, seed, unit};
 use crate::group::state_machine::StateMachine;
 use crate::images::{ImageState, ListOptions};
 use crate::random_attributes::filter;
 
-/// Follows the pagination to the end, and returns all listed ids.
+/// Follows the pagination to the end, and returns all listed IDs.
 fn list_all_ids(state: &ImageState, options: &ListOptions<'_>) -> Vec<String> {
     let mut after = Vec::new();
     let mut ids = Vec::new();
@@ -97,7 +97,7 @@ fn check(history: &mut History, state: &ImageState) {
     }
 }
 
-/// Lists by `attribute`, excluded an id prefix. `matching` holds the ids that match the filter.
+/// Lists by `attribute`, excluded an ID prefix. `matching` holds the IDs that match the filter.
 fn check_order_by_attribute(
     history: &History,
     state: &ImageState,
@@ -131,7 +131,7 @@ fn check_order_by_attribute(
     assert_eq!(distinct_ids.len(), expected.len(), "an image is listed twice");
 }
 
-/// Lists by creation time. `expected` holds the ids that must be listed, in any order.
+/// Lists by creation time. `expected` holds the IDs that must be listed, in any order.
 fn check_order_by_create_time(
     history: &History,
     state: &ImageState,
@@ -161,7 +161,7 @@ fn check_order_by_create_time(
     );
 }
 
-/// Counts the values of `attribute`. `matching` holds the ids that match `filter`.
+/// Counts the values of `attribute`. `matching` holds the IDs that match `filter`.
 fn check_counts(history: &History, state: &ImageState, filter: &Filter, attribute: &str, matching: &[String]) {
     let counts = state.count(UID, Some(filter), &[attribute.to_owned()], None).unwrap();
     assert_eq!(counts.image_count, matching.len() as u64);
@@ -236,9 +236,9 @@ fn lists_and_counts_match_brute_force_across_a_restart() {
     }
 }
 
-fn put(ids: impl Iterator<Item = u64>, n: i64, rng: &mut StdRng) -> Command {
+fn upsert(ids: impl Iterator<Item = u64>, n: i64, rng: &mut StdRng) -> Command {
     let record = |i| with_attributes(embedded(&format!("i{i:03}"), &unit(rng)), numbered(n));
-    put_in(one_vector(DIMENSION), ids.map(record).collect())
+    upsert_in(one_vector(DIMENSION), ids.map(record).collect())
 }
 
 /// All images exist throughout the test, but each is replaced repeatedly.
@@ -248,7 +248,7 @@ fn concurrently_replaced_images_are_listed_and_counted_once() {
     let dir = tempfile::tempdir().unwrap();
     let mut rng = StdRng::seed_from_u64(seed());
     let state = open(&dir);
-    apply(&state, 1, put(0..IMAGES, 0, &mut rng));
+    apply(&state, 1, upsert(0..IMAGES, 0, &mut rng));
     let done = AtomicBool::new(false);
     let order = ImageOrder {
         attribute: "n".to_owned(),
@@ -266,7 +266,7 @@ fn concurrently_replaced_images_are_listed_and_counted_once() {
         scope.spawn(|| {
             for index in 2..600 {
                 let from = rng.random_range(0..IMAGES - 20);
-                apply(&state, index, put(from..from + 20, 0, &mut rng));
+                apply(&state, index, upsert(from..from + 20, 0, &mut rng));
             }
             done.store(true, Ordering::Relaxed);
         });
@@ -291,11 +291,11 @@ fn a_delete_keeps_images_that_were_replaced_since() {
     let dir = tempfile::tempdir().unwrap();
     let mut rng = StdRng::seed_from_u64(seed());
     let state = open(&dir);
-    apply(&state, 1, put(0..3, 0, &mut rng));
+    apply(&state, 1, upsert(0..3, 0, &mut rng));
     let all: SlotSet = (0..SLOTS).collect();
     let found = state.matching(UID, &Filter::default(), &all).unwrap();
     assert_eq!(found.ids, ["i000", "i001", "i002"]);
-    apply(&state, 2, put(1..2, 1, &mut rng));
+    apply(&state, 2, upsert(1..2, 1, &mut rng));
     let outcome = apply(&state, 3, Command::Delete(found));
     assert_eq!((outcome.deleted_count, outcome.existed), (2, vec![true, false, true]));
     assert_eq!(state.matching(UID, &Filter::default(), &all).unwrap().ids, ["i001"]);
@@ -305,7 +305,7 @@ fn a_delete_keeps_images_that_were_replaced_since() {
     apply(
         &state,
         4,
-        put_in(
+        upsert_in(
             one_vector(DIMENSION),
             vec![update("i001", ATTRIBUTES, attributes_value(numbered(2)))],
         ),

@@ -17,14 +17,14 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::UID;
-use super::support::{embedded, one_vector, put_in};
+use super::support::{embedded, one_vector, upsert_in};
 use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateMachine};
 use crate::images::apply::command::encode;
 use crate::images::{ImageState, ImagesConfig};
 use crate::store::Store;
 
 pub(super) const DIMENSION: usize = 8;
-/// Number of distinct image ids.
+/// Number of distinct image IDs.
 const IDS: u32 = 24;
 /// Number of entries in the generated log.
 const ENTRIES: usize = 150;
@@ -71,7 +71,7 @@ impl Log {
             } else {
                 let items: Vec<_> = ids.into_iter().map(|id| (id, vector(rng))).collect();
                 log.model.extend(items.iter().cloned());
-                put_in(
+                upsert_in(
                     one_vector(DIMENSION),
                     items.iter().map(|(id, embedding)| embedded(id, embedding)).collect(),
                 )

@@ -28,12 +28,12 @@ use rand::{RngExt, SeedableRng};
 
 use super::UID;
 use super::simulation::{DIMENSION, Replica, seeds, vector};
-use super::support::{FIRST, embedded, nearest, one_vector, put_in};
+use super::support::{FIRST, embedded, nearest, one_vector, upsert_in};
 use crate::group::state_machine::StateMachine;
 use crate::images::apply::command::encode;
 use crate::images::move_steps::{MoveAction, MoveSide, next_action};
 use crate::images::slots::{slot_ranges, slot_set};
-use crate::search::{Reading, answer};
+use crate::search::{SearchOptions, execute};
 
 const IDS: u32 = 40;
 const REPLICAS: usize = 2;
@@ -43,7 +43,7 @@ const OTHER: u64 = UID + 1;
 /// A client request, which may be sent several times.
 struct Request {
     request_id: String,
-    /// The image ids and their embeddings. The request is a delete if the embeddings are `None`.
+    /// The image IDs and their embeddings. The request is a delete if the embeddings are `None`.
     items: Vec<(String, Option<Vec<f32>>)>,
     /// The first effect reported for each image.
     effects: BTreeMap<String, i32>,
@@ -57,7 +57,7 @@ struct Simulation {
     moving: SlotMove,
     /// The slots that move.
     slots: SlotSet,
-    /// The collection uid and document id at which the purge of the source continues.
+    /// The collection UID and document ID at which the purge of the source continues.
     purge_cursor: (u64, u64),
     purged: bool,
     move_finished: bool,
@@ -129,7 +129,7 @@ impl Simulation {
         let records = (0..IDS)
             .map(|i| embedded(&format!("i{i}"), &vector(&mut self.rng)))
             .collect();
-        self.groups[0].propose(encode("", OTHER, put_in(one_vector(DIMENSION), records)));
+        self.groups[0].propose(encode("", OTHER, upsert_in(one_vector(DIMENSION), records)));
     }
 
     /// Takes one step in deleting the other collection. The deletion ends only when all current groups have dropped the
@@ -198,7 +198,7 @@ impl Simulation {
                         mode: UpsertMode::Reencode.into(),
                         ..embedded(id, embedding.as_ref().unwrap())
                     };
-                    put_in(one_vector(DIMENSION), items.iter().map(record).collect())
+                    upsert_in(one_vector(DIMENSION), items.iter().map(record).collect())
                 }
             };
             let outcome = self.groups[g].propose(encode(&self.requests[request].request_id, UID, command));
@@ -220,13 +220,13 @@ impl Simulation {
         assert_eq!(actual.len(), items.len());
         for ((id, embedding), actual) in items.iter().zip(actual) {
             let expected = match embedding {
-                Some(embedding) => self
-                    .model
-                    .get(id)
-                    .map_or(WriteEffect::Created, |old| match old == embedding {
-                        true => WriteEffect::Unchanged,
-                        false => WriteEffect::Updated,
-                    }) as i32,
+                Some(embedding) => self.model.get(id).map_or(WriteEffect::Created, |old| {
+                    if old == embedding {
+                        WriteEffect::Unchanged
+                    } else {
+                        WriteEffect::Updated
+                    }
+                }) as i32,
                 None => i32::from(self.model.contains_key(id)),
             };
             if let Some(first) = self.requests[request].effects.get(id) {
@@ -261,12 +261,12 @@ impl Simulation {
             let state = &self.groups[g].leader().state;
             let embedding = &[1.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0];
             let k = self.rng.random_range(1..IDS as usize);
-            let reading = Reading {
+            let options = SearchOptions {
                 uid: UID,
                 slots: Some(&requested),
-                ..Reading::default()
+                ..SearchOptions::default()
             };
-            let search = |k| answer(state, reading, &nearest(FIRST, embedding, k)).map(|found| found.hits);
+            let search = |k| execute(state, options, &nearest(FIRST, embedding, k)).map(|found| found.hits);
             let Ok(hits) = search(IDS as usize) else { return };
             let top_hits = search(k).unwrap();
             assert_eq!(

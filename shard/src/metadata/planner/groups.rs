@@ -43,7 +43,7 @@ pub(super) fn next(view: &ClusterView) -> Vec<Step> {
     start_slot_moves(view, &targets)
 }
 
-/// Returns how many slots each group should own. The groups with the lowest ids remain. If the slots cannot be divided
+/// Returns how many slots each group should own. The groups with the lowest IDs remain. If the slots cannot be divided
 /// evenly among them, those that already have the most get one more.
 fn target_slot_counts(metadata: &Metadata) -> BTreeMap<GroupId, i64> {
     let mut remaining: Vec<&Group> = metadata.groups.iter().collect();
@@ -85,8 +85,8 @@ fn slot_count(slots: &[SlotRange]) -> i64 {
         .sum()
 }
 
-/// Returns the slot moves to start, each from the group with the largest surplus to the group with the largest deficit. A
-/// group takes part in one move at a time.
+/// Returns the slot moves to start, each from the group with the largest surplus to the group with the largest deficit.
+/// A group takes part in one move at a time.
 fn start_slot_moves(view: &ClusterView, targets: &BTreeMap<GroupId, i64>) -> Vec<Step> {
     let metadata = view.metadata;
     // The surplus of each available group, which is negative if the group lacks slots.

@@ -165,7 +165,7 @@ fn a_cluster_admin_can_restore_whatever_was_accepted_in_any_order() {
         let mut order = collections(&source);
         order.shuffle(&mut rng);
 
-        // Large uids take more bytes, which must not count.
+        // Large UIDs take more bytes, which must not count.
         let mut target = Metadata {
             next_collection_uid: 1 << 40,
             ..empty_cluster()
