@@ -1,4 +1,5 @@
-//! Tells the crate whether this is a development build. `debug_assertions` cannot, because those are off in all profiles.
+//! Tells the crate whether this is a development build. `debug_assertions` cannot, because those are off in all
+//! profiles.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");

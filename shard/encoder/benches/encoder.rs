@@ -1,4 +1,4 @@
-//! Benchmarks the encoder with one picture at a time and with several in flight. Fetches the inference library as the
+//! Benchmarks the encoder with one image at a time and with several in flight. Fetches the inference library as the
 //! tests do.
 
 // Benches fail by panicking, as tests do.
@@ -17,12 +17,12 @@ use omma_encoder::{Device, Encoder, EncoderConfig, Flow};
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A JPEG with a color gradient.
-fn picture(width: u32, height: u32) -> Bytes {
+fn image(width: u32, height: u32) -> Bytes {
     let pixel = |x: u32, y: u32| image::Rgb([(x * 255 / width) as u8, (y * 255 / height) as u8, (x * y / 97) as u8]);
     let mut bytes = Cursor::new(Vec::new());
     RgbImage::from_fn(width, height, pixel)
         .write_to(&mut bytes, ImageFormat::Jpeg)
-        .expect("a picture");
+        .expect("an image");
     bytes.into_inner().into()
 }
 
@@ -40,25 +40,24 @@ fn encode(c: &mut Criterion) {
         .expect("a runtime");
     let mut group = c.benchmark_group("encode");
     group.sample_size(20);
-    for (name, picture) in [("640 x 480", picture(640, 480)), ("2000 x 1500", picture(2000, 1500))] {
+    for (name, image) in [("640 x 480", image(640, 480)), ("2000 x 1500", image(2000, 1500))] {
         for in_flight in [1usize, 16] {
             group.throughput(Throughput::Elements(in_flight as u64));
             group.bench_function(BenchmarkId::new(name, in_flight), |b| {
                 b.iter(|| {
-                    let each = || {
+                    let request = || {
                         encoder.encode(
-                            picture.clone(),
+                            image.clone(),
                             from_ref(encoder.default_model()),
                             Flow::COMMON,
                             Deadline::after(TIMEOUT),
                             false,
                         )
                     };
-                    let all = futures::future::join_all((0..in_flight).map(|_| each()));
-                    runtime
-                        .block_on(all)
-                        .into_iter()
-                        .for_each(|answer| drop(answer.expect("an embedding")));
+                    let requests = futures::future::join_all((0..in_flight).map(|_| request()));
+                    for result in runtime.block_on(requests) {
+                        result.expect("encoding should succeed");
+                    }
                 });
             });
         }

@@ -1,8 +1,8 @@
-//! Writes the embeddings of pictures or texts to a file, for comparison with other programs.
+//! Writes the embeddings of images or texts to a file, for comparison with other programs.
 //!
-//! `embed OUT.npy [--model MODEL] [--list FILE | PICTURE ...]` writes the embeddings as a NumPy array of f32 (rows in the
-//! order of `OUT.npy.names`, one path per line). Pictures without an embedding are listed in `OUT.npy.errors` with the
-//! reason. Prints the number of pictures per second: the rate of the encoder alone.
+//! `embed OUT.npy [--model MODEL] [--list FILE | IMAGE ...]` writes the embeddings as a NumPy array of f32 (rows in the
+//! order of `OUT.npy.names`, one path per line). Images without an embedding are listed in `OUT.npy.errors` with the
+//! reason. Prints the number of images per second: the rate of the encoder alone.
 //!
 //! With `--texts FILE` it embeds the lines of that file instead.
 
@@ -17,10 +17,10 @@ use futures::{StreamExt, stream};
 use omma_common::deadline::Deadline;
 use omma_encoder::{Device, Encoder, EncoderConfig, Flow, ModelSource};
 
-/// Pictures in flight: enough to keep decoding and inference busy.
+/// Images in flight: enough to keep decoding and inference busy.
 const IN_FLIGHT: usize = 16;
-const PATIENCE: Duration = Duration::from_secs(60);
-const USAGE: &str = "usage: embed OUT.npy [--model MODEL] [--texts FILE | --list FILE | PICTURE ...]";
+const TIMEOUT: Duration = Duration::from_secs(60);
+const USAGE: &str = "usage: embed OUT.npy [--model MODEL] [--texts FILE | --list FILE | IMAGE ...]";
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut arguments = std::env::args().skip(1);
@@ -31,44 +31,45 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         runtime_library: Some(library),
         ..EncoderConfig::default()
     };
-    let mut pictures = Vec::new();
+    let mut images = Vec::new();
     let mut texts = None;
     while let Some(argument) = arguments.next() {
         match argument.as_str() {
             "--list" => {
                 let list = fs::read_to_string(arguments.next().ok_or("--list needs a file")?)?;
-                pictures.extend(list.lines().map(str::to_owned));
+                images.extend(list.lines().map(str::to_owned));
             }
             "--texts" => texts = Some(fs::read_to_string(arguments.next().ok_or(USAGE)?)?),
             "--model" => config.model = ModelSource::named(arguments.next().ok_or(USAGE)?.into()),
-            _ => pictures.push(argument),
+            _ => images.push(argument),
         }
     }
+
     let encoder = Encoder::start(config)?;
     eprintln!("{:?}", encoder.default_model().info());
     let runtime = tokio::runtime::Runtime::new()?;
     let model = encoder.default_model();
     let Some(texts) = texts else {
-        return runtime.block_on(embed(&encoder, pictures, &out));
+        return runtime.block_on(embed(&encoder, images, &out));
     };
     let rows = texts
         .lines()
-        .map(|text| runtime.block_on(model.embed_text(text, 0, Deadline::after(PATIENCE))));
+        .map(|text| runtime.block_on(model.embed_text(text, 0, Deadline::after(TIMEOUT))));
     let rows = rows.map(|text| Ok(text?.embedding.ok_or("a text names no known thing")?));
     let rows = rows.collect::<Result<Vec<_>, Box<dyn std::error::Error>>>()?;
     Ok(write_npy(&out, &rows, model.info().dimension as usize)?)
 }
 
-async fn embed(encoder: &Encoder, pictures: Vec<String>, out: &Path) -> Result<(), Box<dyn std::error::Error>> {
+async fn embed(encoder: &Encoder, images: Vec<String>, out: &Path) -> Result<(), Box<dyn std::error::Error>> {
     let mut names = Vec::new();
     let mut errors = Vec::new();
     let mut rows = Vec::new();
-    let begin = Instant::now();
-    let mut answers = stream::iter(pictures)
+    let start = Instant::now();
+    let mut results = stream::iter(images)
         .map(|path| async move {
             let result = match tokio::fs::read(&path).await {
                 Ok(bytes) => {
-                    let deadline = Deadline::after(PATIENCE);
+                    let deadline = Deadline::after(TIMEOUT);
                     encoder
                         .encode(
                             Bytes::from(bytes),
@@ -78,21 +79,21 @@ async fn embed(encoder: &Encoder, pictures: Vec<String>, out: &Path) -> Result<(
                             false,
                         )
                         .await
-                        .map_err(|e| e.to_string())
+                        .map_err(|error| error.to_string())
                 }
                 Err(error) => Err(error.to_string()),
             };
             (path, result)
         })
         .buffered(IN_FLIGHT);
-    while let Some((path, result)) = answers.next().await {
+    while let Some((path, result)) = results.next().await {
         match result {
             Ok(encoded) => {
                 rows.push(
                     encoded
                         .embeddings
                         .into_iter()
-                        .flat_map(|all| all.whole)
+                        .flat_map(|embeddings| embeddings.whole)
                         .collect::<Vec<_>>(),
                 );
                 names.push(path);
@@ -100,12 +101,13 @@ async fn embed(encoder: &Encoder, pictures: Vec<String>, out: &Path) -> Result<(
             Err(error) => errors.push(format!("{path}\t{error}")),
         }
     }
-    let rate = rows.len() as f64 / begin.elapsed().as_secs_f64();
+
+    let rate = rows.len() as f64 / start.elapsed().as_secs_f64();
     write_npy(out, &rows, encoder.default_model().info().dimension as usize)?;
-    let beside = |extension: &str| PathBuf::from(format!("{}.{extension}", out.display()));
-    fs::write(beside("names"), names.join("\n"))?;
-    fs::write(beside("errors"), errors.join("\n"))?;
-    eprintln!("{} embeddings, {} errors, {rate:.1} a second", rows.len(), errors.len());
+    let sibling_path = |extension: &str| PathBuf::from(format!("{}.{extension}", out.display()));
+    fs::write(sibling_path("names"), names.join("\n"))?;
+    fs::write(sibling_path("errors"), errors.join("\n"))?;
+    eprintln!("{} embeddings, {} errors, {rate:.1} images/s", rows.len(), errors.len());
     Ok(())
 }
 

@@ -1,8 +1,8 @@
-//! Embeds pictures and texts one at a time, and tells what that costs. `integration-tests/python/publishers.py` compares the
+//! Embeds images and texts one at a time, and measures the cost. `integration-tests/python/publishers.py` compares the
 //! result with `transformers`.
 //!
-//! `model_cost FOLDER PRECISION` reads `{"pictures": [PATH…], "texts": […]}` from its input, and writes JSON: the embeddings,
-//! seconds until the encoder has started, its resident memory, and the median CPU time and duration of each kind of query.
+//! `model_cost FOLDER PRECISION` reads `{"images": [PATH…], "texts": […]}` from standard input. It prints JSON with the
+//! embeddings, the startup time, the resident memory, and the median CPU time and latency of each kind of query.
 
 use std::slice::from_ref;
 use std::time::{Duration, Instant};
@@ -16,8 +16,9 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
+    let arguments: Vec<String> = std::env::args().collect();
     let [_, folder, precision] =
-        <[String; 3]>::try_from(Vec::from_iter(std::env::args())).map_err(|_| "see the source")?;
+        <[String; 3]>::try_from(arguments).map_err(|_| "usage: model_cost FOLDER PRECISION")?;
     let queries: Value = serde_json::from_reader(std::io::stdin())?;
     let model = ModelSource::Directory(folder.into());
     let runtime_library = Some(omma_common::fetch::onnxruntime()?);
@@ -29,12 +30,14 @@ async fn main() -> Result<()> {
         device: Device::Cpu,
         ..EncoderConfig::default()
     };
-    let begun = Instant::now();
+
+    let start = Instant::now();
     let cpu = cpu_seconds();
-    let encoder = Encoder::start(config)?;
-    let start = json!({ "seconds": begun.elapsed().as_secs_f64(), "cpu_seconds": cpu_seconds() - cpu });
+    let encoder = Encoder::startup(config)?;
+    let startup = json!({ "seconds": start.elapsed().as_secs_f64(), "cpu_seconds": cpu_seconds() - cpu });
+
     let deadline = || Deadline::after(Duration::from_secs(60));
-    let pictures = measure(&queries["pictures"], async |path| {
+    let images = measure(&queries["images"], async |path| {
         Ok(encoder
             .encode(
                 std::fs::read(path)?.into(),
@@ -48,7 +51,7 @@ async fn main() -> Result<()> {
             .remove(0)
             .whole)
     });
-    let pictures = pictures.await?;
+    let images = images.await?;
     let texts = measure(&queries["texts"], async |text| {
         Ok(encoder
             .default_model()
@@ -58,6 +61,7 @@ async fn main() -> Result<()> {
             .ok_or("no known word")?)
     })
     .await?;
+
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let memory: Vec<_> = status
         .lines()
@@ -66,7 +70,7 @@ async fn main() -> Result<()> {
     let space = &encoder.default_model().info().space_id;
     println!(
         "{}",
-        json!({ "space": space, "start": start, "memory": memory, "pictures": pictures, "texts": texts })
+        json!({ "space": space, "start": startup, "memory": memory, "images": images, "texts": texts })
     );
     Ok(())
 }
@@ -75,11 +79,11 @@ async fn measure(queries: &Value, embed: impl AsyncFn(&str) -> Result<Vec<f32>>)
     let mut embeddings = Vec::new();
     let mut costs = [Vec::new(), Vec::new()];
     for query in queries.as_array().into_iter().flatten().filter_map(Value::as_str) {
-        let begun = Instant::now();
+        let start = Instant::now();
         let cpu = cpu_seconds();
         embeddings.push(embed(query).await?);
         costs[0].push(cpu_seconds() - cpu);
-        costs[1].push(begun.elapsed().as_secs_f64());
+        costs[1].push(start.elapsed().as_secs_f64());
     }
     let [cpu_seconds, seconds] = costs.map(|mut costs| {
         costs.sort_by(f64::total_cmp);

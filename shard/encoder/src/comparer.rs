@@ -1,4 +1,5 @@
-//! Verifies matches by their thumbnails. They may be a client's bytes, so each thread has a child process for that.
+//! Geometric verification of thumbnails. A thumbnail may be a file that a client sent, so each thread compares them in
+//! a sandboxed child process.
 
 mod child;
 #[cfg(test)]
@@ -15,77 +16,84 @@ use omma_proto::v1::{BoundingBox, Relation};
 use omma_sandbox::{Failure, Sandbox, Task};
 use tokio::sync::oneshot;
 
-use crate::error::{late, no_thread};
+use crate::error::{deadline_exceeded, spawn_error};
 use crate::os;
+use crate::pipeline::capacity::{QueueCapacity, Reservation};
 use crate::pipeline::fair_queue::{FairQueue, Flow};
 use crate::pipeline::job_share;
-use crate::pipeline::places::{Place, Places};
-use child::{Compare, Look, Reply, Request};
+use child::{CompareWorker, Mode, Reply, Request};
 
-/// Most calls that wait, and most bytes of their thumbnails.
+/// The maximum number of queued requests.
 const MAX_WAITING: usize = 1024;
+/// The maximum total size of the thumbnails in queued requests.
 const MAX_WAITING_BYTES: usize = 256 << 20;
-/// Most processor time of one call, which usually takes milliseconds.
+/// The CPU time limit per request. A request usually takes milliseconds.
 const TIME_LIMIT: Duration = Duration::from_secs(20);
 
 /// A thumbnail to compare with another one.
 #[derive(Debug, Clone)]
 pub struct Candidate {
-    /// Its file.
+    /// The JPEG file.
     pub thumbnail: Bytes,
-    /// Whether it is the first picture of the pair. The result may differ a little with their order.
+    /// Whether the candidate is the first image of the pair. The order may affect the result slightly.
     pub is_first: bool,
 }
 
-/// What two thumbnails have in common.
+/// The result of comparing two related thumbnails.
 #[derive(Debug, Clone)]
 pub struct Comparison {
-    /// How the first one relates to the second one: the same picture, part of, or another shot.
+    /// How the first image relates to the second: the same image, a part of it, or a similar shot.
     pub relation: Relation,
-    /// 0 to 1: how close they are once they are aligned.
+    /// The similarity after alignment, from 0 to 1.
+    // RENAME: similarity
     pub agreement: f32,
 }
 
-/// Nothing is known about a pair: a thumbnail cannot be read, or the child has crashed or taken too long with some pair of the call.
+/// A pair could not be compared, because a thumbnail is unreadable, or the child process crashed or timed out on any
+/// pair of the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct NotCompared;
 
-/// What was found out about a pair. `Ok(None)`: the pictures are unrelated.
+/// The result for one pair. `Ok(None)` means that the images are unrelated.
+// RENAME: ComparisonResult
 pub type Compared = Result<Option<Comparison>, NotCompared>;
 
-type Answer = Result<Vec<Compared>, ApiError>;
+type BatchResult = Result<Vec<Compared>, ApiError>;
 
-struct Call {
+struct Batch {
     thumbnail: Bytes,
     candidates: Vec<Candidate>,
-    look: Look,
+    mode: Mode,
     deadline: Deadline,
-    answer: oneshot::Sender<Answer>,
-    _places: [Place; 2],
+    sender: oneshot::Sender<BatchResult>,
+    _reservations: [Reservation; 2],
 }
 
-/// Threads whose time tenants share fairly. One tenant gets one for each core, and one more serves the others. Dropping it ends them.
+/// A thread pool for comparisons, which tenants share fairly. A tenant can use one thread per core, and one extra
+/// thread stays available for others. Dropping the pool stops its threads.
 pub struct Comparer {
-    queue: Arc<FairQueue<Call>>,
-    calls: Arc<Places>,
-    bytes: Arc<Places>,
+    queue: Arc<FairQueue<Batch>>,
+    batches: Arc<QueueCapacity>,
+    bytes: Arc<QueueCapacity>,
 }
 
 impl Comparer {
-    /// Starts the threads; `in_background`: for jobs. Their children start when they are needed.
+    /// Starts the threads, at the priority of jobs if `in_background` is set. Child processes are started on demand.
     ///
     /// # Errors
-    /// If a thread cannot be started.
+    /// Fails if a thread cannot be started.
     pub fn start(in_background: bool) -> Result<Self, ApiError> {
         let comparer = Self {
             queue: Arc::new(FairQueue::new(crate::cores())),
-            calls: Places::new(MAX_WAITING, "waiting comparisons", None),
-            bytes: Places::new(MAX_WAITING_BYTES, "bytes of waiting comparisons", None),
+            batches: QueueCapacity::new(MAX_WAITING, "waiting comparisons", None),
+            bytes: QueueCapacity::new(MAX_WAITING_BYTES, "bytes of waiting comparisons", None),
         };
         for number in 0..=crate::cores() {
             let queue = Arc::clone(&comparer.queue);
             let thread = std::thread::Builder::new().name(format!("omma-compare-{number}"));
-            thread.spawn(move || serve(&queue, in_background)).map_err(no_thread)?;
+            thread
+                .spawn(move || serve(&queue, in_background))
+                .map_err(spawn_error)?;
         }
         Ok(comparer)
     }
@@ -93,21 +101,23 @@ impl Comparer {
     /// Compares `thumbnail` with each candidate.
     ///
     /// # Errors
-    /// If too many calls wait, `deadline` passes, or the child is killed. Another try may succeed.
+    /// Fails if the queue is full, `deadline` passes, or the child process is killed. A retry may succeed.
     pub async fn compare(
         &self,
         thumbnail: Bytes,
         candidates: Vec<Candidate>,
         client: u64,
         deadline: Deadline,
-    ) -> Answer {
-        self.call(thumbnail, candidates, Look::Compare, client, deadline).await
+    ) -> BatchResult {
+        self.submit(thumbnail, candidates, Mode::Compare, client, deadline)
+            .await
     }
 
-    /// Where the thumbnail `part` lies in each of the `thumbnails`. `None`: nowhere, or one cannot be read.
+    /// Locates the thumbnail `part` in each of `thumbnails`. A result is `None` if there is no match, or a thumbnail is
+    /// unreadable.
     ///
     /// # Errors
-    /// As [`Comparer::compare`].
+    /// Fails like [`Comparer::compare`].
     pub async fn locate(
         &self,
         part: Bytes,
@@ -122,43 +132,48 @@ impl Comparer {
                 is_first: false,
             })
             .collect();
-        let found = self.call(part, candidates, Look::Locate, client, deadline).await?;
-        Ok(found.into_iter().map(|found| found.ok()??.relation.r#box).collect())
+        let results = self.submit(part, candidates, Mode::Locate, client, deadline).await?;
+        Ok(results.into_iter().map(|result| result.ok()??.relation.r#box).collect())
     }
 
-    async fn call(
+    async fn submit(
         &self,
         thumbnail: Bytes,
         candidates: Vec<Candidate>,
-        look: Look,
+        mode: Mode,
         client: u64,
         deadline: Deadline,
-    ) -> Answer {
+    ) -> BatchResult {
         let flow = Flow { client, urgent: true };
-        let (answer, answered) = oneshot::channel();
-        let bytes = thumbnail.len() + candidates.iter().map(|one| one.thumbnail.len()).sum::<usize>();
-        self.queue.forget(|call| call.answer.is_closed());
-        // However large a call is, it can be admitted, and leaves room for another.
-        let _places = [
-            self.calls.take(flow, 1)?,
+        let (sender, receiver) = oneshot::channel();
+        let bytes = thumbnail.len()
+            + candidates
+                .iter()
+                .map(|candidate| candidate.thumbnail.len())
+                .sum::<usize>();
+        self.queue.remove_cancelled(|batch| batch.sender.is_closed());
+        // Cap the charge, so that even a very large request can be admitted, and leaves room for others.
+        let _reservations = [
+            self.batches.take(flow, 1)?,
             self.bytes.take(flow, bytes.min(MAX_WAITING_BYTES / 4))?,
         ];
+
         self.queue.push(
             flow.into(),
             deadline,
-            Call {
+            Batch {
                 thumbnail,
                 candidates,
-                look,
+                mode,
                 deadline,
-                answer,
-                _places,
+                sender,
+                _reservations,
             },
         );
-        let answered = tokio::time::timeout_at(deadline.instant(), answered)
+        let result = tokio::time::timeout_at(deadline.instant(), receiver)
             .await
-            .map_err(|_| late())?;
-        answered.unwrap_or_else(|_| Err(ApiError::new(Reason::ShuttingDown, "the node is stopping")))
+            .map_err(|_| deadline_exceeded())?;
+        result.unwrap_or_else(|_| Err(ApiError::new(Reason::ShuttingDown, "the node is stopping")))
     }
 }
 
@@ -168,60 +183,62 @@ impl Drop for Comparer {
     }
 }
 
-fn serve(queue: &FairQueue<Call>, in_background: bool) {
+fn serve(queue: &FairQueue<Batch>, in_background: bool) {
     if in_background {
         os::lower_priority(job_share::NICENESS);
     }
     let mut sandbox = Sandbox::new();
-    queue.serve(|flow, call| {
-        if !call.answer.is_closed() {
+    queue.serve(|flow, batch| {
+        if !batch.sender.is_closed() {
             let core = in_background
-                .then(|| job_share::take_cores(flow.client, 1, call.deadline))
+                .then(|| job_share::take_cores(flow.client, 1, batch.deadline))
                 .transpose();
-            let answer = core.and_then(|_core| run(&mut sandbox, &call));
-            let _ = call.answer.send(answer);
+            let result = core.and_then(|_core| run(&mut sandbox, &batch));
+            let _ = batch.sender.send(result);
         }
     });
 }
 
-fn run(sandbox: &mut Sandbox<Compare>, call: &Call) -> Answer {
+fn run(sandbox: &mut Sandbox<CompareWorker>, batch: &Batch) -> BatchResult {
     static FAILURES: LogLimit = LogLimit::new();
-    let (request, file) = Request::new(&call.thumbnail, &call.candidates, call.look);
+    let (request, file) = Request::new(&batch.thumbnail, &batch.candidates, batch.mode);
     let task = Task {
         request: &request,
         file: &file,
         is_same_file: false,
         time_limit: TIME_LIMIT,
-        deadline: call.deadline.instant().into_std(),
+        deadline: batch.deadline.instant().into_std(),
         max_payload_bytes: 0,
         reserve: &mut |_| None,
     };
+
     let mut replies = match sandbox.run(task) {
         Ok((replies, _)) => replies.into_iter(),
-        Err(Failure::Cancelled) => return Err(late()),
+        Err(Failure::Cancelled) => return Err(deadline_exceeded()),
         Err(failure @ Failure::NotStarted(_)) => {
             return Err(ApiError::new(
                 Reason::Internal,
-                format!("a process for comparing pictures {failure}"),
+                format!("a process for comparing images {failure}"),
             ));
         }
         Err(failure) => {
             if let Some(LogPermit { skipped }) = FAILURES.try_acquire() {
-                tracing::warn!(skipped, "a process that compares pictures {failure}");
+                tracing::warn!(skipped, "a process that compares images {failure}");
             }
             if matches!(failure, Failure::Killed(_) | Failure::Stalled) {
                 return Err(ApiError::new(
                     Reason::WorkerKilled,
-                    format!("a process for comparing pictures {failure}"),
+                    format!("a process for comparing images {failure}"),
                 ));
             }
-            // A hostile thumbnail must not stop a job for good.
+            // Report all pairs as not compared, so that a malicious thumbnail cannot block a job forever.
             Vec::new().into_iter()
         }
     };
-    Ok(call
+
+    Ok(batch
         .candidates
         .iter()
-        .map(|_| Ok(replies.next().ok_or(NotCompared)??.and_then(Reply::checked)))
+        .map(|_| Ok(replies.next().ok_or(NotCompared)??.and_then(Reply::validate)))
         .collect())
 }

@@ -1,4 +1,4 @@
-//! Errors of the encoder. Clients get them as they are.
+//! Constructs the encoder's errors, which are passed on to clients unchanged.
 
 use std::fmt::Display;
 use std::io;
@@ -9,18 +9,19 @@ use omma_decode::{DecodeError, Limit};
 
 const MAX_MESSAGE_CHARACTERS: usize = 500;
 
-/// What is wrong with a model, as a part of a sentence.
-pub(super) type Problem = Box<dyn std::error::Error + Send + Sync>;
+/// An error from loading or running a model. Its message is a clause that follows "the model cannot be used:".
+pub(super) type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
-/// Why a picture was not decoded.
-pub(super) fn not_decoded(error: DecodeError) -> ApiError {
-    // The words are those of a child process.
+/// Converts a decoding error to an API error.
+pub(super) fn from_decode_error(error: DecodeError) -> ApiError {
+    // The message comes from an untrusted child process, so sanitize it.
     let message: String = error
         .to_string()
         .chars()
         .filter(|c| !c.is_control())
         .take(MAX_MESSAGE_CHARACTERS)
         .collect();
+
     match error {
         DecodeError::Invalid(_) => ApiError::new(Reason::InvalidImage, message),
         DecodeError::Unsupported(_) | DecodeError::Cancelled => ApiError::new(Reason::UnsupportedImage, message),
@@ -32,35 +33,35 @@ pub(super) fn not_decoded(error: DecodeError) -> ApiError {
             let name = if limit == Limit::Pixels {
                 "max-image-pixels"
             } else {
-                "picture side"
+                "image side"
             };
             ApiError::new(Reason::ImageTooLarge, message).with_limit(name, value)
         }
     }
 }
 
-pub(super) fn late() -> ApiError {
+pub(super) fn deadline_exceeded() -> ApiError {
     ApiError::new(
         Reason::DeadlineExceeded,
-        "the picture was not encoded before the deadline",
+        "the image was not encoded before the deadline",
     )
 }
 
-pub(super) fn no_thread(error: io::Error) -> ApiError {
+pub(super) fn spawn_error(error: io::Error) -> ApiError {
     ApiError::new(Reason::Internal, format!("cannot start the encoder's threads: {error}"))
 }
 
-/// There is no encoder, or none for texts.
+/// Returns a `NO_ENCODER` error, which means that the model or its text encoder is unavailable.
 pub(super) fn no_encoder(message: String) -> ApiError {
     ApiError::new(Reason::NoEncoder, message)
 }
 
-pub(super) fn unusable_model(model: &str, problem: impl Display) -> ApiError {
-    no_encoder(format!("the model {model} cannot be used: {problem}"))
+pub(super) fn unusable_model(model: &str, error: impl Display) -> ApiError {
+    no_encoder(format!("the model {model} cannot be used: {error}"))
 }
 
-/// A file of the model cannot be read.
-pub(super) fn unreadable(path: &Path) -> impl Fn(io::Error) -> ApiError {
+/// Returns a function that converts an I/O error on the model file `path`, for use with `map_err`.
+pub(super) fn read_error(path: &Path) -> impl Fn(io::Error) -> ApiError {
     move |error| no_encoder(format!("cannot read {}: {error}", path.display()))
 }
 
@@ -69,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_of_decoding_keep_their_kind_message_and_limit() {
+    fn decode_errors_keep_their_kind_message_and_limit() {
         let too_large = |limit| DecodeError::TooLarge {
             message: "why".to_owned(),
             limit,
@@ -79,13 +80,13 @@ mod tests {
             (DecodeError::Unsupported("why".to_owned()), Reason::UnsupportedImage),
             (too_large(None), Reason::ImageTooLarge),
         ] {
-            let error = not_decoded(error);
+            let error = from_decode_error(error);
             assert_eq!(
                 (error.reason, error.message.as_str(), error.metadata.len()),
                 (reason, "why", 0)
             );
         }
-        let error = not_decoded(too_large(Some((Limit::Pixels, 10_000))));
+        let error = from_decode_error(too_large(Some((Limit::Pixels, 10_000))));
         assert_eq!(error.reason, Reason::ImageTooLarge);
         assert_eq!(
             error.metadata,

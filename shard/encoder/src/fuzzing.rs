@@ -8,13 +8,13 @@ use omma_resize::Resizer;
 use super::Framing;
 use super::model::{Model, ModelSource};
 
-/// A small limit, so that the fuzzer tries many pictures per second.
+/// A small limit, so that the fuzzer tries many images per second.
 const MAX_PIXELS: u64 = 1 << 18;
 
-fn decode(bytes: &[u8], needed: u32) -> Option<DecodedImage> {
+fn decode(bytes: &[u8], min_side: u32) -> Option<DecodedImage> {
     DecodeRequest {
         max_pixels: MAX_PIXELS,
-        min_short_side: needed,
+        min_short_side: min_side,
         page: 0,
         reserve: &mut |_| Ok(()),
     }
@@ -25,41 +25,45 @@ fn decode(bytes: &[u8], needed: u32) -> Option<DecodedImage> {
 /// Decodes and preprocesses `bytes` for the built-in model. The input for the model must be finite.
 ///
 /// # Panics
-/// If it is not.
+/// Panics if the input contains a value that is not finite.
 pub fn picture(bytes: &[u8]) {
     static MODEL: LazyLock<Option<Model>> = LazyLock::new(|| Model::read(&ModelSource::BuiltIn).ok());
     let Some(model) = MODEL.as_ref() else {
         panic!("the built-in model cannot be read")
     };
-    let Some(picture) = decode(bytes, u32::MAX) else { return };
-    let pixels = &picture.pixels;
+    let Some(image) = decode(bytes, u32::MAX) else { return };
+    let pixels = &image.pixels;
     assert!(u64::from(pixels.width()) * u64::from(pixels.height()) <= MAX_PIXELS);
+
     let views = Framing::Views.views(&model.preprocessing, pixels.dimensions());
-    // The last one touches the far edges.
+    // The last view touches the right and bottom edges.
     for view in views.first().into_iter().chain(views.last()) {
-        let seen = model
+        let view_pixels = model
             .preprocessing
-            .pixels(&picture, *view, &mut Resizer::new())
-            .unwrap_or_else(|problem| {
-                panic!("{} x {} pixels: {problem}", pixels.width(), pixels.height());
+            .pixels(&image, *view, &mut Resizer::new())
+            .unwrap_or_else(|error| {
+                panic!("{} x {} pixels: {error}", pixels.width(), pixels.height());
             });
-        let mut numbers = Vec::new();
-        model.preprocessing.normalise(&seen, &mut numbers);
-        assert!(numbers.iter().all(|x| x.is_finite()));
+        let mut values = Vec::new();
+        model.preprocessing.normalise(&view_pixels, &mut values);
+        assert!(values.iter().all(|x| x.is_finite()));
     }
 }
 
 /// Decodes a JPEG at full and at reduced size, for which the decoders differ. If both succeed, the sizes must match.
 ///
 /// # Panics
-/// If they do not match.
+/// Panics if the sizes do not match.
 pub fn reduced_jpeg(bytes: &[u8]) {
-    let read = |needed| decode(bytes, needed).map(|picture| picture.pixels.dimensions());
+    let read = |min_side| decode(bytes, min_side).map(|image| image.pixels.dimensions());
     if !bytes.starts_with(b"\xFF\xD8\xFF") {
         return;
     }
-    if let (Some(whole), Some(part)) = (read(u32::MAX), read(1)) {
-        let fits = |divisor| (whole.0.div_ceil(divisor), whole.1.div_ceil(divisor)) == part;
-        assert!([1, 4, 8].into_iter().any(fits), "{whole:?} became {part:?}");
+    if let (Some(full_size), Some(reduced_size)) = (read(u32::MAX), read(1)) {
+        let matches_divisor = |divisor| (full_size.0.div_ceil(divisor), full_size.1.div_ceil(divisor)) == reduced_size;
+        assert!(
+            [1, 4, 8].into_iter().any(matches_divisor),
+            "{full_size:?} became {reduced_size:?}"
+        );
     }
 }

@@ -1,5 +1,7 @@
-//! Runs graphs with ONNX Runtime: `runtime` (the library) → `session` (on a `device`) → `readout` (the embedding). A session on a
-//! `gpu` is tested, shared and watched.
+//! Runs models with ONNX Runtime.
+//!
+//! `runtime` loads the library, `session` runs a graph on a `device`, and `readout` extracts the embedding from the
+//! graph's outputs. `gpu` tests and monitors GPU sessions. `graph` runs auxiliary models.
 
 pub(crate) mod device;
 pub(crate) mod gpu;

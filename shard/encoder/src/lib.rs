@@ -1,10 +1,36 @@
-//! Turns pictures and texts into embeddings.
+//! Computes embeddings of images and text.
 //!
-//! `omma_decode` (bytes to pixels) → `picture` (pixels to a model's input), both in a sandbox → `inference` (ONNX Runtime), run by the threads
-//! of `pipeline`. `text` embeds texts. `model` reads a model's files, `transformer` builds graphs from those of publishers,
-//! and `loaded` holds a model's sessions. `offload` lets nodes run models for each other. `comparer` verifies matches by thumbnails, in a sandbox too.
+//! An image file is decoded and preprocessed in a sandboxed child process. ONNX Runtime then runs the model on the
+//! pixels. The model and its preprocessing determine the vector space, which [`EncoderInfo::space_id`] identifies.
 //!
-//! The model and its preprocessing determine the embeddings; [`EncoderInfo::space_id`] identifies their vector space.
+//! | Module | Responsibility |
+//! |---|---|
+//! | `pipeline` | The queues and threads for decoding and inference, which tenants share fairly |
+//! | `prepare` | Decoding, preprocessing and thumbnails |
+//! | `inference` | ONNX Runtime sessions on CPUs and GPUs |
+//! | `text` | Text embeddings |
+//! | `model`, `loaded` | Reading a model's files, and holding its sessions |
+//! | `transformer` | Building ONNX graphs from safetensors checkpoints |
+//! | `offload` | Running a model on another node |
+//! | `comparer` | Geometric verification of thumbnails, which also runs in a sandbox |
+//!
+//! # Example
+//!
+//! ```no_run
+//! use std::time::Duration;
+//!
+//! use omma_common::deadline::Deadline;
+//! use omma_encoder::{Encoder, EncoderConfig};
+//!
+//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+//! let encoder = Encoder::start(EncoderConfig::default())?;
+//! let tenant = 0;
+//! let deadline = Deadline::after(Duration::from_secs(10));
+//! let query = encoder.default_model().embed_text("a dog", tenant, deadline).await?;
+//! println!("{:?}", query.embedding);
+//! # Ok(())
+//! # }
+//! ```
 
 #![deny(unsafe_code)]
 
@@ -22,9 +48,9 @@ use omma_common::error::ApiError;
 use omma_common::limits::{DEFAULT_MAX_IMAGE_BYTES, DEFAULT_MAX_IMAGE_PIXELS};
 use omma_common::{boxes, telemetry};
 use omma_proto::v1::BoundingBox;
-use picture::decoder::{Decoder, Options};
 use pipeline::budget::Budget;
-use pipeline::{Order, Pipeline, Purpose};
+use pipeline::{EncodeSpec, Pipeline, Purpose};
+use prepare::decoder::{Decoder, Options};
 use tracing::Instrument;
 
 mod comparer;
@@ -37,8 +63,8 @@ mod metrics;
 mod model;
 mod offload;
 mod os;
-mod picture;
 mod pipeline;
+mod prepare;
 mod text;
 mod transformer;
 
@@ -55,14 +81,14 @@ pub use model::integrity::{MODEL_RECORD, check_fetched_model};
 pub use model::{BUILT_IN_NAME, ModelSource};
 pub use omma_decode::MAX_DECODE_BYTES_PER_PIXEL;
 pub use os::return_free_memory;
-pub use picture::framing::Framing;
 pub use pipeline::budget::max_image_memory;
-pub use pipeline::choice::Load;
 pub use pipeline::fair_queue::Flow;
-pub use pipeline::helpers::Helper;
-pub use pipeline::loan::{Inference, Loan};
-pub use pipeline::pace::Speed;
+pub use pipeline::offloaded_task::{Inference, OffloadedTask};
+pub use pipeline::placement::Load;
+pub use pipeline::remote_encoders::Helper;
+pub use pipeline::speed::Speed;
 pub use pipeline::{Encoded, EncoderCounters};
+pub use prepare::framing::Framing;
 pub use text::words::{MAX_TEXT_BYTES, TextEmbedding, common_words};
 pub use transformer::{Precision, check_architecture};
 
@@ -73,27 +99,27 @@ pub struct EncoderConfig {
     pub model: ModelSource,
     /// Device that runs the model. Default: a usable GPU, else the CPU.
     pub device: Device,
-    /// Precision of a model from its publisher's files. Default: 8 bits on a CPU, 16 on a GPU.
+    /// The precision of safetensors models. Default: 8-bit integers on a CPU, 16-bit floats on a GPU.
     pub precision: Option<Precision>,
     /// Path of ONNX Runtime's shared library. Default: searched for in the usual places.
     pub runtime_library: Option<PathBuf>,
-    /// Largest encoded picture, in bytes.
+    /// The maximum size of an image file, in bytes.
     pub max_image_bytes: usize,
-    /// Largest picture, in pixels.
+    /// The maximum number of pixels of an image.
     pub max_image_pixels: u64,
-    /// Most pictures of one tenant in decoding at once; on a CPU, in decoding and inference together. The pool has one
-    /// thread more. 0: the number of cores.
+    /// The maximum number of images of one tenant that are decoded concurrently, or 0 for the number of cores. If the
+    /// model runs on the CPU, images in inference count as well. The pool has one extra thread for other tenants.
     pub decode_threads: usize,
-    /// Inference sessions on a CPU, each with its own thread. 0: one per core, or per eight cores for a model from its
-    /// publisher's files. A GPU has one.
+    /// The number of inference sessions on a CPU, each with its own thread. 0 selects one per core, or one per eight
+    /// cores for a safetensors model. A GPU always has one session.
     pub workers: usize,
-    /// Most pictures per run of the model. 0: 1 on a CPU, 32 on a GPU.
+    /// The maximum inference batch size. 0 selects 1 on a CPU and 32 on a GPU.
     pub max_batch: usize,
-    /// Most pictures in the encoder, waiting or in progress. One tenant gets half.
+    /// The maximum number of images that are queued or in progress. A single tenant can use half of it.
     pub queue: usize,
-    /// Memory for decoding all pictures, in bytes.
+    /// The total memory available for decoding, in bytes.
     pub decode_memory: u64,
-    /// Most bytes of pictures that wait to be decoded; at least `max_image_bytes`.
+    /// The maximum total size of the files that wait to be decoded. Raised to `max_image_bytes` if it is lower.
     pub waiting_bytes: usize,
     /// Maximum CPU time for decoding one image.
     pub decode_timeout: Duration,
@@ -119,7 +145,8 @@ impl Default for EncoderConfig {
     }
 }
 
-/// Decodes pictures for any number of models. Clones share it; its threads end when the last clone is dropped.
+/// Decodes images and embeds them with any number of models. Clones share the same threads, which stop when the last
+/// clone is dropped.
 #[derive(Clone)]
 pub struct Encoder(Arc<Inner>);
 
@@ -132,15 +159,15 @@ struct Inner {
 }
 
 impl Encoder {
-    /// Loads the runtime library and `config.model`, runs the model once as a test and starts the threads. Blocks for up to
-    /// some seconds.
+    /// Loads ONNX Runtime and `config.model`, tests the model, and starts the threads. May block for several seconds.
     ///
     /// # Errors
-    /// If the library, the model or the device cannot be used.
+    /// Fails if the library, the model or the device cannot be used.
     pub fn start(mut config: EncoderConfig) -> Result<Self, ApiError> {
         Decoder::check()?;
         let model = Model::read(&config.model)?;
         let runtime = runtime::load(config.runtime_library.as_deref())?;
+
         if config.device == Device::Auto && !loaded::may_have_gpu(&runtime) {
             config.device = Device::Cpu;
         }
@@ -148,9 +175,11 @@ impl Encoder {
             config.decode_threads = cores();
         }
         config.waiting_bytes = config.waiting_bytes.max(config.max_image_bytes);
+
         let budget = Arc::new(Budget::new(config.decode_memory));
         let requests = Pipeline::start(config.clone(), Purpose::Requests, Arc::clone(&budget))?;
-        // The pictures of jobs are thumbnails, and they limit their number themselves.
+
+        // Jobs only submit thumbnails, and limit their own concurrency.
         let queue = config.queue.max(EncoderConfig::default().queue);
         let for_jobs = EncoderConfig {
             queue,
@@ -158,6 +187,7 @@ impl Encoder {
             ..config.clone()
         };
         let jobs = Pipeline::start(for_jobs, Purpose::Jobs, budget)?;
+
         let default_model = LoadedModel::open(model, &runtime, &config, [&requests, &jobs])?;
         Ok(Self(Arc::new(Inner {
             config,
@@ -168,15 +198,16 @@ impl Encoder {
         })))
     }
 
-    /// The model that it was started with.
+    /// Returns the model that the encoder was started with.
     pub fn default_model(&self) -> &LoadedModel {
         &self.0.default_model
     }
 
-    /// Loads and tests another model. If that is the default model, it is not loaded again. Blocks for up to some seconds.
+    /// Loads and tests another model. The default model is reused instead of being loaded twice. May block for several
+    /// seconds.
     ///
     /// # Errors
-    /// If the model cannot be used.
+    /// Fails if the model cannot be used.
     pub fn load(&self, source: &ModelSource) -> Result<LoadedModel, ApiError> {
         let Inner {
             config,
@@ -195,15 +226,16 @@ impl Encoder {
         loaded
     }
 
-    /// Estimates the most memory that [`Encoder::load`] and the loaded model would take, in bytes. Blocks.
+    /// Estimates the peak memory needed to load and run a model, in bytes. Blocks.
     ///
     /// # Errors
-    /// If the model's files are unusable.
+    /// Fails if the model's files are unusable.
     pub fn memory_needed(&self, source: &ModelSource) -> Result<u64, ApiError> {
         let config = &self.0.config;
-        let footprint = Footprint::of(source, &self.0.config)?;
-        // The sizes come first, since reading a model takes memory itself.
-        let may_be_default = Footprint::of(&config.model, config).is_ok_and(|own| own.pictures == footprint.pictures);
+        let footprint = Footprint::estimate(source, &self.0.config)?;
+        // Compare sizes first, because reading a model takes memory itself.
+        let may_be_default = Footprint::estimate(&config.model, config)
+            .is_ok_and(|default| default.image_encoder_bytes == footprint.image_encoder_bytes);
         let is_default = may_be_default && Model::read(source)?.is_same_space(&self.default_model().0.model);
         Ok(if is_default {
             0
@@ -212,57 +244,60 @@ impl Encoder {
         })
     }
 
-    /// Number of pictures of requests in the encoder, and its limit.
+    /// Returns the number of images that are queued or in progress, and the limit. Background jobs are not counted.
     pub fn occupancy(&self) -> (usize, usize) {
         self.0.requests.occupancy()
     }
 
-    /// Counters since the start, of all models, and of requests and jobs together.
+    /// Returns the totals since the start, over all models and including background jobs.
     pub fn counters(&self) -> EncoderCounters {
         self.0.requests.counters() + self.0.jobs.counters()
     }
 
-    /// Estimated time to encode the pictures that wait in `flow`.
+    /// Estimates the time needed to encode the images that are queued in `flow`.
     pub fn backlog(&self, flow: Flow) -> Duration {
         self.0.requests.backlog(flow)
     }
 
-    /// Decodes `picture` once, embeds it with each of `models`, which may be none, and creates a thumbnail of it if
-    /// `thumbnail` is set. Its format is detected from its bytes. It waits in `flow`. Dropping the future cancels the work.
+    /// Decodes the image file `content` once, and embeds it with each of `models`, which may be empty. Also creates a
+    /// thumbnail if `thumbnail` is set.
+    ///
+    /// The format is detected from the content. The image is queued in `flow`. Dropping the future cancels the work.
     ///
     /// # Errors
-    /// If the picture cannot be used, or `deadline` passes. `OVERLOADED` if the tenant has its share of the queue, or if a query
-    /// would wait too long for its deadline.
+    /// Fails if the image is invalid, unsupported or too large, or if `deadline` passes. Fails with `OVERLOADED` if the
+    /// tenant has used up its share of the queue, or if a query would wait too long to meet its deadline.
     pub async fn encode(
         &self,
-        picture: Bytes,
+        content: Bytes,
         models: &[LoadedModel],
         flow: Flow,
         deadline: Deadline,
         thumbnail: bool,
     ) -> Result<Encoded, ApiError> {
-        self.encode_part(picture, None, models, flow, deadline, thumbnail).await
+        self.encode_part(content, None, models, flow, deadline, thumbnail).await
     }
 
-    /// As [`Encoder::encode`], with only the part `crop` of the picture, which has passed [`boxes::check`].
+    /// Like [`Encoder::encode`], but first crops the image to `crop`, which must have passed [`boxes::check`].
     ///
     /// # Errors
-    /// As [`Encoder::encode`].
+    /// Fails like [`Encoder::encode`].
+    // RENAME: encode_cropped
     pub async fn encode_part(
         &self,
-        picture: Bytes,
+        content: Bytes,
         crop: Option<BoundingBox>,
         models: &[LoadedModel],
         flow: Flow,
         deadline: Deadline,
         thumbnail: bool,
     ) -> Result<Encoded, ApiError> {
-        let span = telemetry::child(|| tracing::debug_span!("encode", bytes = picture.len()));
+        let span = telemetry::child(|| tracing::debug_span!("encode", bytes = content.len()));
         let (models, framings) = models
             .iter()
             .map(|model| (Arc::clone(&model.0.for_requests.queue), model.1.clone()))
             .unzip();
-        let order = Order {
+        let spec = EncodeSpec {
             framings,
             options: Options {
                 crop: crop.map(boxes::to_array),
@@ -272,79 +307,70 @@ impl Encoder {
         };
         self.0
             .requests
-            .encode(picture, models, flow, deadline, order)
+            .encode(content, models, flow, deadline, spec)
             .instrument(span)
             .await
     }
 
-    /// Embeds `picture` for a job of `tenant`, at a lower priority. Jobs have threads, a queue and sessions of
-    /// their own; the first picture after a pause opens the sessions. Twice as many pictures as cores keep all cores busy.
+    /// Embeds an image file for a background job of `tenant`, at a lower priority.
+    ///
+    /// Jobs have their own threads, queue and sessions. The sessions are closed when idle, and reopened on demand.
+    /// Submit two images per core at a time to keep all cores busy.
     ///
     /// # Errors
-    /// As [`Encoder::encode`].
+    /// Fails like [`Encoder::encode`].
     pub async fn encode_in_background(
         &self,
-        picture: Bytes,
+        content: Bytes,
         model: &LoadedModel,
         tenant: u64,
         deadline: Deadline,
     ) -> Result<Embeddings, ApiError> {
         let models = vec![Arc::clone(&model.0.for_jobs.queue)];
-        let order = Order {
+        let spec = EncodeSpec {
             framings: vec![model.1.clone()],
             options: Options::default(),
         };
-        Ok(self
-            .0
-            .jobs
-            .encode(
-                picture,
-                models,
-                Flow {
-                    client: tenant,
-                    urgent: false,
-                },
-                deadline,
-                order,
-            )
-            .await?
-            .embeddings
-            .pop()
-            .unwrap_or_default())
+        let flow = Flow {
+            client: tenant,
+            urgent: false,
+        };
+        let mut encoded = self.0.jobs.encode(content, models, flow, deadline, spec).await?;
+        Ok(encoded.embeddings.pop().unwrap_or_default())
     }
 
-    /// Decodes a thumbnail, for a request or for a job. The result has at least the usual size
-    /// of a thumbnail, unless this one is smaller.
+    /// Decodes a thumbnail. It may be downscaled, but not below the standard thumbnail size.
     ///
     /// # Errors
-    /// As [`Encoder::encode`], and if it has more pixels than any thumbnail.
+    /// Fails like [`Encoder::encode`], or if the image has too many pixels to be a thumbnail.
+    // RENAME: decode_thumbnail
     pub async fn pixels(
         &self,
         thumbnail: Bytes,
         flow: Flow,
-        is_of_job: bool,
+        is_background: bool,
         deadline: Deadline,
     ) -> Result<RgbImage, ApiError> {
-        let order = Order {
+        let spec = EncodeSpec {
             framings: Vec::new(),
             options: Options {
                 pixels: true,
                 ..Options::default()
             },
         };
-        let pipeline = if is_of_job { &self.0.jobs } else { &self.0.requests };
+        let pipeline = if is_background { &self.0.jobs } else { &self.0.requests };
         Ok(pipeline
-            .encode(thumbnail, Vec::new(), flow, deadline, order)
+            .encode(thumbnail, Vec::new(), flow, deadline, spec)
             .await?
             .pixels)
     }
 
-    /// Decodes any picture of a request, and reduces it to at most four million pixels.
+    /// Decodes an image file, and downscales it to at most four megapixels.
     ///
     /// # Errors
-    /// As [`Encoder::encode`].
-    pub async fn large_pixels(&self, picture: Bytes, flow: Flow, deadline: Deadline) -> Result<RgbImage, ApiError> {
-        let order = Order {
+    /// Fails like [`Encoder::encode`].
+    pub async fn decode_large(&self, content: Bytes, flow: Flow, deadline: Deadline) -> Result<RgbImage, ApiError> {
+        let spec = EncodeSpec {
             framings: Vec::new(),
             options: Options {
                 pixels: true,
@@ -355,12 +381,13 @@ impl Encoder {
         Ok(self
             .0
             .requests
-            .encode(picture, Vec::new(), flow, deadline, order)
+            .encode(content, Vec::new(), flow, deadline, spec)
             .await?
             .pixels)
     }
 
-    /// What opens other models than those of embeddings, with the same runtime.
+    /// Returns a loader for auxiliary models, such as OCR models, that shares this encoder's ONNX Runtime.
+    // RENAME: graph_loader
     pub fn graphs(&self) -> Graphs {
         Graphs(self.0.runtime.clone())
     }

@@ -1,29 +1,29 @@
-//! A model in memory: its sessions for requests, those for jobs, and what embeds its texts.
+//! A loaded model: its inference sessions for requests and for background jobs, and its text embedder.
 
 use std::sync::Arc;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 
-use crate::error::{Problem, no_encoder, no_thread, unusable_model};
+use crate::error::{BoxError, no_encoder, spawn_error, unusable_model};
 use crate::inference::gpu::simulated::Simulation;
-use crate::inference::gpu::{self, Candidate, GpuTest, Guard, SharedGpu, WithCanary};
+use crate::inference::gpu::{self, CanarySession, FallbackSession, GpuCandidate, GpuTest, SharedGpu};
 use crate::inference::runtime::Runtime;
-use crate::inference::session::{Execution, LazySession, PictureSession};
+use crate::inference::session::{ExecutionOptions, ImageSession, LazySession};
 use crate::model::{Model, OnnxGraph};
-use crate::offload::KnownAnswer;
+use crate::offload::ReferenceEmbedding;
 use crate::pipeline::model_queue::{ModelSetup, Workers};
-use crate::pipeline::pace::Speed;
+use crate::pipeline::speed::Speed;
 use crate::pipeline::{Infer, Pipeline};
-use crate::text::{self, TextEncoder};
+use crate::text::{self, TextEmbedder};
 use crate::{Calibration, Device, EncoderConfig, EncoderCounters, Framing, Precision, TextEmbedding, cores, os};
 
 /// Default batch size on a GPU. On a CPU it is 1: larger batches need more memory and save no time there.
 const CUDA_BATCH: usize = 32;
-/// Threads of each pipeline that feed a GPU: one prepares a batch while that of the other runs.
+/// The number of threads per pipeline that feed a GPU. One prepares a batch while the other's batch runs.
 const CUDA_WORKERS: usize = 2;
-/// Most cores that share one picture or text of a transformer. So a lone query is quick, and the weights are in memory once
-/// for all of these cores.
+/// The maximum number of cores per transformer session. Using several cores per session lowers the latency of a single
+/// query, and lets these cores share one copy of the weights.
 const CORES_PER_TRANSFORMER: usize = 8;
 
 const NO_CUDA: &str =
@@ -34,25 +34,27 @@ const NO_CUDA: &str =
 pub struct EncoderInfo {
     /// The model's name.
     pub model: String,
-    /// Identifier of its own vector space: a digest of model, preprocessing, readout of the output, and dimension.
+    /// The ID of the model's vector space: a digest of its weights, preprocessing, output pooling and dimension.
     pub space_id: String,
     /// Dimension of the embeddings.
     pub dimension: u32,
-    /// How the GPU has passed its test, or why the model runs on the CPU.
+    /// The result of the GPU self-test, or the reason why the model runs on the CPU.
     pub gpu: Result<GpuTest, String>,
     /// Path of the ONNX Runtime library in use.
     pub runtime: String,
-    /// Identifier of the text tower in use: a digest of its graph, its tokenizer and its text settings. Empty if the
-    /// model has none. Not part of the vector space.
+    /// The ID of the text encoder: a digest of its graph, tokenizer and settings. Empty if the model has none. It does
+    /// not affect the vector space.
+    // RENAME: text_encoder
     pub text_tower: String,
-    /// Whether it can embed texts: it has a text tower, or a table of words.
+    /// Whether the model can embed text, with a text encoder or a word table.
+    // RENAME: supports_text
     pub takes_words: bool,
-    /// What the model's scores mean. Not part of the vector space.
+    /// The score ranges of the model. They do not affect the vector space.
     pub calibration: Calibration,
 }
 
-/// A model that an [`Encoder`](crate::Encoder) has loaded. Clones share it; its sessions, threads and memory go with the last
-/// one.
+/// A model that an [`Encoder`](crate::Encoder) has loaded. Clones share its sessions and threads, which are freed when
+/// the last clone is dropped.
 #[derive(Clone)]
 pub struct LoadedModel(pub(crate) Arc<Loaded>, pub(crate) Framing);
 
@@ -61,9 +63,9 @@ pub(crate) struct Loaded {
     pub model: Arc<Model>,
     pub for_requests: Workers,
     pub for_jobs: Workers,
-    pub texts: TextEncoder,
+    pub texts: TextEmbedder,
     gpu: Option<(Device, Arc<SharedGpu>)>,
-    pub known_answer: KnownAnswer,
+    pub reference: ReferenceEmbedding,
     pub speed_on_cpu: Speed,
 }
 
@@ -75,19 +77,20 @@ impl LoadedModel {
         config: &EncoderConfig,
         pipelines: [&Pipeline; 2],
     ) -> Result<Self, ApiError> {
-        // A transformer keeps all cores busy for long. All its threads inherit the setting of the one that opens it.
+        // Transformer inference occupies all cores for a long time, so it should yield to short tasks. A session's
+        // threads inherit the scheduling settings of the thread that opens it.
         let open = || {
             if matches!(model.graph, OnnxGraph::Built(..)) {
-                os::let_short_work_go_first();
+                os::yield_to_short_tasks();
             }
             Self::open_on_this_thread(model, runtime, config, pipelines)
         };
         std::thread::scope(|scope| {
-            let opening = std::thread::Builder::new()
+            let loader = std::thread::Builder::new()
                 .name("omma-model".to_owned())
                 .spawn_scoped(scope, open);
-            opening
-                .map_err(no_thread)?
+            loader
+                .map_err(spawn_error)?
                 .join()
                 .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
         })
@@ -99,21 +102,22 @@ impl LoadedModel {
         config: &EncoderConfig,
         [requests, jobs]: [&Pipeline; 2],
     ) -> Result<Self, ApiError> {
-        let (workers, threads) = share_cores(cores(), config.workers, matches!(model.graph, OnnxGraph::Built(..)));
-        // Texts stay on the CPU: they come one at a time, in any length, and are cached.
+        let (workers, threads) = allocate_cores(cores(), config.workers, matches!(model.graph, OnnxGraph::Built(..)));
+        // Text is always embedded on the CPU: queries arrive one at a time, vary in length, and are cached.
         let precision = config
             .precision
-            .filter(|own| *own != Precision::Float16 || config.device == Device::Cpu);
-        let how = Execution {
+            .filter(|precision| *precision != Precision::Float16 || config.device == Device::Cpu);
+        let execution = ExecutionOptions {
             device: Device::Cpu,
             threads,
             precision,
         };
-        let (mut first, dimension, texts) = open_towers(runtime, &model, how)?;
-        let batch_or = |usual| match config.max_batch {
-            _ if first.input.one_at_a_time => 1,
-            0 => usual,
-            given => given,
+        let (mut first_session, dimension, texts) = open_encoders(runtime, &model, execution)?;
+
+        let batch_or = |default| match config.max_batch {
+            _ if first_session.input.has_fixed_batch => 1,
+            0 => default,
+            configured => configured,
         };
         let gpu_batch = batch_or(CUDA_BATCH);
         let cpu_batch = batch_or(1);
@@ -125,43 +129,46 @@ impl LoadedModel {
         let mut gpu = open_gpu(
             runtime,
             &model,
-            Execution {
+            ExecutionOptions {
                 device,
                 precision: config.precision,
-                ..how
+                ..execution
             },
-            first.shape,
+            first_session.shape,
             gpu_batch,
         );
+
         let info = EncoderInfo {
-            space_id: model.space_id(&first.readout.canonical(), dimension),
+            space_id: model.space_id(&first_session.readout.canonical(), dimension),
             dimension,
-            gpu: gpu.as_ref().map(|(_, test)| *test).map_err(Problem::to_string),
+            gpu: gpu.as_ref().map(|(_, test)| *test).map_err(BoxError::to_string),
             runtime: runtime.path.display().to_string(),
-            text_tower: if let TextEncoder::Tower(tower) = &texts {
-                tower.name.clone()
+            text_tower: if let TextEmbedder::Encoder(encoder) = &texts {
+                encoder.name.clone()
             } else {
                 String::new()
             },
-            takes_words: !matches!(texts, TextEncoder::Missing(_)),
+            takes_words: !matches!(texts, TextEmbedder::Missing(_)),
             model: model.name.clone(),
-            calibration: Calibration::of(&model).map_err(|problem| unusable_model(&model.name, problem))?,
+            calibration: Calibration::for_model(&model).map_err(|error| unusable_model(&model.name, error))?,
         };
-        report(&info, config.device, device)?;
+        report_device(&info, config.device, device)?;
+
         let preprocessing = model.preprocessing.clone();
         let shared_cores = gpu.is_err();
         let max_batch = if shared_cores { cpu_batch } else { gpu_batch };
-        let tried = KnownAnswer::of(&mut first, &preprocessing).map_err(|problem| unusable_model(&model.name, problem));
-        let (known_answer, latency) = tried.map(|(known, took)| (known, took.as_secs_f64()))?;
+        let (reference, latency) = ReferenceEmbedding::compute(&mut first_session, &preprocessing)
+            .map_err(|error| unusable_model(&model.name, error))?;
+        let latency = latency.as_secs_f64();
         let speed_on_cpu = Speed {
             latency,
             interval: latency / workers as f64,
         };
-        let on_gpu = gpu
+        let speed_on_gpu = gpu
             .as_mut()
             .ok()
-            .and_then(|(gpu, test)| Speed::of(gpu.as_mut(), preprocessing.bytes(), test.batch).ok());
-        let speed = on_gpu.unwrap_or(speed_on_cpu);
+            .and_then(|(gpu, test)| Speed::measure(gpu.as_mut(), preprocessing.bytes(), test.batch).ok());
+        let speed = speed_on_gpu.unwrap_or(speed_on_cpu);
         let dimension = dimension as usize;
         let setup = ModelSetup {
             preprocessing,
@@ -171,47 +178,44 @@ impl LoadedModel {
             threads,
             speed,
         };
+
         let model = Arc::new(model);
-        let lazy = |how| {
+        let lazy_session = |execution| {
             Box::new(LazySession {
                 runtime: runtime.clone(),
                 model: model.clone(),
-                how,
-                open: None,
+                execution,
+                session: None,
             }) as _
         };
-        let (gpu, sessions) = match gpu {
+        let (gpu, request_sessions, job_sessions) = match gpu {
             Ok((session, test)) => {
                 let gpu = SharedGpu::new([model.name.clone(), device.to_string()], session, max_batch, test.batch);
-                let on_cpu = Execution {
+                let cpu_execution = ExecutionOptions {
                     threads: cores().div_ceil(CUDA_WORKERS),
-                    ..how
+                    ..execution
                 };
                 let guard = |_| {
-                    Box::new(Guard {
+                    Box::new(FallbackSession {
                         gpu: gpu.clone(),
-                        cpu: lazy(on_cpu),
+                        cpu: lazy_session(cpu_execution),
                     }) as Box<dyn Infer>
                 };
-                (
-                    Some((device, gpu.clone())),
-                    [(); 2].map(|()| Vec::from_iter((0..CUDA_WORKERS).map(guard))),
-                )
+                let create_sessions = || (0..CUDA_WORKERS).map(guard).collect::<Vec<_>>();
+                (Some((device, gpu.clone())), create_sessions(), create_sessions())
             }
             Err(_) => {
-                let open = std::iter::once(first).chain(open_others(runtime, &model, how, workers)?);
-                (
-                    None,
-                    [
-                        open.map(|session| Box::new(session) as _).collect(),
-                        (0..workers).map(|_| lazy(how)).collect(),
-                    ],
-                )
+                let request_sessions = std::iter::once(first_session)
+                    .chain(open_additional_sessions(runtime, &model, execution, workers)?)
+                    .map(|session| Box::new(session) as _)
+                    .collect();
+                let job_sessions = (0..workers).map(|_| lazy_session(execution)).collect();
+                (None, request_sessions, job_sessions)
             }
         };
-        let [of_requests, of_jobs] = sessions;
-        let for_requests = Workers::start(requests, setup.clone(), of_requests)?;
-        let for_jobs = Workers::start(jobs, setup, of_jobs)?;
+
+        let for_requests = Workers::start(requests, setup.clone(), request_sessions)?;
+        let for_jobs = Workers::start(jobs, setup, job_sessions)?;
         Ok(Self(
             Arc::new(Loaded {
                 info,
@@ -220,14 +224,14 @@ impl LoadedModel {
                 for_jobs,
                 texts,
                 gpu,
-                known_answer,
+                reference,
                 speed_on_cpu,
             }),
             Framing::Published,
         ))
     }
 
-    /// The device that encodes its pictures now. That is the CPU again while a GPU fails.
+    /// Returns the device that currently embeds images. While the GPU is failing, this is the CPU.
     pub fn device(&self) -> Device {
         self.0
             .gpu
@@ -236,13 +240,14 @@ impl LoadedModel {
             .map_or(Device::Cpu, |(device, _)| *device)
     }
 
-    /// Why the CPU has taken over from a GPU that had passed its test, if it has.
+    /// Returns the reason why inference has fallen back from the GPU to the CPU, if it has.
     pub fn gpu_failure(&self) -> Option<String> {
         self.0.gpu.as_ref()?.1.failure()
     }
 
-    /// The same model, which sees pictures in another way. At first it sees them as its publisher has meant.
+    /// Returns a handle to the same model that embeds images with `framing`, instead of the model's standard crop.
     #[must_use]
+    // RENAME: with_framing
     pub fn framed(&self, framing: Framing) -> Self {
         Self(Arc::clone(&self.0), framing)
     }
@@ -252,118 +257,131 @@ impl LoadedModel {
         &self.0.info
     }
 
-    /// Embeds a text of at most [`MAX_TEXT_BYTES`](crate::MAX_TEXT_BYTES) bytes in the vector space of the pictures. With a
-    /// text tower this takes about as long as a picture, with the built-in word table less than a millisecond.
+    /// Embeds a text of at most [`MAX_TEXT_BYTES`](crate::MAX_TEXT_BYTES) bytes in the same vector space as images. A
+    /// text encoder takes about as long as for an image. The built-in word table takes less than a millisecond.
     ///
     /// # Errors
-    /// If the text is unusable, the text tower is missing, overloaded or failed, or `deadline` has passed.
+    /// Fails if the text is unusable, the text encoder is missing, overloaded or failed, or `deadline` has passed.
     pub async fn embed_text(&self, text: &str, tenant: u64, deadline: Deadline) -> Result<TextEmbedding, ApiError> {
         self.0.texts.embed(text, tenant, deadline).await
     }
 
-    /// Counters since it was loaded, of requests and jobs together.
+    /// Returns the totals since the model was loaded, including background jobs.
     pub fn counters(&self) -> EncoderCounters {
         self.0.for_requests.counters() + self.0.for_jobs.counters()
     }
 }
 
 impl Drop for Loaded {
-    /// Frees the memory on another thread: that takes long, and an async task may have held the last clone.
+    /// Frees the model on another thread, because that is slow and an async task may have held the last clone.
     fn drop(&mut self) {
         let threads = [self.for_requests.stop(), self.for_jobs.stop()];
-        let texts = std::mem::replace(&mut self.texts, TextEncoder::Missing(no_encoder(String::new())));
+        let texts = std::mem::replace(&mut self.texts, TextEmbedder::Missing(no_encoder(String::new())));
         let gpu = self.gpu.take();
-        // Without a thread, the closure is dropped here, and the model with it.
+        // If the thread cannot be started, the closure is dropped here, which also frees the model.
         let _ = std::thread::Builder::new()
             .name("omma-unload".to_owned())
             .spawn(move || {
                 drop((texts, gpu));
-                threads.into_iter().flatten().for_each(|thread| drop(thread.join()));
+                for thread in threads.into_iter().flatten() {
+                    let _ = thread.join();
+                }
                 os::return_free_memory();
             });
     }
 }
 
-/// The number of sessions on a CPU, and the threads of each. `workers`: the number that was asked for, or 0.
-pub(crate) fn share_cores(cores: usize, workers: usize, is_transformer: bool) -> (usize, usize) {
-    let usual = if is_transformer {
+/// Returns the number of CPU sessions and the threads per session. `workers` is the configured number of sessions, or 0
+/// for the default.
+pub(crate) fn allocate_cores(cores: usize, workers: usize, is_transformer: bool) -> (usize, usize) {
+    let default_workers = if is_transformer {
         cores.div_ceil(CORES_PER_TRANSFORMER)
     } else {
         cores
     };
-    let workers = if workers == 0 { usual } else { workers };
+    let workers = if workers == 0 { default_workers } else { workers };
     (workers, if is_transformer { (cores / workers).max(1) } else { 1 })
 }
 
-/// Opens and tests the first session for pictures, and the text tower meanwhile: each may take seconds. Also returns the
-/// dimension.
-fn open_towers(
+/// Opens and tests the first image session and the text encoder in parallel, because each may take seconds. Also
+/// returns the embedding dimension.
+fn open_encoders(
     runtime: &Runtime,
     model: &Model,
-    how: Execution,
-) -> Result<(PictureSession, u32, TextEncoder), ApiError> {
-    let open_texts = move |shares_graph| text::open_tower(runtime, model, how, shares_graph);
+    execution: ExecutionOptions,
+) -> Result<(ImageSession, u32, TextEmbedder), ApiError> {
+    let open_text = move |shares_graph| text::open_encoder(runtime, model, execution, shares_graph);
     std::thread::scope(|scope| {
-        let texts = std::thread::Builder::new()
-            .spawn_scoped(scope, move || open_texts(false))
-            .map_err(no_thread)?;
-        let mut first = PictureSession::open(runtime, model, how)?;
-        let dimension = first.probe().map_err(|problem| unusable_model(&model.name, problem))?;
-        let tower = texts.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-        let tower = tower.or_else(|| open_texts(!first.text_inputs.is_empty()));
-        Ok((first, dimension, TextEncoder::new(model, tower, dimension)))
+        let text_loader = std::thread::Builder::new()
+            .spawn_scoped(scope, move || open_text(false))
+            .map_err(spawn_error)?;
+        let mut first_session = ImageSession::open(runtime, model, execution)?;
+        let dimension = first_session
+            .probe()
+            .map_err(|error| unusable_model(&model.name, error))?;
+        let text_encoder = text_loader
+            .join()
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        let text_encoder = text_encoder.or_else(|| open_text(!first_session.text_inputs.is_empty()));
+        Ok((
+            first_session,
+            dimension,
+            TextEmbedder::new(model, text_encoder, dimension),
+        ))
     })
 }
 
 pub(crate) fn may_have_gpu(runtime: &Runtime) -> bool {
-    runtime.has_cuda() || Simulation::of_this_process().is_some()
+    runtime.has_cuda() || Simulation::from_env().is_some()
 }
 
-/// A tested session on the device of `how`, or why there is none.
+/// Opens and tests a session on the GPU that `execution` selects. The error says why no GPU can be used.
 fn open_gpu(
     runtime: &Runtime,
     model: &Model,
-    how: Execution,
+    execution: ExecutionOptions,
     shape: [usize; 3],
     max_batch: usize,
-) -> Result<(Box<dyn Infer>, GpuTest), Problem> {
-    if how.device == Device::Cpu {
+) -> Result<(Box<dyn Infer>, GpuTest), BoxError> {
+    if execution.device == Device::Cpu {
         return Err(if runtime.has_cuda() { "--device is cpu" } else { NO_CUDA }.into());
     }
     if !may_have_gpu(runtime) {
         return Err(NO_CUDA.into());
     }
-    let open = |device, precision| -> Result<Box<dyn Infer>, Problem> {
+
+    let open = |device, precision| -> Result<Box<dyn Infer>, BoxError> {
         let open = |device, precision| {
-            PictureSession::open(
+            ImageSession::open(
                 runtime,
                 model,
-                Execution {
+                ExecutionOptions {
                     device,
                     precision,
-                    ..how
+                    ..execution
                 },
             )
         };
-        let session: Box<dyn Infer> = match Simulation::of_this_process() {
+        let session: Box<dyn Infer> = match Simulation::from_env() {
             _ if device == Device::Cpu => return Ok(Box::new(open(device, precision)?)),
             Some(simulation) => simulation.open(Box::new(open(Device::Cpu, None)?))?,
             None => Box::new(open(device, precision)?),
         };
-        Ok(Box::new(WithCanary::new(session, shape, max_batch == 1)))
+        Ok(Box::new(CanarySession::new(session, shape, max_batch == 1)))
     };
-    let precisions = gpu::precisions(matches!(model.graph, OnnxGraph::Built(..)), how.precision)?;
-    Candidate {
+
+    let precisions = gpu::precisions(matches!(model.graph, OnnxGraph::Built(..)), execution.precision)?;
+    GpuCandidate {
         open: &open,
         precisions,
         shape,
         max_batch,
     }
-    .open_on(how.device)
+    .open_on(execution.device)
 }
 
-/// Logs where a model runs. Fails if that is not the GPU that was `asked` for.
-fn report(info: &EncoderInfo, asked: Device, tried: Device) -> Result<(), ApiError> {
+/// Logs which device a model runs on. Fails if a GPU was explicitly requested and cannot be used.
+fn report_device(info: &EncoderInfo, requested: Device, attempted: Device) -> Result<(), ApiError> {
     let EncoderInfo {
         model,
         space_id: space,
@@ -371,36 +389,45 @@ fn report(info: &EncoderInfo, asked: Device, tried: Device) -> Result<(), ApiErr
         text_tower,
         ..
     } = info;
-    match (&info.gpu, asked) {
-        (Err(problem), Device::Cuda(_)) => {
+    match (&info.gpu, requested) {
+        (Err(error), Device::Cuda(_)) => {
             return Err(no_encoder(format!(
-                "the model {model} cannot run on {asked}: {problem}"
+                "the model {model} cannot run on {requested}: {error}"
             )));
         }
-        (Err(problem), Device::Auto) => {
+        (Err(error), Device::Auto) => {
             tracing::warn!(
                 model,
-                problem,
-                "the GPU cannot be used, so the CPU encodes; `omma model test` says more"
+                error,
+                "the GPU cannot be used, falling back to the CPU; run `omma model test` for details"
             );
         }
         _ => {}
     }
-    let device = if info.gpu.is_ok() { tried } else { Device::Cpu }.to_string();
-    tracing::info!(model, space, device, runtime, text_tower, "encoder");
+    let device = if info.gpu.is_ok() { attempted } else { Device::Cpu }.to_string();
+    tracing::info!(model, space, device, runtime, text_encoder = text_tower, "encoder");
     Ok(())
 }
 
-/// Opens all sessions but the first, in parallel: each takes at least a tenth of a second.
-fn open_others(runtime: &Runtime, model: &Model, how: Execution, all: usize) -> Result<Vec<PictureSession>, ApiError> {
+/// Opens `total - 1` sessions in parallel, because each takes at least 100 ms.
+fn open_additional_sessions(
+    runtime: &Runtime,
+    model: &Model,
+    execution: ExecutionOptions,
+    total: usize,
+) -> Result<Vec<ImageSession>, ApiError> {
     std::thread::scope(|scope| {
-        let open = || PictureSession::open(runtime, model, how);
-        let start = |_| std::thread::Builder::new().spawn_scoped(scope, open).map_err(no_thread);
-        let opening = (1..all).map(start).collect::<Result<Vec<_>, _>>()?;
-        let opened = opening.into_iter().map(|thread| match thread.join() {
+        let open = || ImageSession::open(runtime, model, execution);
+        let start = |_| {
+            std::thread::Builder::new()
+                .spawn_scoped(scope, open)
+                .map_err(spawn_error)
+        };
+        let loaders = (1..total).map(start).collect::<Result<Vec<_>, _>>()?;
+        let sessions = loaders.into_iter().map(|thread| match thread.join() {
             Ok(session) => session,
             Err(panic) => std::panic::resume_unwind(panic),
         });
-        opened.collect()
+        sessions.collect()
     })
 }

@@ -1,4 +1,4 @@
-//! Reads the built-in model, or a folder with the files of a publisher or of an exporter.
+//! Reads a model's files: the built-in model, a safetensors checkpoint, or an ONNX export.
 
 pub(crate) mod calibration;
 mod exporter_configs;
@@ -17,8 +17,8 @@ use omma_common::error::ApiError;
 use omma_common::models;
 
 use super::error::{no_encoder, unusable_model};
-use super::picture::preprocess::Preprocessing;
-use super::transformer::{Tower, Transformer};
+use super::prepare::preprocess::Preprocessing;
+use super::transformer::{Modality, Transformer};
 use projection::Projection;
 
 /// EfficientNet-Lite0 without its classifier; see the README beside it.
@@ -36,14 +36,14 @@ pub enum ModelSource {
     /// EfficientNet-Lite0, which is part of the executable.
     #[default]
     BuiltIn,
-    /// The same model with 512 dimensions in place of 1280, in a vector space of its own.
+    /// The built-in model projected from 1280 to 512 dimensions. It has a separate vector space.
     BuiltInCompact,
-    /// A folder with an image tower and its preprocessing, and optionally a text tower.
+    /// A folder with an image encoder and its preprocessing, and optionally a text encoder.
     Directory(PathBuf),
 }
 
 impl ModelSource {
-    /// The built-in model of this name.
+    /// Returns the built-in model with this name, if there is one.
     pub fn built_in(name: &str) -> Option<Self> {
         match name {
             BUILT_IN_NAME => Some(Self::BuiltIn),
@@ -54,35 +54,38 @@ impl ModelSource {
 
     /// Parses `--model`: the name of a built-in model, a folder, or the name of a model that `omma model get` has
     /// fetched.
+    // RENAME: resolve
     pub fn named(model: PathBuf) -> Self {
-        let fetched = |name: &str| models::folder(name).filter(|folder| !model.exists() && folder.is_dir());
+        let downloaded_folder = |name: &str| models::folder(name).filter(|folder| !model.exists() && folder.is_dir());
         let name = model.to_str();
         name.and_then(Self::built_in)
-            .unwrap_or_else(|| Self::Directory(name.and_then(fetched).unwrap_or_else(|| model.clone())))
+            .unwrap_or_else(|| Self::Directory(name.and_then(downloaded_folder).unwrap_or_else(|| model.clone())))
     }
 }
 
-/// The graph, for the runtime.
+/// The source of an ONNX graph.
 #[derive(Debug, Clone)]
 pub(super) enum OnnxGraph {
-    /// Serialised ONNX.
+    /// Serialized ONNX.
     Bytes(&'static [u8]),
     /// A file, with optional weights beside it.
     File(PathBuf),
-    /// Built from a publisher's files when it is loaded.
-    Built(Arc<Transformer>, Tower),
+    /// Built from a safetensors checkpoint when the model is loaded.
+    Built(Arc<Transformer>, Modality),
 }
 
 impl OnnxGraph {
-    /// BLAKE3 over the graph and its weights. Blocks.
+    /// Returns the BLAKE3 digest of the graph and its weights. Blocks.
     ///
     /// # Errors
-    /// If the graph names files that the runtime must not read, or a file cannot be read.
+    /// Fails if the graph names files that the runtime must not read, or a file cannot be read.
     pub(super) fn digest(&self, model: &str) -> Result<blake3::Hash, ApiError> {
         match self {
             Self::Bytes(bytes) => Ok(blake3::hash(bytes)),
             Self::File(path) => weights::digest(path),
-            Self::Built(transformer, tower) => transformer.digest(*tower).map_err(|e| unusable_model(model, e)),
+            Self::Built(transformer, modality) => transformer
+                .digest(*modality)
+                .map_err(|error| unusable_model(model, error)),
         }
     }
 }
@@ -92,11 +95,11 @@ impl OnnxGraph {
 pub(super) struct Model {
     /// Name for messages and logs.
     pub name: String,
-    /// The image tower.
+    /// The image encoder.
     pub graph: OnnxGraph,
     /// BLAKE3 over the graph and its external weights.
     pub digest: blake3::Hash,
-    /// Preprocessing of the pictures.
+    /// Preprocessing of the images.
     pub preprocessing: Preprocessing,
     /// Projection of the embeddings to fewer dimensions, if there is one.
     pub projection: Option<Arc<Projection>>,
@@ -123,7 +126,7 @@ impl Model {
             name: name.to_owned(),
             graph: OnnxGraph::Bytes(BUILT_IN),
             digest: blake3::hash(BUILT_IN),
-            preprocessing: preprocessor_config::parse(BUILT_IN_CONFIG).map_err(|e| unusable_model(name, e))?,
+            preprocessing: preprocessor_config::parse(BUILT_IN_CONFIG).map_err(|error| unusable_model(name, error))?,
             projection,
             directory: None,
         })
@@ -132,26 +135,27 @@ impl Model {
     fn read_directory(directory: &Path) -> Result<Self, ApiError> {
         if !directory.is_dir() {
             return Err(no_encoder(format!(
-                "there is no folder {}, and no model of this name was fetched: `omma model list` shows which there are, \
+                "there is no folder {}, and no model of this name was downloaded_folder: `omma model list` shows which there are, \
                  and `omma model get NAME` fetches one",
                 directory.display()
             )));
         }
         files::check_intact(directory)?;
+
         let name = directory
             .canonicalize()
             .ok()
-            .and_then(|p| Some(p.file_name()?.to_string_lossy().into_owned()));
+            .and_then(|path| Some(path.file_name()?.to_string_lossy().into_owned()));
         let name = name.unwrap_or_else(|| directory.display().to_string());
         let (graph, preprocessing) = match layout::graph(directory) {
             Ok(graph) => (OnnxGraph::File(graph), layout::preprocessing(directory)?),
-            Err(no_export) => {
-                let transformer = Transformer::open(directory).map_err(|e| unusable_model(&name, e))?;
-                let transformer = transformer.ok_or(no_export)?;
+            Err(missing_graph_error) => {
+                let transformer = Transformer::open(directory).map_err(|error| unusable_model(&name, error))?;
+                let transformer = transformer.ok_or(missing_graph_error)?;
                 let preprocessing = layout::preprocessing(directory)?;
                 let (width, height) = preprocessing.output().unwrap_or_default();
                 (
-                    OnnxGraph::Built(transformer, Tower::Pictures(width, height)),
+                    OnnxGraph::Built(transformer, Modality::Image(width, height)),
                     preprocessing,
                 )
             }
@@ -171,20 +175,21 @@ impl Model {
         self.digest == blake3::hash(BUILT_IN)
     }
 
-    /// Refuses a text tower that names files outside its folder. A node that starts with it only does without the tower.
+    /// Rejects a text encoder that refers to files outside its folder. The default model skips this check, and merely
+    /// runs without such a text encoder.
     pub(super) fn check_text_files(&self) -> Result<(), ApiError> {
         let texts = self.directory.as_deref().and_then(layout::TextFiles::find);
         texts.map_or(Ok(()), |texts| weights::files(&texts.graph).map(drop))
     }
 
-    /// Whether both give the same embeddings of pictures.
+    /// Whether both models compute the same image embeddings.
     pub(super) fn is_same_space(&self, other: &Self) -> bool {
         // The readout and the dimension follow from the graph.
         self.space_id("", 0) == other.space_id("", 0)
     }
 
-    /// The identifier of the vector space: embeddings may only be compared if it is the same. `readout` says which
-    /// output is used and how.
+    /// Returns the ID of the vector space. Only embeddings with the same ID can be compared. `readout` describes which
+    /// output is used, and how it is pooled.
     pub(super) fn space_id(&self, readout: &str, dimension: u32) -> String {
         let mut hasher = blake3::Hasher::new();
         hasher.update(self.digest.as_bytes());
@@ -215,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_or_a_folder() {
+    fn a_model_is_resolved_by_name_or_folder() {
         let named = |model: &str| ModelSource::named(model.into());
         assert_eq!(
             (named("efficientnet-lite0"), named("efficientnet-lite0-512")),

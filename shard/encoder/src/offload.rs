@@ -1,4 +1,4 @@
-//! Lets other nodes run a model on this node's decoded pictures, and runs it on theirs.
+//! Offloads inference to remote encoders, and runs inference on behalf of other nodes.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -7,94 +7,101 @@ use bytes::Bytes;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 
-use crate::error::Problem;
-use crate::inference::gpu::{cosine, sample};
-use crate::picture::preprocess::Preprocessing;
+use crate::error::BoxError;
+use crate::inference::gpu::{cosine, synthetic_image};
 use crate::pipeline::Infer;
 use crate::pipeline::model_queue::ModelQueue;
-use crate::{Encoder, Flow, Framing, Helper, Inference, Load, LoadedModel, Loan};
+use crate::prepare::preprocess::Preprocessing;
+use crate::{Encoder, Flow, Framing, Helper, Inference, Load, LoadedModel, OffloadedTask};
 
-/// Least cosine between two nodes' embeddings of the test picture. One may compute in 8 bits, and the other in 16.
-const MIN_AGREEMENT: f32 = 0.95;
+/// The minimum cosine similarity between two nodes' embeddings of the test image. It allows for one node computing in 8
+/// bits and the other in 16.
+const MIN_SIMILARITY: f32 = 0.95;
 
-/// A picture, and the embedding that a helper must make of it.
-pub(crate) struct KnownAnswer {
+/// A test image and its local embedding, which a remote encoder must reproduce.
+pub(crate) struct ReferenceEmbedding {
     pixels: Bytes,
     embedding: Vec<f32>,
 }
 
-impl KnownAnswer {
-    /// Also returns how long the `session` has taken. Blocks.
-    pub(crate) fn of(session: &mut dyn Infer, steps: &Preprocessing) -> Result<(Self, Duration), Problem> {
-        let (width, height) = steps.output().unwrap_or_default();
-        let planes = Vec::from_iter(sample([3, height as usize, width as usize], 1));
-        let byte = |at: usize| (128.0 + 100.0 * planes[at % 3 * (planes.len() / 3) + at / 3]) as u8;
-        let pixels = Bytes::from_iter((0..planes.len()).map(byte));
-        let mut numbers = Vec::new();
-        steps.normalise(&pixels, &mut numbers);
-        let begun = Instant::now();
-        Ok((
-            Self {
-                pixels,
-                embedding: session.run(&numbers, 1)?.pop().unwrap_or_default(),
-            },
-            begun.elapsed(),
-        ))
+impl ReferenceEmbedding {
+    /// Embeds a synthetic image with `session`. Also returns the inference time. Blocks.
+    pub(crate) fn compute(
+        session: &mut dyn Infer,
+        preprocessing: &Preprocessing,
+    ) -> Result<(Self, Duration), BoxError> {
+        let (width, height) = preprocessing.output().unwrap_or_default();
+        let planes: Vec<_> = synthetic_image([3, height as usize, width as usize], 1).collect();
+        let to_byte = |index: usize| (128.0 + 100.0 * planes[index % 3 * (planes.len() / 3) + index / 3]) as u8;
+        let pixels = Bytes::from_iter((0..planes.len()).map(to_byte));
+        let mut values = Vec::new();
+        preprocessing.normalise(&pixels, &mut values);
+
+        let start = Instant::now();
+        let embedding = session.run(&values, 1)?.pop().unwrap_or_default();
+        Ok((Self { pixels, embedding }, start.elapsed()))
     }
 }
 
 impl LoadedModel {
-    fn queue(&self, is_of_job: bool) -> &Arc<ModelQueue> {
-        if is_of_job {
+    fn queue(&self, is_background: bool) -> &Arc<ModelQueue> {
+        if is_background {
             &self.0.for_jobs.queue
         } else {
             &self.0.for_requests.queue
         }
     }
 
-    /// A test for a helper.
-    pub fn test_picture(&self, deadline: Deadline) -> Inference {
-        let pixels = self.0.known_answer.pixels.clone();
+    /// Returns a request with a test image, which verifies that a remote encoder computes correct embeddings.
+    pub fn self_test_request(&self, deadline: Deadline) -> Inference {
+        let pixels = self.0.reference.pixels.clone();
         Inference {
             pixels,
             flow: Flow::COMMON,
-            is_of_job: false,
+            is_background: false,
             is_last_view: true,
             deadline,
         }
     }
 
-    /// Checks a helper's `embedding` of the [`LoadedModel::test_picture`].
+    /// Checks the `embedding` that a remote encoder returned for [`LoadedModel::self_test_request`].
     ///
     /// # Errors
-    /// With its cosine to the right one.
-    pub fn check_test(&self, embedding: Vec<f32>) -> Result<(), f32> {
-        let agreement = cosine(embedding, self.0.known_answer.embedding.clone());
-        if agreement >= MIN_AGREEMENT {
+    /// Returns the cosine similarity to the local embedding if it is too low.
+    pub fn check_self_test(&self, embedding: Vec<f32>) -> Result<(), f32> {
+        let similarity = cosine(embedding, self.0.reference.embedding.clone());
+        if similarity >= MIN_SIMILARITY {
             Ok(())
         } else {
-            Err(agreement)
+            Err(similarity)
         }
     }
 
-    /// Lets `send` have those pictures of jobs, or of requests, that a node with this `load` would finish first. It must not block.
-    pub fn add_helper(&self, is_of_job: bool, load: Load, send: impl Fn(Loan) + Send + Sync + 'static) -> Helper {
-        Helper::new(self.queue(is_of_job), load, Box::new(send))
+    /// Registers a remote encoder for background jobs or for requests. `send` receives the tasks that the remote
+    /// encoder is expected to finish first, given its `load`. It must not block.
+    pub fn add_remote_encoder(
+        &self,
+        is_background: bool,
+        load: Load,
+        send: impl Fn(OffloadedTask) + Send + Sync + 'static,
+    ) -> Helper {
+        Helper::new(self.queue(is_background), load, Box::new(send))
     }
 
-    /// Whether `helper` was added to this very model, and not to one that was loaded earlier.
-    pub fn has_helper(&self, helper: &Helper) -> bool {
+    /// Whether `remote` is registered with this instance of the model, rather than one that was loaded earlier.
+    pub fn has_remote_encoder(&self, remote: &Helper) -> bool {
         [false, true]
             .into_iter()
-            .any(|is_of_job| helper.serves(self.queue(is_of_job)))
+            .any(|is_background| remote.serves(self.queue(is_background)))
     }
 
-    /// How busy it is on this node with the pictures of jobs, or of requests.
-    pub fn load(&self, is_of_job: bool) -> Load {
-        self.queue(is_of_job).offered_load()
+    /// Returns the model's load on this node, either from background jobs or from requests.
+    pub fn load(&self, is_background: bool) -> Load {
+        self.queue(is_background).offered_load()
     }
 
-    /// The highest rate that it has kept up on this node, without decoding. A model that crops needs two runs to see a whole picture.
+    /// Returns the highest throughput that the model has sustained on this node, excluding decoding. A model that crops
+    /// its input needs two runs per image.
     pub fn images_per_second(&self) -> f64 {
         let interval = match self.gpu_failure() {
             None => self
@@ -104,12 +111,11 @@ impl LoadedModel {
                 .min(self.queue(true).best_speed().interval),
             Some(_) => self.0.speed_on_cpu.interval,
         };
-        (interval * Framing::Whole.views(&self.0.model.preprocessing, (1, 1)).len() as f64)
-            .max(1e-6)
-            .recip()
+        let runs_per_image = Framing::Whole.views(&self.0.model.preprocessing, (1, 1)).len();
+        (interval * runs_per_image as f64).max(1e-6).recip()
     }
 
-    /// How many pictures of a job must be under way to keep this node and its helpers busy.
+    /// Returns how many images a job must keep in flight to saturate this node and its remote encoders.
     pub fn job_capacity(&self) -> usize {
         self.queue(true).capacity()
     }
@@ -119,14 +125,14 @@ impl Encoder {
     /// Runs `model` for another node. Returns an embedding of unit length.
     ///
     /// # Errors
-    /// If the pixels do not fit the model; else as [`Encoder::encode`].
+    /// Fails like [`Encoder::encode`], or if the pixels do not match the model's input size.
     pub async fn infer(&self, inference: Inference, model: &LoadedModel) -> Result<Vec<f32>, ApiError> {
-        let pipeline = if inference.is_of_job {
+        let pipeline = if inference.is_background {
             &self.0.jobs
         } else {
             &self.0.requests
         };
-        let queue = model.queue(inference.is_of_job);
+        let queue = model.queue(inference.is_background);
         pipeline.infer(inference, queue).await
     }
 }

@@ -1,21 +1,22 @@
-//! Asks the scheduler and the allocator for what the standard library cannot. Outside Linux nothing happens.
+//! Scheduler and allocator controls that the standard library lacks. They have no effect outside Linux.
 
 #![allow(unsafe_code)]
 
 use std::time::Duration;
 
 /// Adds to the niceness of this thread, and of every thread and process that it starts from now on.
-pub(crate) fn lower_priority(by: i32) {
+pub(crate) fn lower_priority(increment: i32) {
     if cfg!(target_os = "linux") {
-        // The usual slice: a long one would also mean long pauses.
+        // Restore the default time slice. At a low priority, long slices would also mean long pauses.
         set_time_slice(Duration::ZERO);
-        let _ = rustix::process::nice(by);
+        let _ = rustix::process::nice(increment);
     }
 }
 
-/// From now on this thread, and every thread that it starts, asks for long time slices. Its share of the cores stays the same,
-/// but a thread with the usual slice that wakes up, as for a search, takes the core at once. Needs Linux 6.12.
-pub(crate) fn let_short_work_go_first() {
+/// Requests long time slices for this thread and the threads that it starts. Their CPU share stays the same, but a
+/// thread with the default slice, such as one that serves a search, preempts them when it wakes up. Requires Linux
+/// 6.12.
+pub(crate) fn yield_to_short_tasks() {
     set_time_slice(Duration::from_millis(20));
 }
 
@@ -38,26 +39,26 @@ fn set_time_slice(slice: Duration) {
     }
 }
 
-/// Returns freed memory to the operating system. glibc would keep much of a model's, and so would jemalloc, which the
-/// container images preload.
+/// Returns freed memory to the operating system. Otherwise, both glibc and jemalloc (which the container images
+/// preload) would retain much of the memory of an unloaded model.
 pub fn return_free_memory() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    // SAFETY: both allocators take their locks themselves. `Control` is the documented type of jemalloc's `mallctl`, and a
-    // purge reads and writes no values. 4096 stands for all arenas.
+    // SAFETY: both allocators take their locks themselves. `Control` is the documented type of jemalloc's `mallctl`,
+    // and a purge reads and writes no values. 4096 stands for all arenas.
     unsafe {
         use std::ffi::{c_char, c_int, c_void};
         use std::ptr::null_mut;
         type Control = unsafe extern "C" fn(*const c_char, *mut c_void, *mut usize, *mut c_void, usize) -> c_int;
-        let found = libc::dlsym(libc::RTLD_DEFAULT, c"mallctl".as_ptr());
-        match std::mem::transmute::<*mut c_void, Option<Control>>(found) {
+        let symbol = libc::dlsym(libc::RTLD_DEFAULT, c"mallctl".as_ptr());
+        match std::mem::transmute::<*mut c_void, Option<Control>>(symbol) {
             Some(control) => control(c"arena.4096.purge".as_ptr(), null_mut(), null_mut(), null_mut(), 0),
             None => libc::malloc_trim(0),
         };
     }
 }
 
-/// Lets this process keep some freed memory. Otherwise glibc returns each picture's buffers, and page faults take half of the
-/// time of a comparison.
+/// Makes the allocator retain some freed memory. Otherwise, glibc unmaps the buffers of each image, and page faults
+/// take half the time of a comparison.
 pub(crate) fn keep_free_memory() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     for parameter in [libc::M_MMAP_THRESHOLD, libc::M_TRIM_THRESHOLD] {

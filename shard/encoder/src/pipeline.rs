@@ -1,29 +1,29 @@
-//! The encoding pipeline: one pool of threads decodes pictures, and each model has threads that run it on batches across
-//! requests. A picture goes through its models one after the other, once for each of its views. Each view goes to a
-//! helper on another node if that would finish it first: see `choice`.
+//! The encoding pipeline. A shared thread pool decodes images, and each model has worker threads that batch inference
+//! across requests. An image passes through its models in turn, with one run per view (crop). A view is offloaded to a
+//! remote encoder if that is expected to finish it sooner (see `placement`).
 //!
-//! Each picture holds a place until it is answered, and room for its bytes until it is decoded. It is refused if its tenant has
-//! its share of either, and a query also if it cannot meet its deadline. Only a few decoded pictures wait for each model; the
-//! others stay in the first queue, where pictures for other models pass them.
+//! An image reserves a queue entry until it is finished, and its file size until it is decoded. It is rejected if its
+//! tenant has used up its share of either, or if it is a query that cannot meet its deadline. Only a few decoded images
+//! wait for each model. The rest stay in the decode queue, where images for other models can overtake them.
 //!
-//! One tenant occupies at most all decoding threads but one, and one fewer while others are served, so a tenant that
-//! sends a single picture finds a free thread. If decoding and inference share the CPU cores, this limit counts both:
-//! otherwise one tenant could occupy twice as many threads as there are cores.
+//! A tenant can occupy all decode threads but one, or all but two while other tenants are active, so that a tenant with
+//! a single image finds a free thread. If inference runs on the CPU, it counts toward the same limit. Otherwise, one
+//! tenant could occupy twice as many threads as there are cores.
 
 pub(crate) mod budget;
-pub(crate) mod choice;
+pub(crate) mod capacity;
+mod decode;
 pub(crate) mod fair_queue;
-pub(crate) mod helpers;
 pub(crate) mod job_share;
 pub(crate) mod latest_start;
-pub(crate) mod loan;
 pub(crate) mod model_queue;
-pub(crate) mod pace;
-mod picture;
-pub(crate) mod places;
+pub(crate) mod offloaded_task;
+pub(crate) mod placement;
+pub(crate) mod remote_encoders;
+pub(crate) mod speed;
+mod task;
 mod virtual_time;
 mod wait_estimate;
-mod work;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -39,67 +39,68 @@ use omma_common::file_attributes::Attributes;
 use omma_common::telemetry::TracePoint;
 use tokio::sync::oneshot;
 
+use self::capacity::QueueCapacity;
+use self::decode::{Shared, spawn};
 use self::latest_start::LatestStart;
-use self::loan::Inference;
-pub(crate) use self::picture::Order;
-use self::picture::{Decoded, Ticket, Undecoded};
-use self::places::Places;
-use self::work::{Shared, spawn};
+use self::offloaded_task::Inference;
+pub(crate) use self::task::EncodeSpec;
+use self::task::{DecodeTask, InferenceTask, RequestContext};
 use super::EncoderConfig;
-use super::error::{Problem, late};
-use super::metrics::{PICTURES, PICTURES_OK};
-use super::picture::decoder::{Input, Options};
-use super::picture::framing::View;
+use super::error::{BoxError, deadline_exceeded};
+use super::metrics::{IMAGES, IMAGES_OK};
+use super::prepare::decoder::{Input, Options};
+use super::prepare::framing::View;
 
-/// Runs the model on batches. Tests replace the real session by their own.
+/// Runs a model on batches. Tests substitute fake implementations.
 pub(super) trait Infer: Send {
-    /// `pictures` holds the inputs of `batch` pictures one after the other; returns one vector for each.
-    fn run(&mut self, pictures: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem>;
+    /// Returns one embedding per image. `images` holds the concatenated input tensors of `batch` images.
+    fn run(&mut self, images: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError>;
 
-    /// No picture has come for some time.
-    fn rest(&mut self) {}
+    /// Called when no image has arrived for a while, so that the session can free its resources.
+    fn on_idle(&mut self) {}
 
-    /// Whether the CPU stands in for a GPU.
+    /// Whether inference has fallen back from the GPU to the CPU.
     fn is_fallback(&self) -> bool {
         false
     }
 }
 
-/// Whose pictures a pipeline encodes.
+/// The kind of work that a pipeline serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
     Requests,
-    /// See [`job_share`].
+    /// Background jobs, which run at a lower priority. See [`job_share`].
     Jobs,
 }
 
-/// An encoded picture.
+/// The result of encoding an image.
 #[derive(Debug, Clone, Default, PartialEq)]
+// RENAME: EncodedImage
 pub struct Encoded {
-    /// For each model, in their order: its embeddings.
+    /// The embeddings from each model, in the order in which the models were given.
     pub embeddings: Vec<Embeddings>,
-    /// A small JPEG of the picture; empty unless requested.
+    /// A small JPEG of the image; empty unless requested.
     pub thumbnail: Bytes,
-    /// The picture itself; empty unless requested.
+    /// The decoded image; empty unless requested.
     pub pixels: image::RgbImage,
-    /// Names of the colors in the middle of the picture, the most common first.
+    /// The names of the dominant colors at the center of the image, the most common first.
     pub colors: Vec<&'static str>,
-    /// What its file knows.
+    /// Attributes extracted from the file's metadata.
     pub file_attributes: Attributes,
     /// Time for decoding and preprocessing.
     pub decode: Duration,
     /// Time in the queues before decoding and before inference.
     pub queue: Duration,
-    /// Time for the inference of the picture's whole batch, summed over the models.
+    /// Time for the inference of the image's whole batch, summed over the models.
     pub inference: Duration,
 }
 
 /// Counters since the start of the encoder, or since a model was loaded.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct EncoderCounters {
-    /// Pictures that went through a model.
+    /// The number of images embedded.
     pub images: u64,
-    /// Runs of a model.
+    /// The number of inference batches.
     pub batches: u64,
 }
 
@@ -114,41 +115,39 @@ impl std::ops::Add for EncoderCounters {
     }
 }
 
-/// The threads that decode. Dropping it stops them; waiting pictures get an error.
+/// The decode queue and its threads. Dropping it stops the threads, and fails the queued images.
 pub(super) struct Pipeline {
     shared: Arc<Shared>,
-    pictures: Arc<Places>,
-    waiting_bytes: Arc<Places>,
+    images: Arc<QueueCapacity>,
+    waiting_bytes: Arc<QueueCapacity>,
 }
 
 impl Pipeline {
-    /// Starts `decode_threads` + 1 threads that decode. `config` has the number in use, not 0.
+    /// Starts `config.decode_threads + 1` decode threads. The default of 0 must already have been resolved.
     pub(super) fn start(config: EncoderConfig, purpose: Purpose, budget: Arc<Budget>) -> Result<Self, ApiError> {
-        let pictures = Places::new(
-            config.queue.max(1),
-            "pictures in its encoder",
-            Some("max-encoder-queue"),
-        );
+        let images = QueueCapacity::new(config.queue.max(1), "images in its encoder", Some("max-encoder-queue"));
         let flag = (purpose == Purpose::Requests).then_some("memory-limit-mib");
-        let waiting_bytes = Places::new(config.waiting_bytes, "bytes of waiting pictures", flag);
+        let waiting_bytes = QueueCapacity::new(config.waiting_bytes, "bytes of waiting images", flag);
+
         let decode_threads = config.decode_threads;
-        // Jobs leave no thread free for one another.
+        // Background jobs do not keep a thread free for other tenants.
         let (name, per_tenant) = match purpose {
             Purpose::Requests => ("omma-decode", decode_threads),
             Purpose::Jobs => ("omma-job-decode", usize::MAX),
         };
         let shared = Arc::new(Shared {
             purpose,
-            to_decode: FairQueue::new(per_tenant),
+            decode_queue: FairQueue::new(per_tenant),
             budget,
             config,
             counters: Counters::default(),
         });
         let pipeline = Self {
             shared: Arc::clone(&shared),
-            pictures,
+            images,
             waiting_bytes,
         };
+
         for number in 0..=decode_threads {
             let shared = Arc::clone(&shared);
             spawn(format!("{name}-{number}"), move || shared.decode_loop())?;
@@ -156,79 +155,80 @@ impl Pipeline {
         Ok(pipeline)
     }
 
-    /// Number of pictures in the pipeline, and its limit.
+    /// Returns the number of images in the pipeline, and the limit.
     pub(super) fn occupancy(&self) -> (usize, usize) {
-        self.pictures.occupancy()
+        self.images.occupancy()
     }
 
     pub(super) fn counters(&self) -> EncoderCounters {
         self.shared.counters.read()
     }
 
-    /// Estimated time to encode the pictures that wait in `flow`.
+    /// Estimates the time needed to encode the images that are queued in `flow`.
     pub(super) fn backlog(&self, flow: Flow) -> Duration {
-        self.shared
-            .to_decode
-            .sum(|first, length| match first.ticket.lane.flow == flow {
-                true => first
-                    .ticket
-                    .models
-                    .iter()
-                    .map(|model| model.wait_estimate.wait(flow, length))
-                    .sum(),
-                false => Duration::ZERO,
-            })
+        self.shared.decode_queue.sum(|first, length| {
+            if first.context.lane.flow != flow {
+                return Duration::ZERO;
+            }
+            first
+                .context
+                .models
+                .iter()
+                .map(|model| model.wait_estimate.wait(flow, length))
+                .sum()
+        })
     }
 
     pub(super) async fn encode(
         &self,
-        picture: Bytes,
+        content: Bytes,
         models: Vec<Arc<ModelQueue>>,
         flow: Flow,
         deadline: Deadline,
-        order: Order,
+        spec: EncodeSpec,
     ) -> Result<Encoded, ApiError> {
-        let encoded = self.encode_uncounted(picture, models, flow, deadline, order).await;
+        let encoded = self.enqueue_and_wait(content, models, flow, deadline, spec).await;
         match encoded.as_ref().map_err(|error| error.reason) {
-            Ok(_) => PICTURES_OK.inc(),
-            // The caller counts refused pictures.
+            Ok(_) => IMAGES_OK.inc(),
+            // Rejections are counted by the caller.
             Err(Reason::Overloaded) => {}
             Err(Reason::InvalidImage | Reason::UnsupportedImage | Reason::ImageTooLarge) => {
-                PICTURES.with(&["picture"]).inc();
+                IMAGES.with(&["invalid"]).inc();
             }
-            Err(Reason::DeadlineExceeded) => PICTURES.with(&["late"]).inc(),
-            Err(_) => PICTURES.with(&["failed"]).inc(),
+            Err(Reason::DeadlineExceeded) => IMAGES.with(&["late"]).inc(),
+            Err(_) => IMAGES.with(&["failed"]).inc(),
         }
         encoded
     }
 
-    async fn encode_uncounted(
+    async fn enqueue_and_wait(
         &self,
-        picture: Bytes,
+        content: Bytes,
         models: Vec<Arc<ModelQueue>>,
         flow: Flow,
         deadline: Deadline,
-        order: Order,
+        spec: EncodeSpec,
     ) -> Result<Encoded, ApiError> {
         let lane = Lane {
             flow,
             models: models.iter().fold(0, |lane, model| model.lane.wrapping_add(lane)),
         };
         let limit = self.shared.config.max_image_bytes;
-        match picture.len() {
-            0 => return Err(ApiError::new(Reason::InvalidImage, "the picture is empty")),
+        match content.len() {
+            0 => return Err(ApiError::new(Reason::InvalidImage, "the image is empty")),
             bytes if bytes > limit => {
                 let message = format!(
-                    "the picture has {bytes} bytes; the server takes {limit}: send it smaller, or raise its \
-                     --max-image-bytes"
+                    "the image has {bytes} bytes, but the limit is {limit}: send a smaller file, or raise the \
+                     server's --max-image-bytes"
                 );
                 return Err(ApiError::new(Reason::ImageTooLarge, message).with_limit("max-image-bytes", limit));
             }
-            _ if deadline.passed() => return Err(late()),
+            _ if deadline.passed() => return Err(deadline_exceeded()),
             _ => {}
         }
-        let queue = &self.shared.to_decode;
-        queue.forget(|waiting| waiting.ticket.answer.is_closed());
+
+        let queue = &self.shared.decode_queue;
+        queue.remove_cancelled(|task| task.context.sender.is_closed());
         let wait = || {
             models
                 .iter()
@@ -240,36 +240,37 @@ impl Pipeline {
             .urgent
             .then(|| LatestStart::admit(deadline, wait(), work()))
             .transpose()?;
-        let _place = self.pictures.take(flow, 1)?;
-        let _bytes = self.waiting_bytes.take(flow, picture.len())?;
-        let (answer, answered) = oneshot::channel();
-        let _announced = models.iter().map(|model| model.announce(flow)).collect();
+
+        let _reservation = self.images.take(flow, 1)?;
+        let _bytes_reservation = self.waiting_bytes.take(flow, content.len())?;
+        let (sender, receiver) = oneshot::channel();
+        let _undecoded_guards = models.iter().map(|model| model.track_undecoded(flow)).collect();
         let queued_at = Instant::now();
-        let ticket = Ticket {
+        let context = RequestContext {
             lane,
             models,
-            answer,
+            sender,
             deadline,
-            order,
+            spec,
             trace: TracePoint::here(),
-            _place,
+            _reservation,
         };
         queue.push(
             lane,
             deadline,
-            Undecoded {
-                picture,
-                ticket,
+            DecodeTask {
+                content,
+                context,
                 queued_at,
                 latest_start,
-                _bytes,
-                _announced,
+                _bytes_reservation,
+                _undecoded_guards,
             },
         );
-        wait_for(answered, deadline).await
+        await_result(receiver, deadline).await
     }
 
-    /// Runs `model` on this node, on one view that is decoded already.
+    /// Runs `model` locally on one view that another node has already decoded.
     pub(super) async fn infer(&self, inference: Inference, model: &Arc<ModelQueue>) -> Result<Vec<f32>, ApiError> {
         let Inference {
             pixels,
@@ -279,46 +280,48 @@ impl Pipeline {
             ..
         } = inference;
         if pixels.len() != model.setup.preprocessing.bytes() {
-            return Err(ApiError::field("pixels", "do not have the size that the model takes"));
+            return Err(ApiError::field("pixels", "do not match the model's input size"));
         }
+
         let lane = Lane {
             flow,
             models: model.lane,
         };
-        let _place = self.pictures.take(flow, 1)?;
-        let (answer, answered) = oneshot::channel();
-        let order = Order {
+        let _reservation = self.images.take(flow, 1)?;
+        let (sender, receiver) = oneshot::channel();
+        let spec = EncodeSpec {
             framings: Vec::new(),
             options: Options::default(),
         };
+
         let models = vec![Arc::clone(model)];
-        model.dispatch(Decoded {
+        model.dispatch(InferenceTask {
             inputs: [Input {
                 model: 0,
-                view: View::Published,
+                view: View::Standard,
                 pixels,
             }]
             .into(),
-            spent: Duration::ZERO,
+            inference_time: Duration::ZERO,
             encoded: Encoded {
                 embeddings: vec![Embeddings::default()],
                 ..Encoded::default()
             },
-            ticket: Ticket {
+            context: RequestContext {
                 lane,
                 models,
-                answer,
+                sender,
                 deadline,
-                order,
+                spec,
                 trace: TracePoint::here(),
-                _place,
+                _reservation,
             },
             queued_at: Instant::now(),
-            _turn: None,
-            stays_here: true,
+            _permit: None,
+            is_local_only: true,
             is_counted: is_last_view,
         });
-        Ok(wait_for(answered, deadline)
+        Ok(await_result(receiver, deadline)
             .await?
             .embeddings
             .pop()
@@ -327,19 +330,19 @@ impl Pipeline {
     }
 }
 
-async fn wait_for(
-    answer: oneshot::Receiver<Result<Encoded, ApiError>>,
+async fn await_result(
+    receiver: oneshot::Receiver<Result<Encoded, ApiError>>,
     deadline: Deadline,
 ) -> Result<Encoded, ApiError> {
-    let answered = tokio::time::timeout_at(deadline.instant(), answer)
+    let result = tokio::time::timeout_at(deadline.instant(), receiver)
         .await
-        .map_err(|_| late())?;
-    answered.unwrap_or_else(|_| Err(ApiError::new(Reason::ShuttingDown, "the encoder has stopped")))
+        .map_err(|_| deadline_exceeded())?;
+    result.unwrap_or_else(|_| Err(ApiError::new(Reason::ShuttingDown, "the encoder has stopped")))
 }
 
 impl Drop for Pipeline {
     fn drop(&mut self) {
-        self.shared.to_decode.close();
+        self.shared.decode_queue.close();
     }
 }
 

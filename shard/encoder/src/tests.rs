@@ -9,8 +9,8 @@ use image::{ImageFormat, RgbImage};
 
 use super::*;
 
-/// One encoder for all tests, since a process loads only one runtime. The library comes from a package registry the
-/// first time.
+/// Returns the encoder that all tests share, because a process can load only one runtime. The library is downloaded on
+/// first use.
 pub(super) fn encoder() -> &'static Encoder {
     static ENCODER: OnceLock<Encoder> = OnceLock::new();
     ENCODER.get_or_init(|| {
@@ -36,11 +36,11 @@ pub(super) fn deadline() -> Deadline {
 }
 
 impl Encoder {
-    /// The embedding of a picture by the default model.
-    pub(crate) async fn embed(&self, picture: Bytes) -> Result<Vec<f32>, ApiError> {
+    /// The embedding of an image by the default model.
+    pub(crate) async fn embed(&self, image: Bytes) -> Result<Vec<f32>, ApiError> {
         let models = [self.default_model().clone()];
         Ok(self
-            .encode(picture, &models, Flow::COMMON, deadline(), false)
+            .encode(image, &models, Flow::COMMON, deadline(), false)
             .await?
             .embeddings
             .remove(0)
@@ -48,10 +48,10 @@ impl Encoder {
     }
 }
 
-fn picture(seed: u32, format: ImageFormat) -> Bytes {
-    let blot = |x: u32, y: u32, k: u32| (((x * k / 7) ^ (y * (k + seed) / 5)) % 256) as u8;
+fn image(seed: u32, format: ImageFormat) -> Bytes {
+    let pattern = |x: u32, y: u32, k: u32| (((x * k / 7) ^ (y * (k + seed) / 5)) % 256) as u8;
     let image = RgbImage::from_fn(300, 200, |x, y| {
-        image::Rgb([blot(x, y, 3), blot(x, y, 5), blot(x, y, 2)])
+        image::Rgb([pattern(x, y, 3), pattern(x, y, 5), pattern(x, y, 2)])
     });
     let mut out = std::io::Cursor::new(Vec::new());
     image.write_to(&mut out, format).unwrap();
@@ -63,26 +63,26 @@ fn cosine(a: &[f32], b: &[f32]) -> f32 {
 }
 
 #[tokio::test]
-async fn the_same_image_is_near_and_another_is_not() {
+async fn only_the_same_image_gets_the_same_embedding() {
     let encode = |bytes| async { encoder().embed(bytes).await.unwrap() };
-    let png = encode(picture(1, ImageFormat::Png)).await;
+    let png = encode(image(1, ImageFormat::Png)).await;
     assert_eq!(png.len(), 1280);
     assert!((cosine(&png, &png) - 1.0).abs() < 1e-5);
     assert_eq!(
         png,
-        encode(picture(1, ImageFormat::Png)).await,
-        "the same bytes, the same numbers"
+        encode(image(1, ImageFormat::Png)).await,
+        "the same file must give the same embedding"
     );
-    assert!(cosine(&png, &encode(picture(1, ImageFormat::Bmp)).await) > 0.99999);
-    let other = cosine(&png, &encode(picture(9, ImageFormat::Png)).await);
+    assert!(cosine(&png, &encode(image(1, ImageFormat::Bmp)).await) > 0.99999);
+    let other = cosine(&png, &encode(image(9, ImageFormat::Png)).await);
     assert!(other < 0.99, "{other}");
 }
 
 #[tokio::test]
-async fn similar_pictures_are_near_each_other() {
-    let encode = |picture: image::DynamicImage| async move {
+async fn similar_images_are_near_each_other() {
+    let encode = |image: image::DynamicImage| async move {
         let mut png = std::io::Cursor::new(Vec::new());
-        picture.write_to(&mut png, ImageFormat::Png).unwrap();
+        image.write_to(&mut png, ImageFormat::Png).unwrap();
         encoder().embed(png.into_inner().into()).await.unwrap()
     };
     let disc = |x: u32, y: u32| x.abs_diff(50).pow(2) + y.abs_diff(50).pow(2) < 1600;
@@ -104,9 +104,9 @@ async fn similar_pictures_are_near_each_other() {
             .iter()
             .all(|other| cosine(&black, other) < 0.5 && cosine(&white, other) < 0.5)
     );
-    let plain = |gray: u8| encode(RgbImage::from_pixel(50, 40, image::Rgb([gray; 3])).into());
-    let gray = plain(128).await;
-    assert!(cosine(&gray, &plain(120).await) > 0.99 && cosine(&gray, &plain(255).await) > 0.9);
+    let solid = |gray: u8| encode(RgbImage::from_pixel(50, 40, image::Rgb([gray; 3])).into());
+    let gray = solid(128).await;
+    assert!(cosine(&gray, &solid(120).await) > 0.99 && cosine(&gray, &solid(255).await) > 0.9);
     assert!(cosine(&gray, &black) < 0.7 && cosine(&gray, &others[0]) < 0.7);
 }
 
@@ -140,7 +140,7 @@ async fn the_compact_model_has_a_space_of_its_own() {
     let mut near = Vec::new();
     let mut far = Vec::new();
     for encoder in [encoder(), &compact] {
-        let encode = |seed, format| encoder.embed(picture(seed, format));
+        let encode = |seed, format| encoder.embed(image(seed, format));
         let png = encode(1, ImageFormat::Png).await.unwrap();
         let bmp = encode(1, ImageFormat::Bmp).await.unwrap();
         near.push(cosine(&png, &bmp));
@@ -185,13 +185,13 @@ fn a_model_directory_gives_the_same_space() {
 }
 
 #[tokio::test]
-async fn the_built_in_model_knows_words_and_others_need_a_text_tower() {
-    let found = encoder()
+async fn only_the_built_in_model_embeds_text_without_a_text_encoder() {
+    let result = encoder()
         .default_model()
         .embed_text("a dog", 0, deadline())
         .await
         .unwrap();
-    assert_eq!((found.embedding.unwrap().len(), found.unknown.len()), (1280, 0));
+    assert_eq!((result.embedding.unwrap().len(), result.unknown.len()), (1280, 0));
     let long = "dog ".repeat(250);
     assert!(encoder().default_model().embed_text(&long, 0, deadline()).await.is_ok());
     let error = encoder()
@@ -207,7 +207,7 @@ async fn the_built_in_model_knows_words_and_others_need_a_text_tower() {
         .await
         .unwrap_err();
     assert!(
-        error.message.contains("has no text tower") && other.default_model().info().text_tower.is_empty(),
+        error.message.contains("has no text encoder") && other.default_model().info().text_tower.is_empty(),
         "{error}"
     );
 }
@@ -270,7 +270,7 @@ fn invalid_graphs() {
     assert!(error.contains("[batch, 3, 192, 192]"), "{error}");
 }
 
-/// A folder with one of the small test graphs and a preprocessing that leaves pictures of 8 x 8 pixels unchanged.
+/// A folder with one of the small test graphs and a preprocessing that leaves images of 8 x 8 pixels unchanged.
 fn fixture(graph: &str) -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
     let graphs = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("models/fixtures");
@@ -294,8 +294,8 @@ fn start(graph: &str) -> Result<Encoder, ApiError> {
     })
 }
 
-/// A picture of 8 x 8 pixels with red in the first row and green everywhere.
-fn small_picture() -> Bytes {
+/// An image of 8 x 8 pixels with red in the first row and green everywhere.
+fn small_image() -> Bytes {
     let image = RgbImage::from_fn(8, 8, |_, y| image::Rgb([if y == 0 { 200 } else { 0 }, 100, 0]));
     let mut out = std::io::Cursor::new(Vec::new());
     image.write_to(&mut out, ImageFormat::Png).unwrap();
@@ -304,7 +304,7 @@ fn small_picture() -> Bytes {
 
 #[tokio::test]
 async fn each_kind_of_output_is_read() {
-    for (graph, dimension, first_of_red) in [
+    for (graph, dimension, first_component) in [
         ("tokens.onnx", 64, 8f32.sqrt().recip()),
         ("planes.onnx", 3, 0.242_54),
         ("batch1.onnx", 3, 0.242_54),
@@ -313,24 +313,24 @@ async fn each_kind_of_output_is_read() {
     ] {
         let encoder = start(graph).unwrap();
         assert_eq!(encoder.default_model().info().dimension, dimension, "{graph}");
-        let embedding = encoder.embed(small_picture()).await.unwrap();
-        assert!((embedding[0] - first_of_red).abs() < 1e-4, "{graph}: {embedding:?}");
+        let embedding = encoder.embed(small_image()).await.unwrap();
+        assert!((embedding[0] - first_component).abs() < 1e-4, "{graph}: {embedding:?}");
     }
 }
 
 #[test]
 fn errors_of_unusable_models() {
-    for (graph, why) in [
+    for (graph, expected) in [
         ("classes.onnx", "no output is an embedding"),
         ("batch4.onnx", "batches of 4"),
     ] {
         let error = start(graph).err().unwrap();
-        assert!(error.message.contains(why), "{graph}: {error}");
+        assert!(error.message.contains(expected), "{graph}: {error}");
     }
 }
 
 #[test]
-fn a_model_with_an_infinite_output_is_refused() {
+fn a_model_with_an_infinite_output_is_rejected() {
     let error = start("infinite.onnx").map(drop).unwrap_err();
     assert!(error.message.contains("infinite or not a number"), "{error}");
 }

@@ -1,58 +1,61 @@
-//! Embeds texts with what the model has for it: a text tower, the built-in word table, or nothing.
+//! Embeds text with a model's text encoder, or with the built-in model's word table.
 
-mod tower;
+mod encoder;
 pub(crate) mod words;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 
-use super::error::{Problem, no_encoder};
+use super::error::{BoxError, no_encoder};
 use super::inference::runtime::Runtime;
-use super::inference::session::Execution;
+use super::inference::session::ExecutionOptions;
 use super::model::layout::TextFiles;
 use super::model::{Model, OnnxGraph};
-use super::transformer::Tower;
-use tower::TextTower;
+use super::transformer::Modality;
+use encoder::TextEncoder;
 use words::{MAX_TEXT_BYTES, TextEmbedding, Words};
 
-/// Embeds texts.
-pub(super) enum TextEncoder {
-    Tower(Box<TextTower>),
+/// The way in which a model embeds text.
+pub(super) enum TextEmbedder {
+    Encoder(Box<TextEncoder>),
     Words(Words),
-    /// No texts can be embedded; each one gets this error. Pictures are not affected.
+    /// The model cannot embed text, and every attempt fails with this error. Images are not affected.
     Missing(ApiError),
 }
 
-impl TextEncoder {
-    /// The text encoder of `model`, whose pictures have embeddings of `dimension` numbers. `tower` is from [`open_tower`].
-    pub(super) fn new(model: &Model, tower: Option<Result<TextTower, Problem>>, dimension: u32) -> Self {
+impl TextEmbedder {
+    /// Creates the text embedder of `model`, whose image embeddings have `dimension`. `encoder` is the result of
+    /// [`open_encoder`].
+    pub(super) fn new(model: &Model, encoder: Option<Result<TextEncoder, BoxError>>, dimension: u32) -> Self {
         let name = &model.name;
-        if let Some(tower) = tower {
-            return match tower.and_then(|tower| tower.with_dimension(dimension as usize)) {
-                Ok(tower) => Self::Tower(Box::new(tower)),
-                Err(problem) => {
-                    let problem = problem.to_string();
+        if let Some(encoder) = encoder {
+            return match encoder.and_then(|encoder| encoder.with_dimension(dimension as usize)) {
+                Ok(encoder) => Self::Encoder(Box::new(encoder)),
+                Err(error) => {
+                    let error = error.to_string();
                     tracing::warn!(
                         model = name,
-                        problem,
-                        "the text tower cannot be used: no search by words"
+                        error,
+                        "the text encoder cannot be used, so semantic search by text is disabled"
                     );
                     Self::Missing(no_encoder(format!(
-                        "pictures cannot be found by words: the text tower of the model {name} cannot be used: {problem}"
+                        "cannot search by text: the text encoder of the model {name} cannot be used: {error}"
                     )))
                 }
             };
         }
-        match model
-            .is_built_in()
-            .then(|| Words::built_in(model.projection.clone()))
-            .flatten()
-        {
+
+        let words = if model.is_built_in() {
+            Words::built_in(model.projection.clone())
+        } else {
+            None
+        };
+        match words {
             Some(words) => Self::Words(words),
             None => Self::Missing(no_encoder(format!(
-                "the model {name} has no text tower, so pictures cannot be found by words. Search with a picture, or add a \
+                "the model {name} has no text encoder, so it cannot search by text. Search with an image, or add a \
                  model that has one (`omma model list`, `omma collection add-model`). An ONNX export needs its text_model.onnx and \
-                 tokenizer.json beside the image tower"
+                 tokenizer.json beside the image encoder"
             ))),
         }
     }
@@ -65,9 +68,10 @@ impl TextEncoder {
             );
             return Err(ApiError::new(Reason::InvalidArgument, message));
         }
+
         match self {
-            Self::Tower(tower) => Ok(TextEmbedding {
-                embedding: Some(tower.embed(text, tenant, deadline).await?),
+            Self::Encoder(encoder) => Ok(TextEmbedding {
+                embedding: Some(encoder.embed(text, tenant, deadline).await?),
                 ..TextEmbedding::default()
             }),
             Self::Words(words) => words.embed(text),
@@ -76,35 +80,35 @@ impl TextEncoder {
     }
 }
 
-/// Loads and tests the text tower of `model`; `None` if it has none. `shares_graph`: whether the graph for pictures is
-/// known to take texts, too. Blocks.
-pub(super) fn open_tower(
+/// Loads and tests the text encoder of `model`, or returns `None` if it has none. `shares_graph` says that the image
+/// encoder's graph is known to accept text as well. Blocks.
+pub(super) fn open_encoder(
     runtime: &Runtime,
     model: &Model,
-    how: Execution,
+    execution: ExecutionOptions,
     shares_graph: bool,
-) -> Option<Result<TextTower, Problem>> {
-    let (graph, files) = tower(model, shares_graph)?;
+) -> Option<Result<TextEncoder, BoxError>> {
+    let (graph, files) = find_encoder(model, shares_graph)?;
     let (width, height) = model.preprocessing.output()?;
-    Some(TextTower::open(
+    Some(TextEncoder::open(
         runtime,
         &graph,
         &files,
-        how,
+        execution,
         [3, height as usize, width as usize],
     ))
 }
 
-/// The text tower and its files. It is beside the image tower, or in the same file.
-fn tower(model: &Model, shares_graph: bool) -> Option<(OnnxGraph, TextFiles)> {
+/// Finds the text encoder and its files. It is either next to the image encoder, or in the same graph.
+fn find_encoder(model: &Model, shares_graph: bool) -> Option<(OnnxGraph, TextFiles)> {
     let directory = model.directory.as_deref()?;
     let files = match &model.graph {
-        OnnxGraph::Built(transformer, _) if transformer.has_texts() => {
-            let files = TextFiles::beside(directory, directory.join("model.safetensors"));
-            return Some((OnnxGraph::Built(transformer.clone(), Tower::Texts), files));
+        OnnxGraph::Built(transformer, _) if transformer.has_text_encoder() => {
+            let files = TextFiles::for_graph(directory, directory.join("model.safetensors"));
+            return Some((OnnxGraph::Built(transformer.clone(), Modality::Text), files));
         }
         OnnxGraph::File(graph) if shares_graph => {
-            TextFiles::find(directory).unwrap_or_else(|| TextFiles::beside(directory, graph.clone()))
+            TextFiles::find(directory).unwrap_or_else(|| TextFiles::for_graph(directory, graph.clone()))
         }
         _ => TextFiles::find(directory)?,
     };

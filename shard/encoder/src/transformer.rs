@@ -1,14 +1,16 @@
-//! Runs a transformer from the files of its publisher, without an export: `config` (which architecture) and `safetensors`
-//! (its weights) → `pictures` and `texts` (the towers), made of `layers` → `graph` (ONNX, in memory).
+//! Builds ONNX graphs in memory from safetensors checkpoints, so that transformers run without an ONNX export.
+//!
+//! `config` identifies the architecture, and `safetensors` reads the weights. `vision` and `text` assemble the two
+//! encoders from `layers`, and `graph` serializes the result.
 
 mod config;
 mod graph;
 mod layers;
 mod onnx;
-mod pictures;
 mod quantize;
 mod safetensors;
-mod texts;
+mod text;
+mod vision;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,36 +23,36 @@ use layers::Layers;
 pub use quantize::Precision;
 use safetensors::Tensors;
 pub(crate) use safetensors::weight_files;
-pub(crate) use texts::TokenTable;
+pub(crate) use text::TokenTable;
 
-use super::error::{Problem, unreadable};
+use super::error::{BoxError, read_error};
 
-/// A model in its publisher's files. Its weights stay on disk until a graph is built.
+/// A safetensors checkpoint. Its weights stay on disk until a graph is built.
 #[derive(Debug)]
 pub(crate) struct Transformer {
     config: Config,
     tensors: Tensors,
 }
 
-/// One half of a model.
+/// Selects the image encoder or the text encoder of a model.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Tower {
-    /// For pictures of this width and height, in pixels.
-    Pictures(u32, u32),
-    Texts,
+pub(crate) enum Modality {
+    /// The image encoder, for inputs of this width and height in pixels.
+    Image(u32, u32),
+    Text,
 }
 
 impl Transformer {
-    /// Opens the model in `folder`; `None` if that has no weights in the format safetensors. Blocks.
+    /// Opens the model in `folder`. Returns `None` if the folder has no safetensors weights. Blocks.
     ///
     /// # Errors
-    /// If the architecture is unknown, or a file is missing or damaged.
-    pub(crate) fn open(folder: &Path) -> Result<Option<Arc<Self>>, Problem> {
+    /// Fails if the architecture is unknown, or a file is missing or damaged.
+    pub(crate) fn open(folder: &Path) -> Result<Option<Arc<Self>>, BoxError> {
         let Some(tensors) = Tensors::open(folder)? else {
             return Ok(None);
         };
         let path = folder.join("config.json");
-        let config = Config::parse(&std::fs::read_to_string(&path).map_err(unreadable(&path))?)?;
+        let config = Config::parse(&std::fs::read_to_string(&path).map_err(read_error(&path))?)?;
         Ok(Some(Arc::new(Self { config, tensors })))
     }
 
@@ -58,25 +60,25 @@ impl Transformer {
         self.config.architecture
     }
 
-    /// Whether it has a tower for texts.
-    pub(crate) fn has_texts(&self) -> bool {
+    /// Whether the model has a text encoder.
+    pub(crate) fn has_text_encoder(&self) -> bool {
         self.architecture() != Architecture::Dinov2
     }
 
-    /// The first number of a tensor, if the model has that.
+    /// Returns the first value of a tensor, if the model has it.
     pub(crate) fn scalar(&self, name: &str) -> Option<f32> {
-        self.tensors.read(name).ok()?.numbers.first().copied()
+        self.tensors.read(name).ok()?.values.first().copied()
     }
 
-    /// A digest of a tower's settings and weights, which is the same for every [`Precision`]. That of the text tower leaves
-    /// out the table of tokens, which is never read as a whole. Blocks.
-    pub(crate) fn digest(&self, tower: Tower) -> Result<blake3::Hash, Problem> {
-        let is_of_texts = |name: &str| name.starts_with("text_");
-        let (settings, is_used): (_, &dyn Fn(&str) -> bool) = match tower {
-            Tower::Pictures(..) => (&self.config.pictures, &|name| {
-                !is_of_texts(name) && !name.starts_with("logit_")
+    /// Returns a digest of an encoder's settings and weights, which is the same for every [`Precision`]. It excludes
+    /// the token embedding table, which is never read as a whole. Blocks.
+    pub(crate) fn digest(&self, modality: Modality) -> Result<blake3::Hash, BoxError> {
+        let is_text_tensor = |name: &str| name.starts_with("text_");
+        let (settings, is_used): (_, &dyn Fn(&str) -> bool) = match modality {
+            Modality::Image(..) => (&self.config.vision, &|name| {
+                !is_text_tensor(name) && !name.starts_with("logit_")
             }),
-            Tower::Texts => (&self.config.texts, &|name| is_of_texts(name) && name != texts::TOKENS),
+            Modality::Text => (&self.config.text, &|name| is_text_tensor(name) && name != text::TOKENS),
         };
         let mut hasher = blake3::Hasher::new();
         hasher.update(settings.canonical(self.architecture()).as_bytes());
@@ -84,25 +86,25 @@ impl Transformer {
         Ok(hasher.finalize())
     }
 
-    /// Numbers in the graph for pictures, and in that for texts.
+    /// Returns the number of parameters in the image encoder's and in the text encoder's graph.
     pub(crate) fn weight_counts(&self) -> [u64; 2] {
-        let of_texts = |name: &str| name.starts_with("text_") && name != texts::TOKENS;
+        let is_in_text_graph = |name: &str| name.starts_with("text_") && name != text::TOKENS;
         [
             self.tensors.count(|name| !name.starts_with("text_")),
-            self.tensors.count(of_texts),
+            self.tensors.count(is_in_text_graph),
         ]
     }
 
-    /// Reads the weights of a tower, and builds its graph. Blocks.
+    /// Reads the weights of an encoder, and builds its graph. Blocks.
     ///
     /// # Errors
-    /// If a tensor is missing, or has a shape that does not fit the architecture.
-    pub(crate) fn graph(&self, tower: Tower, precision: Precision) -> Result<BuiltGraph, Problem> {
-        let layers = Layers::new(self, tower, precision);
+    /// Fails if a tensor is missing, or has a shape that does not fit the architecture.
+    pub(crate) fn graph(&self, modality: Modality, precision: Precision) -> Result<BuiltGraph, BoxError> {
+        let layers = Layers::new(self, modality, precision);
         let architecture = self.architecture();
-        match tower {
-            Tower::Pictures(width, height) => pictures::graph(layers, architecture, [height as usize, width as usize]),
-            Tower::Texts => texts::graph(layers, architecture),
+        match modality {
+            Modality::Image(width, height) => vision::graph(layers, architecture, [height as usize, width as usize]),
+            Modality::Text => text::graph(layers, architecture),
         }
     }
 }

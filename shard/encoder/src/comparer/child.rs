@@ -1,4 +1,5 @@
-//! The work of the child process, and the check of what it answers: a thumbnail may have taken it over.
+//! The child process that compares thumbnails. Its responses are validated, because a malicious thumbnail may have
+//! compromised it.
 
 use std::sync::Arc;
 
@@ -12,32 +13,33 @@ use serde::{Deserialize, Serialize};
 
 use super::{Candidate, Comparison, NotCompared};
 
-/// No thumbnail of Omma's has more pixels.
+/// An upper bound on the number of pixels of a thumbnail that Omma creates.
 const MAX_PIXELS: u64 = 512 * 1024;
 
-/// Pictures that a child keeps. One takes 150 KB, and a panorama 400.
-const CACHED: usize = 128;
+/// The number of decoded thumbnails that a child process caches. Each takes 150 KB, or 400 KB for a panorama.
+const CACHE_CAPACITY: usize = 128;
 
-/// What is asked about a thumbnail and each candidate.
+/// The kind of comparison between a thumbnail and its candidates.
 #[derive(Clone, Copy, Serialize, Deserialize)]
-pub(super) enum Look {
-    /// How they are related.
+pub(super) enum Mode {
+    /// Determines how the two images are related.
     Compare,
-    /// Only whether the thumbnail is a part of the candidate, which is quicker, and finds smaller parts.
+    /// Only checks whether the thumbnail is a part of the candidate. This is faster, and finds smaller parts.
     Locate,
 }
 
-/// The file beside it has all thumbnails, one after the other.
+/// A request to the child process. Its binary payload is the concatenation of all thumbnail files.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Request {
-    look: Look,
+    mode: Mode,
+    /// The file size of the thumbnail that the candidates are compared with.
     bytes: usize,
-    /// The bytes of each, and whether it is the first of its pair.
+    /// For each candidate, its file size and whether it is the first image of its pair.
     candidates: Vec<(usize, bool)>,
 }
 
 impl Request {
-    pub(super) fn new(thumbnail: &[u8], candidates: &[Candidate], look: Look) -> (Self, Vec<u8>) {
+    pub(super) fn new(thumbnail: &[u8], candidates: &[Candidate], mode: Mode) -> (Self, Vec<u8>) {
         let files: Vec<&[u8]> = [thumbnail]
             .into_iter()
             .chain(candidates.iter().map(|c| &c.thumbnail[..]))
@@ -48,7 +50,7 @@ impl Request {
             .collect();
         (
             Self {
-                look,
+                mode,
                 bytes: thumbnail.len(),
                 candidates,
             },
@@ -64,7 +66,7 @@ pub(super) struct Reply {
     is_edited: [bool; 2],
     transform: [f32; 6],
     differences: Vec<Difference>,
-    agreement: f32,
+    similarity: f32,
 }
 
 impl From<Verification> for Reply {
@@ -74,19 +76,19 @@ impl From<Verification> for Reply {
             transform,
             differences,
             is_edited,
-            similarity: agreement,
+            similarity,
         }: Verification,
     ) -> Self {
-        use omma_verify::Difference as Found;
+        use omma_verify::Difference as VerifyDifference;
         let differences = differences.into_iter().map(|difference| match difference {
-            Found::Rotated => Difference::Rotated,
-            Found::Mirrored => Difference::Mirrored,
-            Found::Grayscale => Difference::Grayscale,
-            Found::Brightness => Difference::Brightness,
-            Found::Sharpness => Difference::Sharpness,
-            Found::Overlay => Difference::Overlay,
-            Found::Color => Difference::Colors,
-            Found::Content => Difference::Content,
+            VerifyDifference::Rotated => Difference::Rotated,
+            VerifyDifference::Mirrored => Difference::Mirrored,
+            VerifyDifference::Grayscale => Difference::Grayscale,
+            VerifyDifference::Brightness => Difference::Brightness,
+            VerifyDifference::Sharpness => Difference::Sharpness,
+            VerifyDifference::Overlay => Difference::Overlay,
+            VerifyDifference::Color => Difference::Colors,
+            VerifyDifference::Content => Difference::Content,
         });
         let is_whole = kind == Kind::SecondIsPart;
         let kind = match kind {
@@ -100,14 +102,14 @@ impl From<Verification> for Reply {
             is_edited,
             transform,
             differences: differences.collect(),
-            agreement,
+            similarity,
         }
     }
 }
 
 impl Reply {
-    /// The first picture lies in this box of the second.
-    fn of_part([left, top, width, height]: [f32; 4]) -> Self {
+    /// Returns the reply for a first image that was located at this box of the second.
+    fn from_location([left, top, width, height]: [f32; 4]) -> Self {
         let kind = DuplicateKind::PartOf;
         let transform = [width, 0.0, 0.0, height, left, top];
         Self {
@@ -116,20 +118,26 @@ impl Reply {
             is_edited: [false; 2],
             transform,
             differences: Vec::new(),
-            agreement: 1.0,
+            similarity: 1.0,
         }
     }
 
-    /// `None` if the reply makes no sense.
-    pub(super) fn checked(mut self) -> Option<Comparison> {
-        let back = inverse(self.transform)?;
+    /// Converts the reply to a comparison, or returns `None` if it is invalid.
+    pub(super) fn validate(mut self) -> Option<Comparison> {
+        let inverse_transform = inverse(self.transform)?;
         let is_part = self.kind == DuplicateKind::PartOf;
         self.differences.sort_unstable();
         self.differences.dedup();
         let relation = Relation {
             kind: self.kind.into(),
             is_whole: is_part && self.is_whole,
-            r#box: is_part.then(|| bounds(if self.is_whole { back } else { self.transform })),
+            r#box: is_part.then(|| {
+                bounds(if self.is_whole {
+                    inverse_transform
+                } else {
+                    self.transform
+                })
+            }),
             transform: self.transform.into(),
             is_edited: self.is_edited[0],
             other_is_edited: self.is_edited[1],
@@ -141,12 +149,12 @@ impl Reply {
         );
         is_possible.then_some(Comparison {
             relation,
-            agreement: self.agreement,
+            agreement: self.similarity,
         })
     }
 }
 
-/// Where a transform puts a whole picture.
+/// Returns the bounding box of the unit square after an affine transform, clamped to the image.
 fn bounds([a, b, c, d, e, f]: [f32; 6]) -> BoundingBox {
     let span = |x: f32, y: f32, shift: f32| {
         [x.min(0.0) + y.min(0.0), x.max(0.0) + y.max(0.0)].map(|end| (end + shift).clamp(0.0, 1.0))
@@ -161,35 +169,36 @@ fn bounds([a, b, c, d, e, f]: [f32; 6]) -> BoundingBox {
     }
 }
 
-/// `Ok(None)`: the picture has nothing to compare.
-type Decoded = Result<Option<Arc<Thumbnail>>, NotCompared>;
+/// A decoded thumbnail. `Ok(None)` means that it has no detail to compare.
+type DecodeResult = Result<Option<Arc<Thumbnail>>, NotCompared>;
 
-/// Has the latest pictures by the hashes of their thumbnails: the copies of a picture all name each other.
-pub(super) struct Compare(Cache<blake3::Hash, Decoded>);
+/// Caches recently decoded thumbnails by hash, because the duplicates of an image are all candidates for each other.
+pub(super) struct CompareWorker(Cache<blake3::Hash, DecodeResult>);
 
-omma_sandbox::register!(Compare);
+omma_sandbox::register!(CompareWorker);
 
-impl Worker for Compare {
+impl Worker for CompareWorker {
     const NAME: &'static str = "omma-comparer";
     type Request = Request;
     type Response = Vec<Result<Option<Reply>, NotCompared>>;
 
     fn start() -> Self {
         crate::os::keep_free_memory();
-        Self(Cache::new(CACHED))
+        Self(Cache::new(CACHE_CAPACITY))
     }
 
     fn run(&mut self, request: Request, mut file: &[u8], _: &mut dyn FnMut(u64)) -> (Self::Response, Vec<u8>) {
-        let mut next = |bytes: usize| self.picture(file.split_off(..bytes).ok_or(NotCompared)?, request.look);
-        let own = next(request.bytes);
+        let mut decode_next =
+            |bytes: usize| self.decode_cached(file.split_off(..bytes).ok_or(NotCompared)?, request.mode);
+        let reference = decode_next(request.bytes);
         let replies = request.candidates.into_iter().map(|(bytes, is_first)| {
-            let (Some(own), Some(other)) = (&own.clone()?, next(bytes)?) else {
+            let (Some(reference), Some(other)) = (&reference.clone()?, decode_next(bytes)?) else {
                 return Ok(None);
             };
-            catch_panic(|| match request.look {
-                Look::Compare if is_first => compare(&other, own).map(Reply::from),
-                Look::Compare => compare(own, &other).map(Reply::from),
-                Look::Locate => locate(own, &other).map(Reply::of_part),
+            catch_panic(|| match request.mode {
+                Mode::Compare if is_first => compare(&other, reference).map(Reply::from),
+                Mode::Compare => compare(reference, &other).map(Reply::from),
+                Mode::Locate => locate(reference, &other).map(Reply::from_location),
             })
             .ok_or(NotCompared)
         });
@@ -197,23 +206,23 @@ impl Worker for Compare {
     }
 }
 
-impl Compare {
-    fn picture(&mut self, thumbnail: &[u8], look: Look) -> Decoded {
-        // Hits seldom come again, and locating adds much to the memory of a picture.
-        if matches!(look, Look::Locate) {
-            return picture(thumbnail);
+impl CompareWorker {
+    fn decode_cached(&mut self, thumbnail: &[u8], mode: Mode) -> DecodeResult {
+        // Skip the cache: search hits rarely repeat, and locating makes a decoded thumbnail much larger.
+        if matches!(mode, Mode::Locate) {
+            return decode_thumbnail(thumbnail);
         }
         let hash = blake3::hash(thumbnail);
         self.0.get(&hash).cloned().unwrap_or_else(|| {
-            let decoded = picture(thumbnail);
+            let decoded = decode_thumbnail(thumbnail);
             self.0.insert(hash, decoded.clone());
             decoded
         })
     }
 }
 
-/// A thumbnail is small enough for the memory that a child may use without a reservation.
-fn picture(thumbnail: &[u8]) -> Decoded {
+/// Decodes a thumbnail. It is small enough to need no memory reservation.
+fn decode_thumbnail(thumbnail: &[u8]) -> DecodeResult {
     let decode = DecodeRequest {
         max_pixels: MAX_PIXELS,
         min_short_side: u32::MAX,
@@ -230,30 +239,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_box_is_in_the_whole_whichever_picture_that_is() {
+    fn the_box_refers_to_the_containing_image_in_either_order() {
         let reply = |kind, is_whole, transform| Reply {
             kind,
             is_whole,
             transform,
             is_edited: [false; 2],
             differences: vec![],
-            agreement: 1.0,
+            similarity: 1.0,
         };
-        let turned = [0.0, 0.5, -0.25, 0.0, 0.75, 0.125];
+        let rotated = [0.0, 0.5, -0.25, 0.0, 0.75, 0.125];
         let expected = [0.5, 0.125, 0.25, 0.5];
-        for (is_whole, transform) in [(false, turned), (true, inverse(turned).unwrap())] {
-            let found = reply(DuplicateKind::PartOf, is_whole, transform)
-                .checked()
+        for (is_whole, transform) in [(false, rotated), (true, inverse(rotated).unwrap())] {
+            let bounds = reply(DuplicateKind::PartOf, is_whole, transform)
+                .validate()
                 .unwrap()
                 .relation
                 .r#box
                 .unwrap();
-            assert_eq!([found.left, found.top, found.width, found.height], expected);
+            assert_eq!([bounds.left, bounds.top, bounds.width, bounds.height], expected);
         }
         assert!(
-            reply(DuplicateKind::Identical, false, turned).checked().is_none(),
-            "only digests can tell"
+            reply(DuplicateKind::Identical, false, rotated).validate().is_none(),
+            "only file digests can prove that images are identical"
         );
-        assert!(reply(DuplicateKind::SameImage, false, [0.0; 6]).checked().is_none());
+        assert!(reply(DuplicateKind::SameImage, false, [0.0; 6]).validate().is_none());
     }
 }

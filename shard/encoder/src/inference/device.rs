@@ -1,4 +1,4 @@
-//! Where the model runs.
+//! The device that runs a model.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,12 +6,12 @@ use std::str::FromStr;
 /// The value of `--device`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Device {
-    /// The first CUDA device if it passes a test, else the CPU.
+    /// The first CUDA device if it passes the self-test, otherwise the CPU.
     #[default]
     Auto,
     /// The CPU.
     Cpu,
-    /// The CUDA device with this number; an error if it fails that test.
+    /// The CUDA device with this index. It is an error if the device fails the self-test.
     Cuda(i32),
 }
 

@@ -1,4 +1,4 @@
-//! An ONNX graph from floats to floats, for models that make no embeddings. It runs on the processor.
+//! Runs auxiliary ONNX models, such as OCR models, on the CPU. Their input and output are float tensors.
 
 use std::path::Path;
 
@@ -8,11 +8,12 @@ use ort::value::TensorRef;
 
 use super::device::Device;
 use super::runtime::Runtime;
-use super::session::{Execution, floats, options};
-use crate::error::{Problem, unreadable, unusable_model};
+use super::session::{ExecutionOptions, floats, options};
+use crate::error::{BoxError, read_error, unusable_model};
 
-/// Opens graphs: see [`crate::Encoder::graphs`].
+/// Loads auxiliary models. Created by [`crate::Encoder::graph_loader`].
 #[derive(Clone)]
+// RENAME: GraphLoader
 pub struct Graphs(pub(crate) Runtime);
 
 /// A session of a graph with one input, whose shape may change from run to run.
@@ -22,17 +23,17 @@ pub struct Graph {
 }
 
 impl Graphs {
-    /// Opens the graph in a file, for runs with so many `threads`. Blocks.
+    /// Opens the ONNX graph in `file`. Each run uses `threads` threads. Blocks.
     ///
     /// # Errors
-    /// If it is unusable.
+    /// Fails if the file cannot be read, or is not a valid graph.
     pub fn open(&self, file: &Path, threads: usize) -> Result<Graph, ApiError> {
         let name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let graph = std::fs::read(file).map_err(unreadable(file))?;
+        let graph = std::fs::read(file).map_err(read_error(file))?;
         let open = || -> ort::Result<Session> {
             let builder = options(
                 &self.0,
-                Execution {
+                ExecutionOptions {
                     device: Device::Cpu,
                     threads,
                     precision: None,
@@ -45,36 +46,36 @@ impl Graphs {
                 .commit_from_memory(&graph)
         };
         Ok(Graph {
-            session: open().map_err(|problem| unusable_model(&name, problem))?,
+            session: open().map_err(|error| unusable_model(&name, error))?,
             name,
         })
     }
 }
 
 impl Graph {
-    /// An entry of its metadata.
+    /// Returns a custom metadata property of the model.
     pub fn metadata(&self, key: &str) -> Option<String> {
         self.session.metadata().ok()?.custom(key)
     }
 
-    /// Runs it, and lets `read` see the shape and the numbers of its first output. Blocks.
+    /// Runs the graph, and passes the shape and the values of its first output to `read`. Blocks.
     ///
     /// # Errors
-    /// If it does not take such an input.
+    /// Fails if the graph does not accept the input, or has no float output.
     pub fn run<T>(
         &mut self,
         shape: [usize; 4],
         input: &[f32],
         read: impl FnOnce(&[i64], &[f32]) -> T,
     ) -> Result<T, ApiError> {
-        let run = || -> Result<T, Problem> {
+        let run = || -> Result<T, BoxError> {
             let outputs = self
                 .session
                 .run(ort::inputs![TensorRef::from_array_view((shape, input))?])?;
             let output = outputs.values().next().ok_or("it has no output")?;
-            let (shape, numbers) = floats(&output)?;
-            Ok(read(shape, &numbers))
+            let (shape, values) = floats(&output)?;
+            Ok(read(shape, &values))
         };
-        run().map_err(|problem| unusable_model(&self.name, problem))
+        run().map_err(|error| unusable_model(&self.name, error))
     }
 }

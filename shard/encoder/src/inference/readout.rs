@@ -1,6 +1,6 @@
-//! Chooses the output of a graph that is the embedding, and reads it.
+//! Selects the graph output that holds the embedding, and pools it into one vector per input.
 
-/// Properties of an output that matter for the choice.
+/// The name and rank of a graph output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Output {
     /// Name in the graph.
@@ -9,12 +9,12 @@ pub(crate) struct Output {
     pub rank: usize,
 }
 
-/// Reduces an output of shape `[batch, …]` to one vector per picture.
+/// Reduces an output of shape `[batch, …]` to one vector per image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Pooling {
     /// `[batch, d]`: unchanged.
     None,
-    /// `[batch, tokens, d]`: the first token, which represents the picture in transformers.
+    /// `[batch, tokens, d]`: the first token, which represents the image in transformers.
     FirstToken,
     /// `[batch, d, height, width]`: the mean over the plane, as convolutional networks are pooled.
     MeanPlane,
@@ -25,13 +25,13 @@ pub(crate) enum Pooling {
 pub(crate) struct Readout {
     /// Name of the output.
     pub output: String,
-    /// How it becomes one vector per picture.
+    /// How it becomes one vector per image.
     pub pooling: Pooling,
 }
 
-/// Preferred names for image towers: the projection of CLIP-like models, then the pooled state, then the names that
+/// Preferred names for image encoders: the projection of CLIP-like models, then the pooled state, then the names that
 /// exporters give to either.
-pub(crate) const PICTURE_NAMES: [&str; 8] = [
+pub(crate) const IMAGE_NAMES: [&str; 8] = [
     "image_embeds",
     "pooler_output",
     "image_embedding",
@@ -41,7 +41,7 @@ pub(crate) const PICTURE_NAMES: [&str; 8] = [
     "image_embeddings",
     "embeddings",
 ];
-/// Preferred names for text towers.
+/// Preferred names for text encoders.
 pub(crate) const TEXT_NAMES: [&str; 7] = [
     "text_embeds",
     "pooler_output",
@@ -55,52 +55,58 @@ pub(crate) const TEXT_NAMES: [&str; 7] = [
 impl Readout {
     /// Chooses the output with the first of `names`, else the first with two dimensions, else `last_hidden_state`.
     pub(crate) fn choose(names: &[&str], outputs: &[Output]) -> Option<Self> {
-        let named = |name: &str| outputs.iter().find(|o| o.name == name && (o.rank == 2 || o.rank == 4));
-        let chosen = names
+        let find_by_name = |name: &str| {
+            outputs
+                .iter()
+                .find(|output| output.name == name && (output.rank == 2 || output.rank == 4))
+        };
+        let output = names
             .iter()
-            .find_map(|name| named(name))
-            .or_else(|| outputs.iter().find(|o| o.rank == 2))
-            .or_else(|| outputs.iter().find(|o| o.name == "last_hidden_state"))?;
-        let pooling = match chosen.rank {
+            .find_map(|name| find_by_name(name))
+            .or_else(|| outputs.iter().find(|output| output.rank == 2))
+            .or_else(|| outputs.iter().find(|output| output.name == "last_hidden_state"))?;
+        let pooling = match output.rank {
             2 => Pooling::None,
             3 => Pooling::FirstToken,
             4 => Pooling::MeanPlane,
             _ => return None,
         };
         Some(Self {
-            output: chosen.name.clone(),
+            output: output.name.clone(),
             pooling,
         })
     }
 
-    /// Text for the identifier of the vector space. It must never change.
+    /// Returns a description that is part of the vector space ID, so its format must never change.
     pub(crate) fn canonical(&self) -> String {
         format!("{}:{:?}", self.output, self.pooling)
     }
 
-    /// Returns one vector per picture, or an error if the shape is unexpected. `numbers` has the given `shape`,
-    /// row-major.
-    pub(crate) fn read(&self, shape: &[i64], numbers: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, String> {
-        let unexpected = || format!("output {} has shape {shape:?} for a batch of {batch}", self.output);
-        let sides: Option<Vec<usize>> = shape
+    /// Returns one vector per image, or an error if the shape is unexpected. `values` is a row-major tensor of `shape`.
+    pub(crate) fn read(&self, shape: &[i64], values: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, String> {
+        let shape_error = || format!("output {} has shape {shape:?} for a batch of {batch}", self.output);
+        let dims: Option<Vec<usize>> = shape
             .iter()
             .map(|&n| usize::try_from(n).ok().filter(|&n| n > 0))
             .collect();
-        let sides = sides.filter(|s| s.first() == Some(&batch) && s.iter().product::<usize>() == numbers.len());
-        let sides = sides.ok_or_else(unexpected)?;
-        // No side is zero, so the divisor is not zero either.
-        let per_picture = numbers.chunks_exact(numbers.len() / batch);
-        match (self.pooling, sides.as_slice()) {
-            (Pooling::None, [_, _]) => Ok(per_picture.map(<[f32]>::to_vec).collect()),
-            (Pooling::FirstToken, &[_, _, d]) => Ok(per_picture.map(|tokens| tokens[..d].to_vec()).collect()),
+        let dims = dims.filter(|dims| dims.first() == Some(&batch) && dims.iter().product::<usize>() == values.len());
+        let dims = dims.ok_or_else(shape_error)?;
+
+        // No dimension is zero, so neither is the divisor.
+        let per_image = values.chunks_exact(values.len() / batch);
+        match (self.pooling, dims.as_slice()) {
+            (Pooling::None, [_, _]) => Ok(per_image.map(<[f32]>::to_vec).collect()),
+            (Pooling::FirstToken, &[_, _, dimension]) => {
+                Ok(per_image.map(|tokens| tokens[..dimension].to_vec()).collect())
+            }
             (Pooling::MeanPlane, &[_, _, height, width]) => {
                 let plane = height * width;
                 let mean = |plane: &[f32]| plane.iter().sum::<f32>() / plane.len() as f32;
-                Ok(per_picture
+                Ok(per_image
                     .map(|planes| planes.chunks_exact(plane).map(mean).collect())
                     .collect())
             }
-            _ => Err(unexpected()),
+            _ => Err(shape_error()),
         }
     }
 }
@@ -114,7 +120,7 @@ mod tests {
             .iter()
             .map(|&(n, rank)| Output { name: n.into(), rank })
             .collect();
-        Readout::choose(&PICTURE_NAMES, &outputs).map(|r| (r.output, r.pooling))
+        Readout::choose(&IMAGE_NAMES, &outputs).map(|readout| (readout.output, readout.pooling))
     }
 
     #[test]
@@ -144,14 +150,14 @@ mod tests {
     }
 
     #[test]
-    fn shapes_are_read_or_refused() {
-        let numbers: Vec<f32> = (0..12u8).map(f32::from).collect();
+    fn shapes_are_read_or_rejected() {
+        let values: Vec<f32> = (0..12u8).map(f32::from).collect();
         let read = |pooling, shape: &[i64], batch| {
             Readout {
                 output: "o".into(),
                 pooling,
             }
-            .read(shape, &numbers, batch)
+            .read(shape, &values, batch)
             .ok()
         };
         assert_eq!(read(Pooling::None, &[3, 4], 3).unwrap()[1], [4.0, 5.0, 6.0, 7.0]);

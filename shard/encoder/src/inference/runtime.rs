@@ -7,10 +7,10 @@ use omma_common::error::ApiError;
 use ort::environment::Environment;
 use parking_lot::Mutex;
 
-use crate::error::{Problem, no_encoder};
+use crate::error::{BoxError, no_encoder};
 
 /// Environment variables with the library's path; the first one that is set wins.
-const VARIABLES: [&str; 2] = ["OMMA_ONNXRUNTIME", "ORT_DYLIB_PATH"];
+const PATH_VARIABLES: [&str; 2] = ["OMMA_ONNXRUNTIME", "ORT_DYLIB_PATH"];
 
 /// The loaded library.
 #[derive(Clone)]
@@ -32,60 +32,65 @@ impl Runtime {
 /// load one.
 static LOADED: Mutex<Option<Runtime>> = Mutex::new(None);
 
-/// Loads the library, or returns the loaded one. `named` is the value of `--onnxruntime`.
-pub(crate) fn load(named: Option<&Path>) -> Result<Runtime, ApiError> {
-    let named = match named {
+/// Loads the library, or returns the one that is already loaded. `explicit_path` is the value of `--onnxruntime`.
+pub(crate) fn load(explicit_path: Option<&Path>) -> Result<Runtime, ApiError> {
+    let explicit_path = match explicit_path {
         Some(path) => Some(("--onnxruntime", path.to_owned())),
-        None => VARIABLES
-            .iter()
-            .find_map(|&v| Some((v, std::env::var_os(v).filter(|p| !p.is_empty())?.into()))),
+        None => PATH_VARIABLES.iter().find_map(|&variable| {
+            Some((
+                variable,
+                std::env::var_os(variable).filter(|path| !path.is_empty())?.into(),
+            ))
+        }),
     };
+
     let mut loaded = LOADED.lock();
-    if let Some((from, path)) = named {
+    if let Some((setting, path)) = explicit_path {
         // Resolved here: the loader would take a relative path as relative to the executable.
         let file = path.canonicalize().ok().filter(|file| file.is_file()).ok_or_else(|| {
             let path = path.display();
             no_encoder(format!(
-                "{from} names {path}, which is not a file; it must name ONNX Runtime's shared library"
+                "{setting} names {path}, which is not a file; it must name ONNX Runtime's shared library"
             ))
         })?;
         return match &*loaded {
             Some(runtime) if runtime.path == file => Ok(runtime.clone()),
-            _ => open(&file, &mut loaded).map_err(|problem| {
+            _ => open(&file, &mut loaded).map_err(|error| {
                 no_encoder(format!(
-                    "cannot use the ONNX Runtime library {}: {problem}",
+                    "cannot use the ONNX Runtime library {}: {error}",
                     file.display()
                 ))
             }),
         };
     }
+
     if let Some(runtime) = &*loaded {
         return Ok(runtime.clone());
     }
-    let mut tried = String::new();
+    let mut attempts = String::new();
     for location in search_path() {
-        let opened = library_at(&location).map(|path| open(&path, &mut loaded).map_err(|problem| (path, problem)));
-        let (path, problem) = match opened {
+        let result = library_at(&location).map(|path| open(&path, &mut loaded).map_err(|error| (path, error)));
+        let (path, error) = match result {
             Some(Ok(runtime)) => return Ok(runtime),
-            Some(Err((path, problem))) => (path, problem.to_string()),
+            Some(Err((path, error))) => (path, error.to_string()),
             None => (location, "not there".to_owned()),
         };
-        tried += &format!("\n  {}: {problem}", path.display());
+        attempts += &format!("\n  {}: {error}", path.display());
     }
-    Err(not_found(&tried))
+    Err(not_found(&attempts))
 }
 
-/// No usable library was found; `tried` lists the locations and what is wrong with each.
-fn not_found(tried: &str) -> ApiError {
+/// Returns the error for a failed search. `attempts` lists each location, and why it could not be used.
+fn not_found(attempts: &str) -> ApiError {
     let name = library_name();
     no_encoder(format!(
-        "no ONNX Runtime library ({name}) was found. Name it with --onnxruntime PATH or OMMA_ONNXRUNTIME=PATH. It is in \
+        "no ONNX Runtime library ({name}) was found. Set its path with --onnxruntime PATH or OMMA_ONNXRUNTIME=PATH. It is in \
          the PyPI package onnxruntime: `pip download --no-deps onnxruntime=={ONNXRUNTIME_VERSION}`, unzip, \
-         onnxruntime/capi/{name}.{ONNXRUNTIME_VERSION}. Looked at:{tried}"
+         onnxruntime/capi/{name}.{ONNXRUNTIME_VERSION}. Looked at:{attempts}"
     ))
 }
 
-fn open(path: &Path, loaded: &mut Option<Runtime>) -> Result<Runtime, Problem> {
+fn open(path: &Path, loaded: &mut Option<Runtime>) -> Result<Runtime, BoxError> {
     let environment = ort::init_from(path)?.with_name("omma").with_telemetry(false).build()?;
     // Messages below a warning would be formatted only to be dropped.
     environment.set_log_level(ort::logging::LogLevel::Warning);
@@ -97,13 +102,12 @@ fn open(path: &Path, loaded: &mut Option<Runtime>) -> Result<Runtime, Problem> {
         .clone())
 }
 
-/// Locations of the library in search order: beside the executable, where `omma_common::fetch` stores it, the system's
-/// folders.
+/// Returns the locations to search, in order: next to the executable, the download cache, and the system directories.
 fn search_path() -> Vec<PathBuf> {
     let mut locations = Vec::new();
     if let Some(folder) = std::env::current_exe().ok().as_deref().and_then(Path::parent) {
         locations.push(folder.to_owned());
-        locations.extend(folder.parent().map(|up| up.join("lib")));
+        locations.extend(folder.parent().map(|parent| parent.join("lib")));
     }
     locations.extend(cache::onnxruntime());
     let multiarch = format!("/usr/lib/{}-linux-gnu", std::env::consts::ARCH);
@@ -119,33 +123,32 @@ fn search_path() -> Vec<PathBuf> {
     locations
 }
 
-/// The library at `location`: the file itself; in a folder, the library without a version, else the one with the
-/// highest.
+/// Returns `location` if it is a file. In a directory, returns the unversioned library, or else the highest version.
 fn library_at(location: &Path) -> Option<PathBuf> {
     if location.is_file() {
         return location.canonicalize().ok();
     }
-    let plain = location.join(library_name());
-    let versioned = |name: &str| match std::env::consts::OS {
+    let unversioned = location.join(library_name());
+    let library_version = |name: &str| match std::env::consts::OS {
         "macos" => name
             .strip_prefix("libonnxruntime.")
             .and_then(|rest| rest.strip_suffix(".dylib"))
-            .and_then(version),
-        _ => name.strip_prefix("libonnxruntime.so.").and_then(version),
+            .and_then(parse_version),
+        _ => name.strip_prefix("libonnxruntime.so.").and_then(parse_version),
     };
     let highest = || {
         let entries = std::fs::read_dir(location).ok()?;
-        let found = entries
+        let libraries = entries
             .flatten()
-            .filter_map(|e| Some((versioned(e.file_name().to_str()?)?, e.path())));
-        Some(found.max()?.1)
+            .filter_map(|entry| Some((library_version(entry.file_name().to_str()?)?, entry.path())));
+        Some(libraries.max()?.1)
     };
-    let path = if plain.is_file() { plain } else { highest()? };
-    path.canonicalize().ok().filter(|p| p.is_file())
+    let path = if unversioned.is_file() { unversioned } else { highest()? };
+    path.canonicalize().ok().filter(|path| path.is_file())
 }
 
 /// Parses `1.24.4` into numbers, so that 1.9 sorts before 1.24.
-fn version(text: &str) -> Option<Vec<u32>> {
+fn parse_version(text: &str) -> Option<Vec<u32>> {
     text.split('.').map(|part| part.parse().ok()).collect()
 }
 
@@ -174,13 +177,13 @@ mod tests {
         ] {
             std::fs::write(folder.path().join(name), "").unwrap();
         }
-        let found = library_at(folder.path()).unwrap();
-        assert_eq!(found.file_name().unwrap(), "libonnxruntime.so.1.24.4");
-        assert_eq!(library_at(&found), Some(found));
+        let library = library_at(folder.path()).unwrap();
+        assert_eq!(library.file_name().unwrap(), "libonnxruntime.so.1.24.4");
+        assert_eq!(library_at(&library), Some(library));
     }
 
     #[test]
-    fn errors_of_a_named_library() {
+    fn an_invalid_library_path_is_reported() {
         let missing = load(Some(Path::new("/no/such/lib.so"))).err().unwrap().to_string();
         assert!(missing.contains("--onnxruntime names /no/such/lib.so"), "{missing}");
         let folder = tempfile::tempdir().unwrap();

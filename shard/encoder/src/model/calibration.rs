@@ -1,4 +1,4 @@
-//! Says what a model's scores mean. docs/internals/quality.md has the measurements behind these numbers.
+//! The typical score ranges of models. docs/internals/quality.md has the measurements behind these numbers.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -6,11 +6,11 @@ use std::path::Path;
 use serde::Deserialize;
 
 use super::{Model, OnnxGraph};
-use crate::error::{Problem, unreadable};
+use crate::error::{BoxError, read_error};
 
-/// In a model's folder, the scales in this file replace those that are known of the architecture.
-const FILE: &str = "calibration.json";
-/// The least difference between the two scores of a scale; parts of a query are divided by it.
+/// An optional file in a model's folder, which overrides the default scales of its architecture.
+const CALIBRATION_FILE: &str = "calibration.json";
+/// The minimum difference between the two scores of a scale. Query weights are divided by this difference.
 const MIN_SPAN: f32 = 0.001;
 
 const BUILT_IN: Calibration = Calibration {
@@ -23,7 +23,7 @@ const BUILT_IN: Calibration = Calibration {
         alike: 0.2,
     }),
 };
-/// The built-in model with fewer dimensions, whose scores of pictures are lower.
+/// The compact built-in model, whose image scores are lower.
 const COMPACT: Calibration = Calibration {
     pictures: Some(ScoreScale {
         unrelated: 0.02,
@@ -31,38 +31,42 @@ const COMPACT: Calibration = Calibration {
     }),
     ..BUILT_IN
 };
-const DINOV2_PICTURES: ScoreScale = ScoreScale {
+const DINOV2_IMAGES: ScoreScale = ScoreScale {
     unrelated: 0.02,
     alike: 0.35,
 };
-const SIGLIP_PICTURES: ScoreScale = ScoreScale {
+const SIGLIP_IMAGES: ScoreScale = ScoreScale {
     unrelated: 0.48,
     alike: 0.68,
 };
-/// In logits. Those of matching pictures are below 0, too: SigLIP has learned that one picture in thousands belongs to a
-/// text, and a word fits many.
+/// SigLIP's text scale, in logits. Even matching images have negative logits, because SigLIP was trained with one
+/// matching image among thousands, whereas a short query matches many.
 const SIGLIP_TEXTS: ScoreScale = ScoreScale {
     unrelated: -15.6,
     alike: -6.6,
 };
 
-/// What a model's scores mean, for each kind of query; `None` if that is not known.
+/// The score scales of a model for each kind of query. A scale is `None` if it is unknown.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Calibration {
-    /// For pictures and stored images as queries.
+    /// The scale for image queries.
+    #[serde(alias = "pictures")]
+    // RENAME: images
     pub pictures: Option<ScoreScale>,
-    /// For texts as queries.
+    /// The scale for text queries.
     pub texts: Option<ScoreScale>,
 }
 
-/// Two scores, from -1 to 1, that give all others their meaning.
+/// Two reference scores, from -1 to 1, against which other scores are interpreted.
 #[derive(Debug, Clone, Copy, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ScoreScale {
-    /// The usual score of images that have nothing to do with the query.
+    /// The typical score of an image that is unrelated to the query.
     pub unrelated: f32,
     /// The lowest score of images that match. Greater than `unrelated`.
+    #[serde(alias = "alike")]
+    // RENAME: match_threshold
     pub alike: f32,
 }
 
@@ -73,45 +77,45 @@ impl ScoreScale {
 }
 
 impl Calibration {
-    /// The calibration of `model`. Blocks.
+    /// Returns the calibration of `model`. Blocks.
     ///
     /// # Errors
-    /// If the model's folder has a calibration file that cannot be used.
-    pub(crate) fn of(model: &Model) -> Result<Self, Problem> {
+    /// Fails if the model's folder has a calibration file that cannot be used.
+    pub(crate) fn for_model(model: &Model) -> Result<Self, BoxError> {
         let Some(folder) = &model.directory else {
             return Ok(if model.projection.is_some() { COMPACT } else { BUILT_IN });
         };
-        let path = folder.join(FILE);
-        let own = match std::fs::read(&path) {
-            Ok(json) => Self::parse(&json).map_err(|problem| format!("its {FILE} is not valid: {problem}"))?,
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(unreadable(&path)(error).into()),
+        let path = folder.join(CALIBRATION_FILE);
+        let overrides = match std::fs::read(&path) {
+            Ok(json) => Self::parse(&json).map_err(|error| format!("its {CALIBRATION_FILE} is not valid: {error}"))?,
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(read_error(&path)(error).into()),
             Err(_) => Self::default(),
         };
-        let known = match model.is_built_in() {
-            true => BUILT_IN,
-            false => Self::of_architecture(&model_type(folder).unwrap_or_default(), logit_terms(model)),
+        let defaults = if model.is_built_in() {
+            BUILT_IN
+        } else {
+            Self::for_architecture(&model_type(folder).unwrap_or_default(), logit_terms(model))
         };
         Ok(Self {
-            pictures: own.pictures.or(known.pictures),
-            texts: own.texts.or(known.texts),
+            pictures: overrides.pictures.or(defaults.pictures),
+            texts: overrides.texts.or(defaults.texts),
         })
     }
 
-    fn parse(json: &[u8]) -> Result<Self, Problem> {
+    fn parse(json: &[u8]) -> Result<Self, BoxError> {
         let calibration: Self = serde_json::from_slice(json)?;
-        match calibration
-            .pictures
-            .iter()
-            .chain(&calibration.texts)
-            .all(ScoreScale::is_valid)
-        {
-            true => Ok(calibration),
-            false => Err(format!("scores are from -1 to 1, and alike must exceed unrelated by {MIN_SPAN}").into()),
+        let mut scales = calibration.pictures.iter().chain(&calibration.texts);
+        if !scales.all(ScoreScale::is_valid) {
+            return Err(
+                format!("scores are from -1 to 1, and match_threshold must exceed unrelated by {MIN_SPAN}").into(),
+            );
         }
+        Ok(calibration)
     }
 
-    /// `logit_terms`: the tensors `logit_scale` and `logit_bias`, if the model has them.
-    fn of_architecture(model_type: &str, logit_terms: Option<(f32, f32)>) -> Self {
+    /// Returns the defaults for an architecture. `logit_terms` holds the model's `logit_scale` and `logit_bias`, if it
+    /// has them.
+    fn for_architecture(model_type: &str, logit_terms: Option<(f32, f32)>) -> Self {
         let texts = logit_terms.map(|(scale, bias)| {
             let score = |logit: f32| (logit - bias) / scale.exp();
             ScoreScale {
@@ -121,11 +125,11 @@ impl Calibration {
         });
         match model_type {
             "siglip" | "siglip2" | "siglip_vision_model" => Self {
-                pictures: Some(SIGLIP_PICTURES),
+                pictures: Some(SIGLIP_IMAGES),
                 texts: texts.filter(ScoreScale::is_valid),
             },
             "dinov2" => Self {
-                pictures: Some(DINOV2_PICTURES),
+                pictures: Some(DINOV2_IMAGES),
                 texts: None,
             },
             _ => Self::default(),
@@ -133,7 +137,7 @@ impl Calibration {
     }
 }
 
-/// The architecture by Hugging Face's name, which ONNX exports have, too.
+/// Returns Hugging Face's `model_type`, which ONNX exports include as well.
 fn model_type(folder: &Path) -> Option<String> {
     let config: serde_json::Value = serde_json::from_slice(&std::fs::read(folder.join("config.json")).ok()?).ok()?;
     Some(config.get("model_type")?.as_str()?.to_owned())
@@ -153,15 +157,18 @@ mod tests {
 
     #[test]
     fn siglip_is_calibrated_by_its_own_logits() {
-        let texts = |terms| Calibration::of_architecture("siglip", terms).texts;
-        // Those of google/siglip2-base-patch16-224.
-        let ScoreScale { unrelated, alike } = texts(Some((4.724_453, -16.771_725))).unwrap();
+        let texts = |terms| Calibration::for_architecture("siglip", terms).texts;
+        // The logit scale and bias of google/siglip2-base-patch16-224.
+        let ScoreScale {
+            unrelated,
+            alike: threshold,
+        } = texts(Some((4.724_453, -16.771_725))).unwrap();
         assert!(
-            (unrelated - 0.01).abs() < 0.001 && (alike - 0.09).abs() < 0.001,
-            "{unrelated} to {alike}"
+            (unrelated - 0.01).abs() < 0.001 && (threshold - 0.09).abs() < 0.001,
+            "{unrelated} to {threshold}"
         );
-        for useless in [None, Some((0.0, 0.0)), Some((f32::NAN, -10.0)), Some((100.0, -10.0))] {
-            assert_eq!(texts(useless), None, "{useless:?}");
+        for invalid in [None, Some((0.0, 0.0)), Some((f32::NAN, -10.0)), Some((100.0, -10.0))] {
+            assert_eq!(texts(invalid), None, "{invalid:?}");
         }
     }
 
@@ -169,7 +176,7 @@ mod tests {
     fn a_folder_is_calibrated_by_its_file_or_else_its_architecture() {
         let folder = tempfile::tempdir().unwrap();
         assert_eq!(
-            Calibration::of(&Model::read(&ModelSource::BuiltInCompact).unwrap()).unwrap(),
+            Calibration::for_model(&Model::read(&ModelSource::BuiltInCompact).unwrap()).unwrap(),
             COMPACT
         );
         let built_in = Model::read(&ModelSource::BuiltIn).unwrap();
@@ -177,28 +184,34 @@ mod tests {
             directory: Some(folder.path().to_owned()),
             ..built_in
         };
-        assert_eq!(Calibration::of(&copy).unwrap(), BUILT_IN);
+        assert_eq!(Calibration::for_model(&copy).unwrap(), BUILT_IN);
         let model = Model {
             digest: blake3::hash(b"another"),
             ..copy
         };
-        let with = |name: &str, json: &str| {
+        let with_file = |name: &str, json: &str| {
             std::fs::write(folder.path().join(name), json).unwrap();
-            Calibration::of(&model)
+            Calibration::for_model(&model)
         };
         assert_eq!(
-            with("config.json", r#"{"model_type": "resnet"}"#).unwrap(),
+            with_file("config.json", r#"{"model_type": "resnet"}"#).unwrap(),
             Calibration::default()
         );
         assert_eq!(
-            with("config.json", r#"{"model_type": "dinov2"}"#).unwrap().pictures,
-            Some(DINOV2_PICTURES)
+            with_file("config.json", r#"{"model_type": "dinov2"}"#)
+                .unwrap()
+                .pictures,
+            Some(DINOV2_IMAGES)
         );
-        let own = with(FILE, r#"{"texts": {"unrelated": 0.1, "alike": 0.25}}"#).unwrap();
+        let overrides = with_file(
+            CALIBRATION_FILE,
+            r#"{"texts": {"unrelated": 0.1, "match_threshold": 0.25}}"#,
+        )
+        .unwrap();
         assert_eq!(
-            own,
+            overrides,
             Calibration {
-                pictures: Some(DINOV2_PICTURES),
+                pictures: Some(DINOV2_IMAGES),
                 texts: Some(ScoreScale {
                     unrelated: 0.1,
                     alike: 0.25
@@ -207,12 +220,18 @@ mod tests {
         );
         for bad in [
             "",
-            r#"{"text": {"unrelated": 0.1, "alike": 0.25}}"#,
-            r#"{"texts": {"alike": 0.25}}"#,
-            r#"{"texts": {"unrelated": 0.25, "alike": 0.25}}"#,
-            r#"{"pictures": {"unrelated": 20, "alike": 50}}"#,
+            r#"{"text": {"unrelated": 0.1, "match_threshold": 0.25}}"#,
+            r#"{"texts": {"match_threshold": 0.25}}"#,
+            r#"{"texts": {"unrelated": 0.25, "match_threshold": 0.25}}"#,
+            r#"{"images": {"unrelated": 20, "match_threshold": 50}}"#,
         ] {
-            assert!(with(FILE, bad).unwrap_err().to_string().contains(FILE), "{bad}");
+            assert!(
+                with_file(CALIBRATION_FILE, bad)
+                    .unwrap_err()
+                    .to_string()
+                    .contains(CALIBRATION_FILE),
+                "{bad}"
+            );
         }
     }
 }

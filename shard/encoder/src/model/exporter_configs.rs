@@ -1,9 +1,9 @@
-//! Parses the preprocessing of open_clip, jina and UForm, whose files have other keys than Hugging Face's.
+//! Parses the preprocessing configurations of open_clip, Jina and UForm, whose keys differ from Hugging Face's.
 
 use serde::Deserialize;
 
-use super::preprocessor_config::checked;
-use crate::picture::preprocess::{Filter, Preprocessing, Resize};
+use super::preprocessor_config::validate;
+use crate::prepare::preprocess::{Filter, Preprocessing, Resize};
 
 /// open_clip's `preprocess_cfg.json`; jina's `preprocessor_config.json` has the same keys.
 #[derive(Deserialize)]
@@ -23,7 +23,7 @@ enum Size {
     Sides([u32; 2]),
 }
 
-/// UForm's `config.json`, with a section for each tower.
+/// UForm's `config.json`, with a section for each encoder.
 #[derive(Deserialize)]
 struct Uform {
     image_encoder: UformImage,
@@ -36,10 +36,10 @@ struct UformImage {
     normalization_deviations: [f64; 3],
 }
 
-/// Parses open_clip's keys; the error continues "the file …".
+/// Parses an open_clip configuration. The error message is meant to follow the file name.
 pub(crate) fn open_clip(json: &str) -> Result<Preprocessing, String> {
     let file: OpenClip =
-        serde_json::from_str(json).map_err(|e| format!("is not a valid configuration of open_clip: {e}"))?;
+        serde_json::from_str(json).map_err(|error| format!("is not a valid configuration of open_clip: {error}"))?;
     let (height, width) = match file.size {
         Size::Square(side) => (side, side),
         Size::Sides([height, width]) => (height, width),
@@ -58,7 +58,7 @@ pub(crate) fn open_clip(json: &str) -> Result<Preprocessing, String> {
         "bilinear" => Filter::Bilinear,
         other => return Err(format!("has interpolation {other}; bicubic and bilinear are known")),
     };
-    checked(Preprocessing {
+    validate(Preprocessing {
         resize: Some(resize),
         filter,
         crop,
@@ -68,10 +68,10 @@ pub(crate) fn open_clip(json: &str) -> Result<Preprocessing, String> {
     })
 }
 
-/// Parses UForm's keys; `None` if `json` is the `config.json` of another kind of model.
+/// Parses a UForm configuration. Returns `None` if `json` belongs to another kind of model.
 pub(crate) fn uform(json: &str) -> Option<Result<Preprocessing, String>> {
     let Uform { image_encoder: image } = serde_json::from_str(json).ok()?;
-    Some(checked(Preprocessing {
+    Some(validate(Preprocessing {
         resize: Some(Resize::ShortestEdge(image.image_size)),
         filter: Filter::Bicubic,
         crop: Some((image.image_size, image.image_size)),
@@ -88,7 +88,7 @@ mod tests {
     const MEANS: &str = r#""mean": [0.5, 0.5, 0.5], "std": [0.25, 0.25, 0.25]"#;
 
     #[test]
-    fn open_clips_keys() {
+    fn parses_open_clip_configs() {
         let parse = |keys: &str| open_clip(&format!("{{{keys}, {MEANS}}}"));
         let clip = parse(r#""size": [224, 224], "mode": "RGB", "interpolation": "bicubic", "fill_color": 0"#).unwrap();
         assert_eq!(
@@ -108,7 +108,7 @@ mod tests {
             (siglip.resize, siglip.crop, siglip.filter),
             (square, None, Filter::Bilinear)
         );
-        for (keys, named) in [
+        for (keys, expected) in [
             (r#""size": 224, "interpolation": "random""#, "random"),
             (
                 r#""size": 224, "interpolation": "bicubic", "resize_mode": "longest""#,
@@ -118,12 +118,12 @@ mod tests {
             (r#""interpolation": "bicubic""#, "size"),
         ] {
             let error = parse(keys).unwrap_err();
-            assert!(error.contains(named), "{keys}: {error}");
+            assert!(error.contains(expected), "{keys}: {error}");
         }
     }
 
     #[test]
-    fn uforms_keys() {
+    fn parses_uform_configs() {
         let json = r#"{"image_encoder": {"dim": 384, "image_size": 224, "normalization_means": [0.4, 0.5, 0.6],
             "normalization_deviations": [0.1, 0.2, 0.3]}, "text_encoder": {}}"#;
         let parsed = uform(json).unwrap().unwrap();

@@ -10,8 +10,8 @@ use super::{integrity, weights};
 use crate::error::unusable_model;
 use crate::transformer::weight_files;
 
-/// Files with settings, which may be in the model's folder and in those of its text tower.
-const SETTINGS: [&str; 8] = [
+/// Configuration files, which may be in the model's folder or in the folders of its text encoder.
+const CONFIG_FILES: [&str; 8] = [
     "1_Pooling/config.json",
     "calibration.json",
     "config.json",
@@ -22,17 +22,18 @@ const SETTINGS: [&str; 8] = [
     "visual/preprocess_cfg.json",
 ];
 
-/// The files that an encoder reads of the model in `folder`, each as a path that begins with `folder`. A copy of just
-/// these is the same model. Blocks.
+/// Returns the paths, starting with `folder`, of all files that the encoder reads for the model. Copying just these
+/// files copies the model. Blocks.
 ///
 /// # Errors
-/// If the folder has no model, or the model names files that are missing or outside it, or a fetched file is damaged.
+/// Fails if the folder has no model, or the model names files that are missing or outside it, or a fetched file is
+/// damaged.
 pub fn model_files(folder: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
     check_intact(folder)?;
     list(folder)
 }
 
-/// Checks the files whose digests are known. What else is wrong with the model is left to its reader. Blocks.
+/// Verifies the files whose digests are known. Other errors are reported when the model is read. Blocks.
 pub(super) fn check_intact(folder: &Path) -> Result<(), ApiError> {
     integrity::check_fetched_model(folder)?;
     list(folder)
@@ -44,24 +45,28 @@ pub(super) fn check_intact(folder: &Path) -> Result<(), ApiError> {
 fn list(folder: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
     let mut files = match layout::graph(folder) {
         Ok(graph) => weights::files(&graph)?,
-        Err(no_export) => {
-            let files = weight_files(folder).map_err(|e| unusable_model(&folder.display().to_string(), e))?;
-            files.ok_or(no_export)?
+        Err(missing_graph_error) => {
+            let files = weight_files(folder).map_err(|error| unusable_model(&folder.display().to_string(), error))?;
+            files.ok_or(missing_graph_error)?
         }
     };
     layout::preprocessing(folder)?;
+
     let mut folders = vec![folder.to_owned()];
     if let Some(text) = TextFiles::find(folder) {
         files.extend(weights::files(&text.graph)?);
         folders.extend(text.folders);
     }
-    // A graph with both towers may have its tokenizer beside it.
+    // A graph with both encoders may have its tokenizer beside it.
     folders.extend(
         layout::graph(folder)
             .ok()
             .and_then(|graph| Some(graph.parent()?.to_owned())),
     );
-    let settings = folders.iter().flat_map(|folder| SETTINGS.map(|name| folder.join(name)));
+
+    let settings = folders
+        .iter()
+        .flat_map(|folder| CONFIG_FILES.map(|name| folder.join(name)));
     files.extend(settings.filter(|path| path.is_file()));
     Ok(files)
 }

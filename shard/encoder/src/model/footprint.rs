@@ -7,94 +7,102 @@ use omma_common::error::ApiError;
 use super::layout::{self, TextFiles};
 use super::{BUILT_IN, ModelSource, weights};
 use crate::error::unusable_model;
-use crate::loaded::share_cores;
+use crate::loaded::allocate_cores;
 use crate::transformer::{Precision, Transformer};
 use crate::{Device, EncoderConfig};
 
 /// A parsed tokenizer takes up to this many times the bytes of its file.
 const TOKENIZER_FACTOR: u64 = 8;
-/// Memory of a session beside its weights, in bytes.
+/// The memory that a session needs in addition to its weights.
 const SESSION_BYTES: u64 = 16 << 20;
 
-/// Bytes of the parts of a model.
+/// The sizes of a model's components.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Footprint {
-    /// The weights of each tower, as a session holds them.
-    pub pictures: u64,
-    texts: u64,
-    /// The tokenizer's file.
-    tokenizer: u64,
-    /// What the test of a GPU takes for a while.
-    for_test: u64,
+    /// The in-memory size of the image encoder's weights.
+    pub image_encoder_bytes: u64,
+    /// The in-memory size of the text encoder's weights.
+    text_encoder_bytes: u64,
+    /// The size of the tokenizer file.
+    tokenizer_bytes: u64,
+    /// The memory that the GPU self-test needs temporarily.
+    gpu_test_bytes: u64,
     is_transformer: bool,
 }
 
 impl Footprint {
-    /// Blocks.
-    pub(crate) fn of(source: &ModelSource, config: &EncoderConfig) -> Result<Self, ApiError> {
+    /// Estimates the footprint from file sizes and headers. Blocks.
+    pub(crate) fn estimate(source: &ModelSource, config: &EncoderConfig) -> Result<Self, ApiError> {
         let ModelSource::Directory(folder) = source else {
             return Ok(Self {
-                pictures: BUILT_IN.len() as u64,
+                image_encoder_bytes: BUILT_IN.len() as u64,
                 ..Self::default()
             });
         };
+
         let size = |path: &Path| path.metadata().map_or(0, |file| file.len());
-        let tokenizer = |files: &TextFiles| files.tokenizer.as_deref().map_or(0, size);
-        let no_export = match layout::graph(folder) {
+        let missing_graph_error = match layout::graph(folder) {
             Ok(graph) => {
-                let texts = TextFiles::find(folder).unwrap_or_else(|| TextFiles::beside(folder, graph.clone()));
-                let tokenizer = tokenizer(&texts);
-                let texts = if tokenizer > 0 { weights::size(&texts.graph)? } else { 0 };
+                let text_files = TextFiles::find(folder).unwrap_or_else(|| TextFiles::for_graph(folder, graph.clone()));
+                let tokenizer_bytes = text_files.tokenizer.as_deref().map_or(0, size);
+                let text_encoder_bytes = if tokenizer_bytes > 0 {
+                    weights::size(&text_files.graph)?
+                } else {
+                    0
+                };
                 return Ok(Self {
-                    pictures: weights::size(&graph)?,
-                    texts,
-                    tokenizer,
+                    image_encoder_bytes: weights::size(&graph)?,
+                    text_encoder_bytes,
+                    tokenizer_bytes,
                     ..Self::default()
                 });
             }
             Err(error) => error,
         };
+
         let name = folder.file_name().unwrap_or_default().to_string_lossy();
         let model = Transformer::open(folder)
-            .map_err(|problem| unusable_model(&name, problem))?
-            .ok_or(no_export)?;
-        let width = if config.precision.is_none_or(|own| own == Precision::Int8) {
+            .map_err(|error| unusable_model(&name, error))?
+            .ok_or(missing_graph_error)?;
+        let bytes_per_weight = if config.precision.is_none_or(|precision| precision == Precision::Int8) {
             1
         } else {
             4
         };
-        // A GPU is tested against floats on the CPU.
-        let for_test = if config.device == Device::Cpu {
+        // The GPU self-test loads a 32-bit reference session on the CPU.
+        let gpu_test_bytes = if config.device == Device::Cpu {
             0
         } else {
             model.weight_counts()[0].saturating_mul(2 * 4)
         };
-        let [pictures, texts] = model.weight_counts().map(|count| count.saturating_mul(width));
-        let tokenizer = if model.has_texts() {
+        let [image_encoder_bytes, text_encoder_bytes] = model
+            .weight_counts()
+            .map(|count| count.saturating_mul(bytes_per_weight));
+        let tokenizer_bytes = if model.has_text_encoder() {
             size(&folder.join("tokenizer.json"))
         } else {
             0
         };
         Ok(Self {
-            pictures,
-            texts,
-            tokenizer,
-            for_test,
+            image_encoder_bytes,
+            text_encoder_bytes,
+            tokenizer_bytes,
+            gpu_test_bytes,
             is_transformer: true,
         })
     }
 
-    /// Most memory at any time, in bytes: the sessions for requests, for jobs and for texts, and the weights once more
-    /// while they are loaded. `workers`: see [`EncoderConfig::workers`].
+    /// Returns the peak memory in bytes: the sessions for requests, jobs and text, plus another copy of the weights
+    /// during loading. See [`EncoderConfig::workers`] for `workers`.
     pub(crate) fn peak(self, cores: usize, workers: usize) -> u64 {
-        let sessions = 2 * share_cores(cores, workers, self.is_transformer).0 as u64;
-        let pictures = self
-            .pictures
+        let sessions = 2 * allocate_cores(cores, workers, self.is_transformer).0 as u64;
+        let image_sessions = self
+            .image_encoder_bytes
             .saturating_add(SESSION_BYTES)
             .saturating_mul(sessions + 1)
-            .saturating_add(self.for_test);
-        pictures
-            .saturating_add(self.texts.saturating_mul(2))
-            .saturating_add(self.tokenizer * TOKENIZER_FACTOR)
+            .saturating_add(self.gpu_test_bytes);
+        image_sessions
+            .saturating_add(self.text_encoder_bytes.saturating_mul(2))
+            .saturating_add(self.tokenizer_bytes * TOKENIZER_FACTOR)
     }
 }

@@ -1,5 +1,5 @@
-//! Checks the files of a fetched model against the digests that the hub has published. Damaged weights usually load and run, and
-//! every embedding that they make would have to be made again.
+//! Verifies a downloaded model against the digests that the Hugging Face Hub publishes. Corrupt weights usually load
+//! and run without an error, and all embeddings computed with them would have to be recomputed.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -10,40 +10,43 @@ use omma_common::error::ApiError;
 use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA256};
 use serde::Deserialize;
 
-use crate::error::{no_encoder, unreadable};
+use crate::error::{no_encoder, read_error};
 
 /// The file in which `omma model get` records what it has fetched into a folder.
 pub const MODEL_RECORD: &str = "omma-model.json";
 
-/// Hexadecimal digits of the SHA-256 that the hub has of a large file, and of git's object id of a small one.
+/// The length in hex digits of a SHA-256 digest, which the Hub publishes for large files.
 const SHA256_DIGITS: usize = 64;
+/// The length in hex digits of a Git object ID, which the Hub publishes for small files.
 const GIT_DIGITS: usize = 40;
 
 #[derive(Deserialize)]
 struct Record {
-    /// Digests by paths, as `sha256:DIGITS` or `git:DIGITS`.
+    /// The digest of each file, as `sha256:HEX` or `git:HEX`.
     #[serde(default)]
     files: BTreeMap<PathBuf, String>,
 }
 
-/// Reads all files that the [`MODEL_RECORD`] of `folder` names, if it has one. Blocks, for seconds if the model is large.
+/// Verifies all files that are listed in the [`MODEL_RECORD`] of `folder`, if it has one. Blocks, for several seconds
+/// if the model is large.
 ///
 /// # Errors
-/// If one of them is missing, or is not as it was fetched.
+/// Fails if a file is missing, or has changed since it was downloaded.
 pub fn check_fetched_model(folder: &Path) -> Result<(), ApiError> {
     let path = folder.join(MODEL_RECORD);
     if !path.is_file() {
         return Ok(());
     }
     let record: Record =
-        serde_json::from_slice(&fs::read(&path).map_err(unreadable(&path))?).map_err(|_| damaged(&path))?;
+        serde_json::from_slice(&fs::read(&path).map_err(read_error(&path))?).map_err(|_| corrupt_file_error(&path))?;
     record
         .files
         .iter()
         .try_for_each(|(name, digest)| check(&folder.join(name), digest.rsplit(':').next().unwrap_or_default()))
 }
 
-/// Checks a file if it links into the cache of the hub's tools, which names each blob by its digest. Blocks.
+/// Verifies a file if it is a symbolic link into the Hub's local cache, where each blob is named after its digest.
+/// Blocks.
 pub(super) fn check_blob(link: &Path) -> Result<(), ApiError> {
     let blob = link
         .read_link()
@@ -63,28 +66,34 @@ fn check(path: &Path, digest: &str) -> Result<(), ApiError> {
         .metadata()
         .ok()
         .filter(fs::Metadata::is_file)
-        .ok_or_else(|| damaged(path))?
+        .ok_or_else(|| corrupt_file_error(path))?
         .len();
     let mut hasher = Context::new(&SHA256);
     if digest.len() == GIT_DIGITS {
         hasher = Context::new(&SHA1_FOR_LEGACY_USE_ONLY);
         hasher.update(format!("blob {size}\0").as_bytes());
     }
-    let mut reader = BufReader::with_capacity(1 << 20, File::open(path).map_err(unreadable(path))?.take(size));
-    while let bytes @ [_, ..] = reader.fill_buf().map_err(unreadable(path))? {
+
+    let mut reader = BufReader::with_capacity(1 << 20, File::open(path).map_err(read_error(path))?.take(size));
+    while let bytes @ [_, ..] = reader.fill_buf().map_err(read_error(path))? {
         hasher.update(bytes);
         let length = bytes.len();
         reader.consume(length);
     }
+
     let actual = hasher
         .finish()
         .as_ref()
         .iter()
         .fold(String::new(), |digits, byte| format!("{digits}{byte:02x}"));
-    if actual == digest { Ok(()) } else { Err(damaged(path)) }
+    if actual == digest {
+        Ok(())
+    } else {
+        Err(corrupt_file_error(path))
+    }
 }
 
-fn damaged(path: &Path) -> ApiError {
+fn corrupt_file_error(path: &Path) -> ApiError {
     no_encoder(format!(
         "{} is missing or damaged: delete the model's folder, and fetch the model again",
         path.display()
@@ -96,7 +105,7 @@ mod tests {
     use super::*;
     use crate::model::{Model, ModelSource};
 
-    const OF_HELLO: [&str; 2] = [
+    const HELLO_DIGESTS: [&str; 2] = [
         "git:ce013625030ba8dba906f756967f9e9ca394464a",
         "sha256:5891b5b522d5df086d0ff0b110fbd9d21bb4fc7163af34d08286a2e846f6be03",
     ];
@@ -117,22 +126,22 @@ mod tests {
         folder
     }
 
-    fn only_hello_is_accepted(folder: &Path) {
+    fn assert_only_hello_is_accepted(folder: &Path) {
         for content in ["hello\n", "hallo\n", "hello"] {
             fs::write(folder.join("config.json"), content).unwrap();
             for error in [
                 crate::model_files(folder).err(),
                 Model::read(&ModelSource::Directory(folder.into())).err(),
             ] {
-                let is_named = error.map(|error| error.message.contains("config.json is missing or damaged"));
-                assert_eq!(is_named, (content != "hello\n").then_some(true), "{content:?}");
+                let names_file = error.map(|error| error.message.contains("config.json is missing or damaged"));
+                assert_eq!(names_file, (content != "hello\n").then_some(true), "{content:?}");
             }
         }
     }
 
     #[test]
     fn a_fetched_model_with_a_changed_or_missing_file_is_neither_loaded_nor_sent() {
-        for digest in OF_HELLO {
+        for digest in HELLO_DIGESTS {
             let folder = model();
             fs::write(
                 folder.path().join(MODEL_RECORD),
@@ -140,18 +149,18 @@ mod tests {
             )
             .unwrap();
             assert!(check_fetched_model(folder.path()).is_err());
-            only_hello_is_accepted(folder.path());
+            assert_only_hello_is_accepted(folder.path());
         }
     }
 
     #[test]
-    fn neither_is_one_with_a_changed_blob_in_the_cache_of_the_hub() {
-        for digest in OF_HELLO {
+    fn a_model_with_a_changed_blob_in_the_hub_cache_is_rejected() {
+        for digest in HELLO_DIGESTS {
             let folder = model();
             let blob = Path::new("blobs").join(digest.split_once(':').unwrap().1);
             fs::create_dir(folder.path().join("blobs")).unwrap();
             std::os::unix::fs::symlink(blob, folder.path().join("config.json")).unwrap();
-            only_hello_is_accepted(folder.path());
+            assert_only_hello_is_accepted(folder.path());
         }
     }
 }

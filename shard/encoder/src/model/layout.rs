@@ -7,10 +7,10 @@ use omma_common::error::ApiError;
 
 use super::exporter_configs;
 use super::preprocessor_config;
-use crate::error::{no_encoder, unreadable};
-use crate::picture::preprocess::Preprocessing;
+use crate::error::{no_encoder, read_error};
+use crate::prepare::preprocess::Preprocessing;
 
-/// Possible places of the image tower, best first: a separate tower is preferred to a graph with several.
+/// The possible paths of the image encoder, in order of preference. A separate graph is preferred to a combined one.
 const GRAPHS: [&str; 8] = [
     "onnx/vision_model.onnx",
     "vision_model.onnx",
@@ -21,7 +21,8 @@ const GRAPHS: [&str; 8] = [
     "onnx/model.onnx",
     "model.onnx",
 ];
-/// Possible places of the text tower, best first. The folder `text` holds a text model from a repository of its own.
+/// The possible paths of the text encoder, in order of preference. The folder `text` holds a text model from a separate
+/// repository.
 const TEXT_GRAPHS: [&str; 10] = [
     "onnx/text_model.onnx",
     "text_model.onnx",
@@ -40,36 +41,39 @@ pub(crate) const CONFIG: &str = "preprocessor_config.json";
 const OPEN_CLIP_CONFIG: &str = "visual/preprocess_cfg.json";
 /// A configuration that contains UForm's preprocessing.
 const MODEL_CONFIG: &str = "config.json";
-/// The tokenizer.
 const TOKENIZER: &str = "tokenizer.json";
 
-/// The files of a text tower.
+/// The files of a text encoder.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct TextFiles {
     /// The file with the graph or the weights.
     pub graph: PathBuf,
     /// The file `tokenizer.json`, if there is one.
     pub tokenizer: Option<PathBuf>,
-    /// Folders whose configuration files apply to the tower, the nearest first.
+    /// Folders whose configuration files apply to the encoder, the nearest first.
     pub folders: Vec<PathBuf>,
 }
 
 impl TextFiles {
-    /// The text tower in `directory`, if there is one.
+    /// Finds the text encoder in `directory`, if there is one.
     pub(crate) fn find(directory: &Path) -> Option<Self> {
-        Some(Self::beside(directory, first_of(directory, &TEXT_GRAPHS)?))
+        Some(Self::for_graph(directory, first_existing(directory, &TEXT_GRAPHS)?))
     }
 
-    /// The text tower in `graph`, which is in `directory` or below it.
-    pub(crate) fn beside(directory: &Path, graph: PathBuf) -> Self {
+    /// Finds the files that belong to the text encoder in `graph`, which must be inside `directory`.
+    pub(crate) fn for_graph(directory: &Path, graph: PathBuf) -> Self {
         // A text model from another repository has all its files in this folder.
-        let own = directory.join("text");
-        let root: &Path = if graph.starts_with(&own) { &own } else { directory };
-        let inside = |folder: &&Path| folder.starts_with(root);
+        let text_folder = directory.join("text");
+        let root: &Path = if graph.starts_with(&text_folder) {
+            &text_folder
+        } else {
+            directory
+        };
+        let is_inside = |folder: &&Path| folder.starts_with(root);
         let folders: Vec<PathBuf> = graph
             .ancestors()
             .skip(1)
-            .take_while(inside)
+            .take_while(is_inside)
             .map(Path::to_owned)
             .collect();
         let tokenizer = folders
@@ -84,31 +88,31 @@ impl TextFiles {
     }
 }
 
-/// The image tower in `directory`.
+/// Returns the path of the image encoder in `directory`.
 pub(crate) fn graph(directory: &Path) -> Result<PathBuf, ApiError> {
-    first_of(directory, &GRAPHS).ok_or_else(|| missing(directory, "model.onnx"))
+    first_existing(directory, &GRAPHS).ok_or_else(|| missing_file_error(directory, "model.onnx"))
 }
 
-fn first_of(directory: &Path, names: &[&str]) -> Option<PathBuf> {
+fn first_existing(directory: &Path, names: &[&str]) -> Option<PathBuf> {
     names
         .iter()
         .map(|name| directory.join(name))
         .find(|path| path.is_file())
 }
 
-fn missing(directory: &Path, file: &str) -> ApiError {
+fn missing_file_error(directory: &Path, file: &str) -> ApiError {
     no_encoder(format!(
-        "the model directory {} has no {file}. Expected are a publisher's files (config.json, model.safetensors and \
-         {CONFIG}), or an ONNX export: an image tower ({}) and {CONFIG}, or the configuration files of UForm or open_clip",
+        "the model directory {} has no {file}. Expected a safetensors checkpoint (config.json, model.safetensors and \
+         {CONFIG}), or an ONNX export: an image encoder ({}) and {CONFIG}, or the configuration files of UForm or open_clip",
         directory.display(),
         GRAPHS.join(", ")
     ))
 }
 
-/// The preprocessing of the model in `directory`.
+/// Reads the preprocessing configuration of the model in `directory`.
 ///
 /// # Errors
-/// If there is no configuration file, or it is not supported.
+/// Fails if there is no configuration file, or it is not supported.
 pub(crate) fn preprocessing(directory: &Path) -> Result<Preprocessing, ApiError> {
     type Parse = fn(&str) -> Option<Result<Preprocessing, String>>;
     let layouts: [(&str, Parse); 3] = [
@@ -119,12 +123,12 @@ pub(crate) fn preprocessing(directory: &Path) -> Result<Preprocessing, ApiError>
     for (name, parse) in layouts {
         let path = directory.join(name);
         if path.is_file()
-            && let Some(parsed) = parse(&std::fs::read_to_string(&path).map_err(unreadable(&path))?)
+            && let Some(parsed) = parse(&std::fs::read_to_string(&path).map_err(read_error(&path))?)
         {
-            return parsed.map_err(|problem| no_encoder(format!("{} {problem}", path.display())));
+            return parsed.map_err(|error| no_encoder(format!("{} {error}", path.display())));
         }
     }
-    Err(missing(directory, CONFIG))
+    Err(missing_file_error(directory, CONFIG))
 }
 
 #[cfg(test)]
@@ -132,27 +136,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_tower_has_the_nearest_tokenizer() {
+    fn a_text_encoder_has_the_nearest_tokenizer() {
         let folder = tempfile::tempdir().unwrap();
-        let at = |path: &str| folder.path().join(path);
-        let put = |path: &str| {
-            std::fs::create_dir_all(at(path).parent().unwrap()).unwrap();
-            std::fs::write(at(path), "").unwrap();
+        let resolve = |path: &str| folder.path().join(path);
+        let create = |path: &str| {
+            std::fs::create_dir_all(resolve(path).parent().unwrap()).unwrap();
+            std::fs::write(resolve(path), "").unwrap();
         };
-        let found = || TextFiles::find(folder.path());
-        assert_eq!(found(), None);
-        put("text/onnx/model.onnx");
-        put("tokenizer.json");
-        let apart = found().unwrap();
+        let find = || TextFiles::find(folder.path());
+        assert_eq!(find(), None);
+        create("text/onnx/model.onnx");
+        create("tokenizer.json");
+        let separate = find().unwrap();
         assert_eq!(
-            (apart.tokenizer, apart.folders),
-            (None, vec![at("text/onnx"), at("text")])
+            (separate.tokenizer, separate.folders),
+            (None, vec![resolve("text/onnx"), resolve("text")])
         );
-        put("textual/model.onnx");
-        assert_eq!(found().unwrap().tokenizer, Some(at("tokenizer.json")));
-        put("textual/tokenizer.json");
-        let immich = found().unwrap();
-        assert_eq!(immich.tokenizer, Some(at("textual/tokenizer.json")));
-        assert_eq!(immich.folders, [at("textual"), folder.path().to_owned()]);
+        create("textual/model.onnx");
+        assert_eq!(find().unwrap().tokenizer, Some(resolve("tokenizer.json")));
+        create("textual/tokenizer.json");
+        let immich = find().unwrap();
+        assert_eq!(immich.tokenizer, Some(resolve("textual/tokenizer.json")));
+        assert_eq!(immich.folders, [resolve("textual"), folder.path().to_owned()]);
     }
 }

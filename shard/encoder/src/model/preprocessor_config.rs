@@ -1,16 +1,16 @@
 //! Reads Hugging Face's `preprocessor_config.json`.
 //!
-//! An unsupported key that affects the output is an error: a model that gets slightly wrong input still answers, only
-//! worse. Other keys (class names, tokenizer settings) are ignored. Every picture is converted to RGB, whatever
-//! `do_convert_rgb` says: the models take three channels.
+//! An unsupported key that affects the output is an error, because a model with slightly wrong input silently returns
+//! worse embeddings. Other keys, such as class names and tokenizer settings, are ignored. Images are always converted
+//! to RGB regardless of `do_convert_rgb`, because the models take three channels.
 
 use serde::Deserialize;
 
 use super::exporter_configs;
-use crate::picture::preprocess::{Filter, Preprocessing, Resize};
+use crate::prepare::preprocess::{Filter, Preprocessing, Resize};
 
 #[derive(Deserialize)]
-struct File {
+struct ConfigFile {
     do_resize: Option<bool>,
     size: Option<Size>,
     resample: Option<u64>,
@@ -25,7 +25,7 @@ struct File {
     do_pad: Option<bool>,
     do_thumbnail: Option<bool>,
     do_flip_channel_order: Option<bool>,
-    /// A key of open_clip, whose keys jina's models use.
+    /// An open_clip key, which Jina's models use as well.
     interpolation: Option<String>,
 }
 
@@ -42,24 +42,26 @@ enum Size {
     },
 }
 
-/// Largest side in pixels, so that a typing error does not allocate terabytes.
+/// The maximum side length in pixels, so that a typo cannot allocate terabytes.
 const MAX_SIDE: u32 = 4096;
 
-/// Parses a `preprocessor_config.json`; the error continues "the file …".
+/// Parses a `preprocessor_config.json`. The error message is meant to follow the file name.
 pub(crate) fn parse(json: &str) -> Result<Preprocessing, String> {
-    let file: File = serde_json::from_str(json).map_err(|e| format!("is not a valid preprocessor_config.json: {e}"))?;
+    let file: ConfigFile =
+        serde_json::from_str(json).map_err(|error| format!("is not a valid preprocessor_config.json: {error}"))?;
     if file.resample.is_none() && file.interpolation.is_some() {
         return exporter_configs::open_clip(json);
     }
-    for (key, set) in [
+    for (key, is_enabled) in [
         ("do_pad", file.do_pad),
         ("do_thumbnail", file.do_thumbnail),
         ("do_flip_channel_order", file.do_flip_channel_order),
     ] {
-        if set == Some(true) {
+        if is_enabled == Some(true) {
             return Err(format!("asks for {key}, which is not supported"));
         }
     }
+
     let (resize, crop) = sizes(&file)?;
     let filter = match (resize, file.resample) {
         (None, _) => Filter::Bicubic,
@@ -77,7 +79,7 @@ pub(crate) fn parse(json: &str) -> Result<Preprocessing, String> {
             channels(file.image_std, "image_std")?,
         ),
     };
-    checked(Preprocessing {
+    validate(Preprocessing {
         resize,
         filter,
         crop,
@@ -87,17 +89,18 @@ pub(crate) fn parse(json: &str) -> Result<Preprocessing, String> {
     })
 }
 
-/// Returns `preprocessing` if its numbers are valid and its output has a fixed size; the error continues "the file …".
-pub(crate) fn checked(preprocessing: Preprocessing) -> Result<Preprocessing, String> {
+/// Checks that the parameters are finite and the output size is fixed. The error message is meant to follow the file
+/// name.
+pub(crate) fn validate(preprocessing: Preprocessing) -> Result<Preprocessing, String> {
     let Preprocessing { factor, mean, std, .. } = preprocessing;
     if !factor.is_finite() || mean.iter().chain(&std).any(|x| !x.is_finite()) || std.contains(&0.0) {
-        return Err("has invalid numbers for rescaling or normalisation".into());
+        return Err("has invalid numbers for rescaling or normalization".into());
     }
     match preprocessing.output() {
-        None => Err("does not scale all pictures to one size: it needs a center crop, or a height and a width".into()),
+        None => Err("does not scale all images to one size: it needs a center crop, or a height and a width".into()),
         Some((width, height)) => {
-            side(width, "size")?;
-            side(height, "size")?;
+            check_side(width, "size")?;
+            check_side(height, "size")?;
             Ok(preprocessing)
         }
     }
@@ -106,8 +109,8 @@ pub(crate) fn checked(preprocessing: Preprocessing) -> Result<Preprocessing, Str
 /// Width and height.
 type Rectangle = (u32, u32);
 
-/// The resize and the crop.
-fn sizes(file: &File) -> Result<(Option<Resize>, Option<Rectangle>), String> {
+/// Returns the resize and crop steps that `file` specifies.
+fn sizes(file: &ConfigFile) -> Result<(Option<Resize>, Option<Rectangle>), String> {
     let crop = match (file.do_center_crop, file.crop_size) {
         (Some(false), _) | (None, None) => None,
         (_, Some(size)) => Some(rectangle(size, "crop_size")?),
@@ -116,15 +119,16 @@ fn sizes(file: &File) -> Result<(Option<Resize>, Option<Rectangle>), String> {
     if file.do_resize == Some(false) {
         return Ok((None, crop));
     }
+
     let size = file.size.ok_or("has no size")?;
     let resize = match size {
         // A single number is a square; for processors that crop, it is the shorter side.
-        Size::Number(n) if crop.is_some() => Resize::ShortestEdge(side(n, "size")?),
+        Size::Number(n) if crop.is_some() => Resize::ShortestEdge(check_side(n, "size")?),
         Size::Sides {
             shortest_edge: Some(n),
             longest_edge: None,
             ..
-        } => Resize::ShortestEdge(side(n, "size")?),
+        } => Resize::ShortestEdge(check_side(n, "size")?),
         Size::Sides {
             longest_edge: Some(_), ..
         } => {
@@ -135,19 +139,20 @@ fn sizes(file: &File) -> Result<(Option<Resize>, Option<Rectangle>), String> {
             Resize::Exact { width, height }
         }
     };
+
     // ConvNext: below 384, resizes to a larger size and crops the center; from 384 on, ignores the aspect ratio.
     match (file.crop_pct, resize, crop) {
-        (Some(part), Resize::ShortestEdge(n), None) if part > 0.0 && part <= 1.0 => {
+        (Some(crop_pct), Resize::ShortestEdge(n), None) if crop_pct > 0.0 && crop_pct <= 1.0 => {
             let square = Resize::Exact { width: n, height: n };
-            let larger = Resize::ShortestEdge(side((f64::from(n) / part) as u32, "size")?);
+            let larger = Resize::ShortestEdge(check_side((f64::from(n) / crop_pct) as u32, "size")?);
             Ok(if n < 384 {
                 (Some(larger), Some((n, n)))
             } else {
                 (Some(square), None)
             })
         }
-        (Some(part), _, _) => Err(format!(
-            "has crop_pct {part}, which is only supported with a shortest_edge alone"
+        (Some(crop_pct), _, _) => Err(format!(
+            "has crop_pct {crop_pct}, which is only supported with a shortest_edge alone"
         )),
         _ => Ok((Some(resize), crop)),
     }
@@ -155,17 +160,17 @@ fn sizes(file: &File) -> Result<(Option<Resize>, Option<Rectangle>), String> {
 
 fn rectangle(size: Size, key: &str) -> Result<Rectangle, String> {
     match size {
-        Size::Number(n) => Ok((side(n, key)?, side(n, key)?)),
+        Size::Number(n) => Ok((check_side(n, key)?, check_side(n, key)?)),
         Size::Sides {
             height: Some(h),
             width: Some(w),
             ..
-        } => Ok((side(w, key)?, side(h, key)?)),
+        } => Ok((check_side(w, key)?, check_side(h, key)?)),
         Size::Sides { .. } => Err(format!("has a {key} without height and width")),
     }
 }
 
-fn side(n: u32, key: &str) -> Result<u32, String> {
+fn check_side(n: u32, key: &str) -> Result<u32, String> {
     if (1..=MAX_SIDE).contains(&n) {
         Ok(n)
     } else {
@@ -173,9 +178,9 @@ fn side(n: u32, key: &str) -> Result<u32, String> {
     }
 }
 
-fn channels(numbers: Option<Vec<f64>>, key: &str) -> Result<[f64; 3], String> {
-    let numbers = numbers.ok_or_else(|| format!("has no {key}"))?;
-    numbers
+fn channels(values: Option<Vec<f64>>, key: &str) -> Result<[f64; 3], String> {
+    let values = values.ok_or_else(|| format!("has no {key}"))?;
+    values
         .try_into()
         .map_err(|n: Vec<f64>| format!("has {} numbers in {key}; 3 are needed", n.len()))
 }
@@ -184,21 +189,22 @@ fn channels(numbers: Option<Vec<f64>>, key: &str) -> Result<[f64; 3], String> {
 mod tests {
     use super::*;
 
-    const REST: &str = r#""resample": 3, "image_mean": [0.5,0.5,0.5], "image_std": [0.5,0.5,0.5]"#;
+    const COMMON_KEYS: &str = r#""resample": 3, "image_mean": [0.5,0.5,0.5], "image_std": [0.5,0.5,0.5]"#;
 
-    fn with(keys: &str) -> Result<Preprocessing, String> {
-        parse(&format!("{{{keys}, {REST}}}"))
+    fn parse_with(keys: &str) -> Result<Preprocessing, String> {
+        parse(&format!("{{{keys}, {COMMON_KEYS}}}"))
     }
 
     #[test]
-    fn all_forms_of_sizes() {
+    fn parses_all_size_formats() {
         let clip =
-            with(r#""size": 224, "do_center_crop": true, "crop_size": 224, "feature_extractor_type": "x""#).unwrap();
+            parse_with(r#""size": 224, "do_center_crop": true, "crop_size": 224, "feature_extractor_type": "x""#)
+                .unwrap();
         assert_eq!(
             (clip.resize, clip.crop),
             (Some(Resize::ShortestEdge(224)), Some((224, 224)))
         );
-        let vit = with(r#""size": 224"#).unwrap();
+        let vit = parse_with(r#""size": 224"#).unwrap();
         assert_eq!(
             (vit.resize, vit.crop),
             (
@@ -209,7 +215,7 @@ mod tests {
                 None
             )
         );
-        let siglip = with(r#""size": {"height": 256, "width": 128}"#).unwrap();
+        let siglip = parse_with(r#""size": {"height": 256, "width": 128}"#).unwrap();
         assert_eq!(
             siglip.resize,
             Some(Resize::Exact {
@@ -217,12 +223,12 @@ mod tests {
                 height: 256
             })
         );
-        let dino = with(r#""size": {"shortest_edge": 256}, "crop_size": {"height": 224, "width": 220}"#).unwrap();
+        let dino = parse_with(r#""size": {"shortest_edge": 256}, "crop_size": {"height": 224, "width": 220}"#).unwrap();
         assert_eq!(
             (dino.resize, dino.crop),
             (Some(Resize::ShortestEdge(256)), Some((220, 224)))
         );
-        let convnext = with(r#""size": {"shortest_edge": 224}, "crop_pct": 0.875"#).unwrap();
+        let convnext = parse_with(r#""size": {"shortest_edge": 224}, "crop_pct": 0.875"#).unwrap();
         assert_eq!(
             (convnext.resize, convnext.crop),
             (Some(Resize::ShortestEdge(256)), Some((224, 224)))
@@ -232,7 +238,7 @@ mod tests {
 
     #[test]
     fn errors_name_the_unsupported_key() {
-        for (keys, named) in [
+        for (keys, expected) in [
             (r#""size": {"longest_edge": 512}"#, "longest_edge"),
             (r#""size": {"shortest_edge": 256}"#, "one size"),
             (r#""size": 224, "do_pad": true"#, "do_pad"),
@@ -240,10 +246,10 @@ mod tests {
             (r#""size": 0"#, "size of 0"),
             (r#""size": 1000000"#, "size of 1000000"),
         ] {
-            let error = with(keys).unwrap_err();
-            assert!(error.contains(named), "{keys}: {error}");
+            let error = parse_with(keys).unwrap_err();
+            assert!(error.contains(expected), "{keys}: {error}");
         }
-        for (json, named) in [
+        for (json, expected) in [
             (r#"{"size": 224, "resample": 9}"#, "resample 9"),
             (r#"{"size": 224, "resample": 3}"#, "image_mean"),
             (
@@ -258,7 +264,7 @@ mod tests {
             (r#"{"size": "big"}"#, "not a valid"),
         ] {
             let error = parse(json).unwrap_err();
-            assert!(error.contains(named), "{json}: {error}");
+            assert!(error.contains(expected), "{json}: {error}");
         }
     }
 }

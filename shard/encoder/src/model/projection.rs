@@ -1,5 +1,5 @@
-//! Projects the built-in model's embeddings to fewer dimensions with little loss. `projection.py` beside the model
-//! makes and describes the matrix. The projection is linear, so it also applies to the directions of words.
+//! Projects the built-in model's embeddings to fewer dimensions with little loss. `projection.py` in the model's folder
+//! computes the matrix. The projection is linear, so it also applies to word vectors.
 
 /// Dimension of the projected vectors.
 const DIMENSION: usize = 512;
@@ -9,7 +9,7 @@ const DIMENSION: usize = 512;
 pub(crate) struct Projection {
     /// For each input dimension, its weight in each output dimension.
     weights: Vec<[f32; DIMENSION]>,
-    /// BLAKE3 over the file.
+    /// The BLAKE3 digest of the file.
     pub digest: blake3::Hash,
 }
 
@@ -25,21 +25,20 @@ impl Projection {
             .collect();
         let (rows, rest) = rows.as_chunks::<DIMENSION>();
         let row = |row: &[u8; DIMENSION]| std::array::from_fn(|n| f32::from(row[n].cast_signed()) * scales[n]);
-        let whole = rest.is_empty() && !rows.is_empty();
-        whole.then(|| Self {
+        let is_complete = rest.is_empty() && !rows.is_empty();
+        is_complete.then(|| Self {
             weights: rows.iter().map(row).collect(),
             digest: blake3::hash(file),
         })
     }
 
-    /// Projects `vector`. The result is not normalised.
+    /// Projects `vector`. The result is not normalized.
     pub(crate) fn apply(&self, vector: &[f32]) -> Vec<f32> {
         let mut projected = vec![0.0; DIMENSION];
-        for (number, weights) in vector.iter().zip(&self.weights) {
-            projected
-                .iter_mut()
-                .zip(weights)
-                .for_each(|(sum, weight)| *sum += number * weight);
+        for (value, weights) in vector.iter().zip(&self.weights) {
+            for (sum, weight) in projected.iter_mut().zip(weights) {
+                *sum += value * weight;
+            }
         }
         projected
     }
@@ -52,7 +51,7 @@ mod tests {
     #[test]
     fn applies_scales_and_weights() {
         let mut file = 0.5f32.to_le_bytes().repeat(DIMENSION);
-        file.extend((0..3 * DIMENSION).map(|at| [2, 0xFF, 0][at / DIMENSION]));
+        file.extend((0..3 * DIMENSION).map(|index| [2, 0xFF, 0][index / DIMENSION]));
         let projection = Projection::read(&file).unwrap();
         assert_eq!(projection.apply(&[10.0, 4.0, 7.0]), [8.0; DIMENSION]);
         for damaged in [&file[..file.len() - 1], &file[..DIMENSION * 4], &file[..9]] {

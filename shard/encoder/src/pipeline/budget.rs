@@ -1,8 +1,10 @@
-//! An amount for which threads wait: the memory for decoding, or the cores of jobs.
+//! A blocking weighted semaphore that tenants share fairly. It limits decoding memory and the cores of background jobs.
 //!
-//! The tenant that has held the least, by amount and time, is next. Its own threads go in order of arrival: otherwise small
-//! pictures could keep a large one waiting forever. One part of the memory is for small pictures only, so that they do not wait
-//! for a large one that takes all the rest. A tenant leaves a quarter of each part free, unless a single picture needs more.
+//! The tenant with the lowest usage (amount times duration) is served next. The claims of one tenant are served in
+//! order of arrival, so that small images cannot starve a large one.
+//!
+//! Memory is split into two pools. One is reserved for small images, so that they need not wait for a large image that
+//! takes the whole general pool. A tenant must leave a quarter of each pool free, unless a single image needs more.
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Instant;
@@ -12,34 +14,38 @@ use parking_lot::{Condvar, Mutex};
 
 use super::virtual_time::VirtualTime;
 
-/// The part for small pictures only is the total divided by this.
-const SMALL_PART_DIVISOR: u64 = 8;
-/// A small picture needs at most that part divided by this. With a total of 512 MiB that allows 2.8 million pixels, or
-/// 1.2 million for a JPEG whose coefficients are all kept.
-const SMALL_DIVISOR: u64 = 4;
+/// The index of the pool that serves claims of any size.
+const GENERAL_POOL: usize = 0;
+/// The index of the pool that is reserved for small claims.
+const SMALL_POOL: usize = 1;
+/// The size of the small pool is the total divided by this.
+const SMALL_POOL_DIVISOR: u64 = 8;
+/// A claim is small if it needs at most the small pool's size divided by this. With a total of 512 MiB, that allows 2.8
+/// megapixels, or 1.2 for a JPEG whose decoder must keep all coefficients.
+const SMALL_CLAIM_DIVISOR: u64 = 4;
 
-/// Most memory for decoding one picture, in bytes, if `memory` is the total.
+/// Returns the maximum memory for decoding one image, given the total `memory` for decoding. Both are in bytes.
 pub const fn max_image_memory(memory: u64) -> u64 {
-    memory - memory / SMALL_PART_DIVISOR
+    memory - memory / SMALL_POOL_DIVISOR
 }
 
-/// An amount of bytes or of cores.
+/// A budget of bytes or cores.
 pub(crate) struct Budget {
-    /// Sizes of the parts: for any claim, and for small ones.
-    parts: [u64; 2],
-    /// Most that several claims of one tenant hold of each part.
+    /// The sizes of the general and the small pool.
+    pools: [u64; 2],
+    /// The maximum that a tenant with more than one claim may hold of each pool.
     per_tenant: [u64; 2],
     claims: Mutex<Claims>,
     changed: Condvar,
 }
 
-/// By their numbers; the lowest came first.
+/// The granted and the waiting claims, keyed by IDs that increase in order of arrival.
 #[derive(Default)]
 struct Claims {
     held: [BTreeMap<u64, Claim>; 2],
     waiting: BTreeMap<u64, Claim>,
-    next: u64,
-    used: VirtualTime,
+    next_id: u64,
+    usage: VirtualTime,
 }
 
 #[derive(Clone, Copy)]
@@ -49,76 +55,73 @@ struct Claim {
 }
 
 /// A reserved amount, released when dropped.
-pub(crate) struct Share<'a> {
+pub(crate) struct BudgetPermit<'a> {
     budget: &'a Budget,
     pub(crate) size: u64,
-    part: usize,
-    number: u64,
-    since: Instant,
+    pool: usize,
+    id: u64,
+    acquired_at: Instant,
 }
 
-impl Drop for Share<'_> {
+impl Drop for BudgetPermit<'_> {
     fn drop(&mut self) {
         let mut claims = self.budget.claims.lock();
-        if let Some(Claim { tenant, size }) = claims.held[self.part].remove(&self.number) {
-            claims.used.charge(
-                tenant,
-                self.since
-                    .elapsed()
-                    .mul_f64(size as f64 / self.budget.parts[0].max(1) as f64),
-            );
+        if let Some(Claim { tenant, size }) = claims.held[self.pool].remove(&self.id) {
+            let fraction = size as f64 / self.budget.pools[GENERAL_POOL].max(1) as f64;
+            claims
+                .usage
+                .charge(tenant, self.acquired_at.elapsed().mul_f64(fraction));
         }
         self.budget.changed.notify_all();
     }
 }
 
 impl Budget {
-    /// The memory for decoding, in bytes.
+    /// Creates a budget of `memory` bytes for decoding.
     pub(crate) fn new(memory: u64) -> Self {
-        let parts = [max_image_memory(memory), memory - max_image_memory(memory)];
+        let pools = [max_image_memory(memory), memory - max_image_memory(memory)];
         Self {
-            parts,
-            per_tenant: parts.map(|part| part - part / 4),
+            pools,
+            per_tenant: pools.map(|pool| pool - pool / 4),
             ..Self::without_reserve(0)
         }
     }
 
-    /// An amount that one tenant may have alone, while no other waits.
+    /// Creates a budget without a small pool, all of which a single tenant may use while no other tenant waits.
     pub(crate) fn without_reserve(total: u64) -> Self {
         Self {
-            parts: [total, 0],
+            pools: [total, 0],
             per_tenant: [total, 0],
             claims: Mutex::default(),
             changed: Condvar::new(),
         }
     }
 
-    /// Reserves `size`, and waits until that is free. A claim of more than the part for any claim gets all of that part. `None`
-    /// if `deadline` passes first.
-    pub(crate) fn take(&self, tenant: u64, size: u64, deadline: Deadline) -> Option<Share<'_>> {
-        let (claim, mut claims) = (
-            Claim {
-                tenant,
-                size: size.min(self.parts[0]),
-            },
-            self.claims.lock(),
-        );
-        let number = claims.next;
-        claims.next += 1;
-        claims.waiting.insert(number, claim);
-        let taken = loop {
-            if let Some(part) = self.part_for(&claims, number, claim) {
-                claims.held[part].insert(number, claim);
-                // A small claim passes those that wait, which must not cancel what its tenant owes them.
-                if part == 0 || claims.waiting.len() == 1 {
-                    claims.used.start(tenant);
+    /// Blocks until `size` is available, and reserves it. `size` is capped at the size of the general pool. Returns
+    /// `None` if `deadline` passes first.
+    pub(crate) fn take(&self, tenant: u64, size: u64, deadline: Deadline) -> Option<BudgetPermit<'_>> {
+        let claim = Claim {
+            tenant,
+            size: size.min(self.pools[GENERAL_POOL]),
+        };
+        let mut claims = self.claims.lock();
+        let id = claims.next_id;
+        claims.next_id += 1;
+        claims.waiting.insert(id, claim);
+
+        let permit = loop {
+            if let Some(pool) = self.select_pool(&claims, id, claim) {
+                claims.held[pool].insert(id, claim);
+                // A small claim that overtakes waiting claims must not reset its tenant's usage.
+                if pool == GENERAL_POOL || claims.waiting.len() == 1 {
+                    claims.usage.start(tenant);
                 }
-                break Some(Share {
+                break Some(BudgetPermit {
                     budget: self,
                     size: claim.size,
-                    part,
-                    number,
-                    since: Instant::now(),
+                    pool,
+                    id,
+                    acquired_at: Instant::now(),
                 });
             }
             if deadline.passed() {
@@ -126,35 +129,41 @@ impl Budget {
             }
             self.changed.wait_for(&mut claims, deadline.left());
         };
-        claims.waiting.remove(&number);
-        // The next one in line may fit beside this one.
+
+        claims.waiting.remove(&id);
+        // The next waiting claim may fit as well.
         self.changed.notify_all();
-        taken
+        permit
     }
 
-    /// The part from which a waiting claim can be served now.
-    fn part_for(&self, claims: &Claims, number: u64, claim: Claim) -> Option<usize> {
-        let fits = |part: usize| {
-            claims.held[part].values().map(|held| held.size).sum::<u64>() + claim.size <= self.parts[part]
+    /// Returns the pool that can serve a waiting claim now, if any.
+    fn select_pool(&self, claims: &Claims, id: u64, claim: Claim) -> Option<usize> {
+        let fits = |pool: usize| {
+            claims.held[pool].values().map(|held| held.size).sum::<u64>() + claim.size <= self.pools[pool]
         };
-        let is_in_share = |part: usize, Claim { tenant, size }: Claim| {
-            let own: u64 = claims.held[part]
+        let is_within_share = |pool: usize, Claim { tenant, size }: Claim| {
+            let tenant_total: u64 = claims.held[pool]
                 .values()
                 .filter(|held| held.tenant == tenant)
                 .map(|held| held.size)
                 .sum();
-            own == 0 || own + size <= self.per_tenant[part]
+            tenant_total == 0 || tenant_total + size <= self.per_tenant[pool]
         };
-        if claim.size <= self.parts[1] / SMALL_DIVISOR && fits(1) && is_in_share(1, claim) {
-            return Some(1);
+
+        if claim.size <= self.pools[SMALL_POOL] / SMALL_CLAIM_DIVISOR
+            && fits(SMALL_POOL)
+            && is_within_share(SMALL_POOL, claim)
+        {
+            return Some(SMALL_POOL);
         }
+
         let mut seen = HashSet::new();
-        let firsts = claims
+        let oldest_per_tenant = claims
             .waiting
             .iter()
-            .filter(|(_, waits)| seen.insert(waits.tenant) && is_in_share(0, **waits));
-        let (next, _) = firsts.min_by_key(|(_, waits)| claims.used.of(waits.tenant))?;
-        (*next == number && fits(0)).then_some(0)
+            .filter(|(_, other)| seen.insert(other.tenant) && is_within_share(GENERAL_POOL, **other));
+        let (next_id, _) = oldest_per_tenant.min_by_key(|(_, other)| claims.usage.get(other.tenant))?;
+        (*next_id == id && fits(GENERAL_POOL)).then_some(GENERAL_POOL)
     }
 }
 
@@ -178,15 +187,15 @@ mod tests {
             drop(second);
             assert!(waiting.join().unwrap());
         });
-        // More than the total: it gets all of the common part.
-        let alone = budget.take(1, 1000, soon()).unwrap();
+        // A claim that exceeds the total gets the whole general pool.
+        let oversized = budget.take(1, 1000, soon()).unwrap();
         assert!(budget.take(1, 2, soon()).is_none());
-        drop(alone);
+        drop(oversized);
         assert!(budget.take(1, 56, soon()).is_some());
     }
 
     #[test]
-    fn small_pictures_do_not_wait_for_a_large_one() {
+    fn small_images_do_not_wait_for_a_large_one() {
         let budget = Budget::new(1600);
         let soon = || Deadline::after(Duration::from_millis(10));
         let large = budget.take(1, 9999, soon()).unwrap();
@@ -195,13 +204,13 @@ mod tests {
         drop(large);
         assert!(
             budget.take(1, 1400, soon()).is_some(),
-            "what small ones hold is not missing from the rest"
+            "small claims must not use the general pool"
         );
         drop(small);
     }
 
     #[test]
-    fn a_tenant_leaves_memory_of_both_parts_free() {
+    fn a_tenant_leaves_memory_free_in_both_pools() {
         let budget = Budget::new(1600);
         let now = Deadline::after(Duration::ZERO);
         let flood: Vec<_> = std::iter::from_fn(|| budget.take(1, 50, now)).collect();
@@ -214,11 +223,13 @@ mod tests {
     }
 
     #[test]
-    fn the_tenant_that_has_held_less_passes_earlier_claims() {
+    fn the_tenant_with_lower_usage_overtakes_earlier_claims() {
         for budget in [Budget::new(800), Budget::without_reserve(2)] {
             let later = Deadline::after(Duration::from_secs(20));
             let order = Mutex::new(Vec::new());
-            let (budget, served, all) = (&budget, &order, budget.take(1, 800, later));
+            let budget = &budget;
+            let served = &order;
+            let whole_budget = budget.take(1, 800, later);
             std::thread::scope(|scope| {
                 for (earlier, tenant) in [1, 1, 2].into_iter().enumerate() {
                     scope.spawn(move || drop(budget.take(tenant, 800, later).inspect(|_| served.lock().push(tenant))));
@@ -226,28 +237,28 @@ mod tests {
                         std::thread::yield_now();
                     }
                 }
-                drop(all);
+                drop(whole_budget);
             });
             assert_eq!(*order.lock(), [2, 1, 1]);
         }
     }
 
     #[test]
-    fn a_large_picture_only_waits_for_earlier_ones() {
+    fn a_large_image_only_waits_for_earlier_ones() {
         let budget = Budget::new(800);
         let later = Deadline::after(Duration::from_secs(20));
         let before: Vec<_> = (0..2).map(|n| budget.take(n + 2, 300, later).unwrap()).collect();
-        let arrived = |n| {
+        let wait_for_claims = |n| {
             while budget.claims.lock().waiting.len() < n {
                 std::thread::yield_now()
             }
         };
         std::thread::scope(|scope| {
             let large = scope.spawn(|| budget.take(1, 600, later).map(drop));
-            arrived(1);
+            wait_for_claims(1);
             // 100 bytes are free now.
             let next = scope.spawn(|| budget.take(1, 90, later).map(drop));
-            arrived(2);
+            wait_for_claims(2);
             let soon = Deadline::after(Duration::from_millis(20));
             assert!(
                 budget.take(1, 90, soon).is_none(),

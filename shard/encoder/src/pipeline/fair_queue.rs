@@ -1,9 +1,9 @@
-//! A fair queue between threads. Tenants get equal time of the threads, whatever their entries cost. A tenant's queries are
-//! served by their deadlines, the earliest first, and take turns with its writes, which keep their order.
+//! A blocking fair queue. Tenants get equal thread time, regardless of what their entries cost. Within a tenant,
+//! queries (earliest deadline first) alternate with writes (first in, first out).
 //!
-//! So a tenant with a thousand pictures waits for its own thousand, and a tenant with one waits for a free thread. The
-//! number of entries in progress is limited for each tenant, to one fewer while other tenants are served: a tenant that
-//! returns within a second finds a free core.
+//! A tenant that submits a thousand images thus only delays itself, and a tenant with one image only waits for a free
+//! thread. Each tenant has a limit on its entries in progress. The limit is one lower while other tenants are active,
+//! so that a tenant that returns within a second finds a free core.
 
 mod state;
 
@@ -14,12 +14,12 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use self::state::{ACTIVE_TIME, State};
 
-/// A flow, as in fair queueing: the pictures of one tenant's queries, or of its writes.
+/// The unit of fair queuing: either the queries or the writes of one tenant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Flow {
     /// Any number that identifies the tenant.
     pub client: u64,
-    /// Whether these are queries, whose callers wait for the answer, and not writes.
+    /// Whether the flow consists of latency-sensitive queries rather than writes.
     pub urgent: bool,
 }
 
@@ -31,7 +31,8 @@ impl Flow {
     };
 }
 
-/// The part of a flow that is for one set of models, so that pictures for a quick model pass those that wait for a slow one.
+/// The entries of a flow that need the same set of models. Separate lanes let images for a fast model overtake those
+/// that wait for a slow one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Lane {
     pub(crate) flow: Flow,
@@ -47,14 +48,14 @@ impl From<Flow> for Lane {
 
 pub(crate) struct FairQueue<T> {
     state: Mutex<State<T>>,
-    /// Signals new entries, finished entries and the end of the queue.
+    /// Signaled when an entry is added or finished, and when the queue is closed.
     changed: Condvar,
-    /// Most entries of one tenant in progress at once.
+    /// The maximum number of entries that one tenant may have in progress.
     max_per_tenant: usize,
 }
 
 impl<T> FairQueue<T> {
-    /// At most `max_per_tenant` entries of one tenant are in progress at once.
+    /// Creates a queue that allows each tenant `max_per_tenant` entries in progress.
     pub(crate) fn new(max_per_tenant: usize) -> Self {
         Self {
             state: Mutex::new(State::new()),
@@ -72,43 +73,44 @@ impl<T> FairQueue<T> {
         }
     }
 
-    /// Whether fewer than `max_waiting` entries wait, or none of `lane`.
+    /// Whether fewer than `max_waiting` entries are queued in total, or `lane` is empty.
     pub(crate) fn has_room(&self, lane: Lane, max_waiting: usize) -> bool {
         let lanes = &self.state.lock().lanes;
         lanes.iter().map(|(_, entries)| entries.len()).sum::<usize>() < max_waiting
             || lanes.iter().all(|(other, _)| *other != lane)
     }
 
-    /// Gives each entry to `work`, until the queue is closed.
+    /// Calls `work` for each entry, until the queue is closed.
     pub(crate) fn serve(&self, mut work: impl FnMut(Flow, T)) {
-        while let Some((lane, entry)) = self.pop(1, Duration::ZERO).and_then(|mut one| one.pop()) {
-            let begun = Instant::now();
+        while let Some((lane, entry)) = self.pop(1, Duration::ZERO).and_then(|mut batch| batch.pop()) {
+            let start = Instant::now();
             work(lane.flow, entry);
-            self.done(lane, begun.elapsed());
+            self.done(lane, start.elapsed());
         }
     }
 
-    /// Waits for an entry and takes up to `most`; if there are fewer, waits up to `batch_wait` for more. Each entry is
-    /// in progress until [`FairQueue::done`]. `None` once the queue is closed.
-    pub(crate) fn pop(&self, most: usize, batch_wait: Duration) -> Option<Vec<(Lane, T)>> {
-        self.pop_ready(most, batch_wait, |_| true)
+    /// Blocks until an entry is available, and takes up to `max_entries`, waiting up to `batch_wait` for the batch to
+    /// fill. Each entry counts as in progress until [`FairQueue::done`] is called. Returns `None` once the queue is
+    /// closed.
+    pub(crate) fn pop(&self, max_entries: usize, batch_wait: Duration) -> Option<Vec<(Lane, T)>> {
+        self.pop_ready(max_entries, batch_wait, |_| true)
     }
 
-    /// Like [`FairQueue::pop`], but passes over a lane while its first entry is not ready. [`FairQueue::wake`] says that this
-    /// may have changed.
+    /// Like [`FairQueue::pop`], but skips lanes whose first entry is not ready. Call [`FairQueue::wake`] when an entry
+    /// may have become ready.
     pub(crate) fn pop_ready(
         &self,
-        most: usize,
+        max_entries: usize,
         batch_wait: Duration,
         is_ready: impl Fn(&T) -> bool,
     ) -> Option<Vec<(Lane, T)>> {
-        self.pop_locked(self.state.lock(), most, batch_wait, is_ready)
+        self.pop_locked(self.state.lock(), max_entries, batch_wait, is_ready)
     }
 
     fn pop_locked(
         &self,
         mut state: MutexGuard<'_, State<T>>,
-        most: usize,
+        max_entries: usize,
         batch_wait: Duration,
         is_ready: impl Fn(&T) -> bool,
     ) -> Option<Vec<(Lane, T)>> {
@@ -123,15 +125,17 @@ impl<T> FairQueue<T> {
                 None => drop(self.changed.wait_for(&mut state, ACTIVE_TIME)),
             }
         };
+
         let mut batch = vec![first];
         let end = Instant::now() + batch_wait;
-        while batch.len() < most && !state.closed {
+        while batch.len() < max_entries && !state.closed {
             match state.take(self.max_per_tenant, Instant::now(), &is_ready) {
                 Some(next) => batch.push(next),
                 None if batch_wait.is_zero() || self.changed.wait_until(&mut state, end).timed_out() => break,
                 None => {}
             }
         }
+
         // This thread may have consumed wake-ups for others while it waited for a full batch.
         if !state.lanes.is_empty() {
             self.changed.notify_one();
@@ -139,32 +143,39 @@ impl<T> FairQueue<T> {
         Some(batch)
     }
 
-    /// Like [`FairQueue::pop`] for a queue without a limit per tenant, but returns no entries if none comes within `time`.
-    pub(crate) fn pop_within(&self, time: Duration, most: usize, batch_wait: Duration) -> Option<Vec<(Lane, T)>> {
+    /// Like [`FairQueue::pop`], but returns an empty batch if no entry arrives within `timeout`. Only for queues
+    /// without a per-tenant limit.
+    pub(crate) fn pop_within(
+        &self,
+        timeout: Duration,
+        max_entries: usize,
+        batch_wait: Duration,
+    ) -> Option<Vec<(Lane, T)>> {
         let mut state = self.state.lock();
         self.changed
-            .wait_while_for(&mut state, |state| state.lanes.is_empty() && !state.closed, time);
-        match state.lanes.is_empty() && !state.closed {
-            true => Some(Vec::new()),
-            false => self.pop_locked(state, most, batch_wait, |_| true),
+            .wait_while_for(&mut state, |state| state.lanes.is_empty() && !state.closed, timeout);
+        if state.lanes.is_empty() && !state.closed {
+            return Some(Vec::new());
         }
+        self.pop_locked(state, max_entries, batch_wait, |_| true)
     }
 
-    /// Lets a waiting [`FairQueue::pop_ready`] look again.
+    /// Wakes a blocked [`FairQueue::pop_ready`], so that it checks the lanes again.
     pub(crate) fn wake(&self) {
         if !self.state.lock().lanes.is_empty() {
             self.changed.notify_one();
         }
     }
 
-    /// A thread has finished an entry of `lane`, which `took` this much of its time.
-    pub(crate) fn done(&self, lane: Lane, took: Duration) {
-        self.state.lock().done(lane, took, Instant::now());
+    /// Marks an entry of `lane` as finished, and charges `elapsed` to its tenant.
+    pub(crate) fn done(&self, lane: Lane, elapsed: Duration) {
+        self.state.lock().done(lane, elapsed, Instant::now());
         // Its tenant may have been at its limit.
         self.changed.notify_one();
     }
 
-    /// Counts an entry of `lane` as in progress until [`FairQueue::release`], though it has no thread of this queue.
+    /// Counts an entry of `lane` as in progress until [`FairQueue::release`], although it occupies none of this queue's
+    /// threads.
     pub(crate) fn hold(&self, lane: Lane) {
         self.state.lock().held.push(lane);
     }
@@ -174,12 +185,12 @@ impl<T> FairQueue<T> {
         self.changed.notify_one();
     }
 
-    /// How many entries of `lane` would be served before a new one.
+    /// Returns how many entries of `lane` would be served before a new entry with `deadline`.
     pub(crate) fn ahead(&self, lane: Lane, deadline: Deadline) -> usize {
         self.state.lock().ahead(lane, deadline)
     }
 
-    /// The sum of `cost` over all lanes. It gets a lane's first entry and its length.
+    /// Sums `cost` over all lanes. `cost` receives a lane's first entry and the lane's length.
     pub(crate) fn sum<S: std::iter::Sum>(&self, cost: impl Fn(&T, usize) -> S) -> S {
         self.state
             .lock()
@@ -189,10 +200,10 @@ impl<T> FairQueue<T> {
             .sum()
     }
 
-    /// Drops the entries whose callers have gone, so that they take no room.
-    pub(crate) fn forget(&self, is_gone: impl Fn(&T) -> bool) {
+    /// Removes the entries whose callers no longer wait, to free their capacity.
+    pub(crate) fn remove_cancelled(&self, is_cancelled: impl Fn(&T) -> bool) {
         self.state.lock().lanes.retain_mut(|(_, entries)| {
-            entries.retain(|(_, entry)| !is_gone(entry));
+            entries.retain(|(_, entry)| !is_cancelled(entry));
             !entries.is_empty()
         });
     }

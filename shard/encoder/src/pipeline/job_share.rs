@@ -1,23 +1,26 @@
-//! The share of the processors that jobs get.
+//! Limits the CPU share of background jobs.
 //!
-//! However many jobs run, they compute on one thread for each core, and these weigh less with the operating system's scheduler
-//! than others. So jobs have all of an idle machine, and a part of a busy one, whatever it is busy with.
+//! All jobs together compute on at most one thread per core, and these threads have a lower scheduling priority. Jobs
+//! can therefore use all of an idle machine, but only a fraction of a busy one.
 
 use std::sync::LazyLock;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 
-use super::budget::{Budget, Share};
-use crate::error::late;
+use super::budget::{Budget, BudgetPermit};
+use crate::error::deadline_exceeded;
 
-/// Added to the niceness of their threads. Such a thread gets a third of a core beside one busy thread, and a fifth beside two.
+/// The niceness added to job threads. Such a thread gets a third of a core when it competes with one normal thread, and
+/// a fifth when it competes with two.
 pub(crate) const NICENESS: i32 = 3;
 
-/// The decoders, the models and the comparer of a process have the same cores.
+/// The cores for jobs, shared by all decoders, models and comparers of the process.
 static CORES: LazyLock<Budget> = LazyLock::new(|| Budget::without_reserve(crate::cores() as u64));
 
-/// Waits until a job of `tenant` may compute on this many threads. Blocks.
-pub(crate) fn take_cores(tenant: u64, threads: usize, deadline: Deadline) -> Result<Share<'static>, ApiError> {
-    CORES.take(tenant, threads as u64, deadline).ok_or_else(late)
+/// Blocks until a job of `tenant` may use `threads` cores.
+pub(crate) fn take_cores(tenant: u64, threads: usize, deadline: Deadline) -> Result<BudgetPermit<'static>, ApiError> {
+    CORES
+        .take(tenant, threads as u64, deadline)
+        .ok_or_else(deadline_exceeded)
 }

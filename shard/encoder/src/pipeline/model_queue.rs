@@ -1,4 +1,4 @@
-//! The decoded pictures that wait for one model, and the threads that run it on them.
+//! The inference queue of one model, and the worker threads that serve it.
 
 use std::hash::{BuildHasher, RandomState};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -10,58 +10,58 @@ use std::time::{Duration, Instant};
 use omma_common::error::{ApiError, Reason};
 use parking_lot::Mutex;
 
-use super::choice::Load;
+use super::decode::{Shared, spawn};
 use super::fair_queue::{FairQueue, Flow, Lane};
-use super::helpers::HelperState;
-use super::pace::{Engine, Pace, Run, Speed};
-use super::picture::Decoded;
+use super::placement::Load;
+use super::remote_encoders::RemoteEncoder;
+use super::speed::{Engine, Run, Speed, SpeedTracker};
+use super::task::InferenceTask;
 use super::wait_estimate::WaitEstimate;
-use super::work::{Shared, spawn};
 use super::{EncoderCounters, Infer, Pipeline, Purpose, job_share};
 use crate::metrics::{BATCH_IMAGES, ENCODER_QUEUE_SECONDS, INFERENCE_SECONDS};
 use crate::os;
-use crate::picture::preprocess::Preprocessing;
+use crate::prepare::preprocess::Preprocessing;
 
 /// How long a GPU worker waits for a full batch.
 const CUDA_BATCH_WAIT: Duration = Duration::from_millis(1);
-/// A worker for jobs rests after this time without a picture.
-const REST_AFTER: Duration = Duration::from_secs(30);
+/// A background worker closes its session after being idle for this long.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What the pipeline must know of a model.
+/// The properties of a model that the pipeline needs.
 #[derive(Debug, Clone)]
 pub(crate) struct ModelSetup {
     pub preprocessing: Preprocessing,
     /// Dimension of the embeddings.
     pub dimension: usize,
-    /// Most pictures per run.
+    /// The maximum batch size.
     pub max_batch: usize,
-    /// Whether inference runs on the cores that decode. `decode_threads` then limits one tenant's pictures in both
-    /// together.
+    /// Whether inference shares the CPU cores with decoding. If so, both count toward a tenant's `decode_threads`
+    /// limit.
     pub shared_cores: bool,
-    /// Threads that share one run on these cores.
+    /// The number of CPU threads per inference run.
     pub threads: usize,
-    /// As it was measured when the model was loaded.
+    /// The speed that was measured when the model was loaded.
     pub speed: Speed,
 }
 
-/// One model in one pipeline.
+/// The inference queue of one model in one pipeline.
 pub(crate) struct ModelQueue {
     pub(crate) setup: ModelSetup,
-    /// Random bits. Those of a set of models add up to its lane.
+    /// A random ID. The lane of a set of models is identified by the sum of their IDs.
     pub(super) lane: u64,
-    pub(super) waiting: FairQueue<Decoded>,
+    pub(super) waiting: FairQueue<InferenceTask>,
     pub(super) wait_estimate: WaitEstimate,
-    /// No more pictures are decoded for the model while this many wait, except the first of a lane.
+    /// The queue length at which decoding for this model pauses. An empty lane may always add one image.
     max_waiting: usize,
-    pace: Mutex<Pace>,
-    pub(super) helpers: Mutex<Vec<Arc<HelperState>>>,
-    /// Each picture that waits to be decoded has a clone: of the first for a write, of the second for a query.
+    speed_tracker: Mutex<SpeedTracker>,
+    pub(super) remote_encoders: Mutex<Vec<Arc<RemoteEncoder>>>,
+    /// The reference counts track how many writes (index 0) and queries (index 1) wait to be decoded.
     undecoded: [Arc<()>; 2],
     counters: Counters,
     pipeline: Arc<Shared>,
 }
 
-/// The threads of a model. They end, with their sessions, when this is dropped; waiting pictures get an error.
+/// The worker threads of a model. Dropping this stops them, closes their sessions, and fails the queued images.
 pub(crate) struct Workers {
     pub queue: Arc<ModelQueue>,
     threads: Vec<JoinHandle<()>>,
@@ -95,15 +95,16 @@ impl Workers {
         } else {
             "omma-infer"
         };
-        let engine = match setup.shared_cores {
-            true => Engine::Cpu {
+        let engine = if setup.shared_cores {
+            Engine::Cpu {
                 sessions: sessions.len(),
-            },
-            false => Engine::Gpu { batch: setup.max_batch },
+            }
+        } else {
+            Engine::Gpu { batch: setup.max_batch }
         };
         let queue = Arc::new(ModelQueue {
-            pace: Mutex::new(Pace::new(engine, setup.speed)),
-            helpers: Mutex::default(),
+            speed_tracker: Mutex::new(SpeedTracker::new(engine, setup.speed)),
+            remote_encoders: Mutex::default(),
             undecoded: Default::default(),
             lane: RandomState::new().hash_one(()),
             waiting: FairQueue::new(usize::MAX),
@@ -113,6 +114,7 @@ impl Workers {
             setup,
             pipeline,
         });
+
         let mut workers = Self {
             queue,
             threads: Vec::new(),
@@ -130,7 +132,7 @@ impl Workers {
         self.queue.counters.read()
     }
 
-    /// Lets the threads end, and returns them.
+    /// Tells the threads to stop, and returns their handles.
     pub(crate) fn stop(&mut self) -> Vec<JoinHandle<()>> {
         self.queue.waiting.close();
         std::mem::take(&mut self.threads)
@@ -144,9 +146,9 @@ impl Drop for Workers {
 }
 
 impl ModelQueue {
-    /// Whether another picture of `lane` may be decoded for this model.
+    /// Whether another image of `lane` may be decoded for this model.
     pub(super) fn has_room(&self, lane: Lane) -> bool {
-        self.helper_has_room(lane.flow)
+        self.remote_has_room(lane.flow)
             .unwrap_or_else(|| self.waiting.has_room(lane, self.max_waiting))
     }
 
@@ -155,11 +157,12 @@ impl ModelQueue {
     }
 
     pub(super) fn wake_decoders(&self) {
-        self.pipeline.to_decode.wake();
+        self.pipeline.decode_queue.wake();
     }
 
-    /// Counts a picture among the [`ModelQueue::undecoded`] ones while the result exists. That needs no lock of their queue.
-    pub(super) fn announce(&self, flow: Flow) -> Arc<()> {
+    /// Counts an image in [`ModelQueue::undecoded`] until the result is dropped. This lets readers get the count
+    /// without locking the decode queue.
+    pub(super) fn track_undecoded(&self, flow: Flow) -> Arc<()> {
         Arc::clone(&self.undecoded[usize::from(flow.urgent)])
     }
 
@@ -167,16 +170,18 @@ impl ModelQueue {
         Arc::strong_count(&self.undecoded[usize::from(urgent)]) - 1
     }
 
-    /// Without the pictures that wait to be decoded.
+    /// Returns the local load, excluding images that wait to be decoded.
     pub(super) fn load(&self) -> Load {
-        let (queued, pace) = (self.waiting.sum(|_, length| length), self.pace.lock());
+        let queued = self.waiting.sum(|_, length| length);
+        let speed_tracker = self.speed_tracker.lock();
         Load {
-            speed: pace.speed(Instant::now()),
-            ahead: pace.ahead(queued),
+            speed: speed_tracker.speed(Instant::now()),
+            ahead: speed_tracker.ahead(queued),
         }
     }
 
-    /// As other nodes are to see it. Pictures that wait to be decoded only count if that takes the model's cores.
+    /// Returns the load to report to other nodes. Images that wait to be decoded only count if decoding competes with
+    /// inference for the CPU.
     pub(crate) fn offered_load(&self) -> Load {
         let undecoded = if self.setup.shared_cores {
             self.undecoded(false) + self.undecoded(true)
@@ -191,7 +196,7 @@ impl ModelQueue {
     }
 
     pub(crate) fn best_speed(&self) -> Speed {
-        self.pace.lock().best
+        self.speed_tracker.lock().best
     }
 
     fn infer_loop(&self, mut session: Box<dyn Infer>) {
@@ -204,98 +209,115 @@ impl ModelQueue {
         } else {
             CUDA_BATCH_WAIT
         };
+
         loop {
-            let batch = match is_for_jobs {
-                true => self.waiting.pop_within(REST_AFTER, self.setup.max_batch, batch_wait),
-                false => self.waiting.pop(self.setup.max_batch, batch_wait),
+            let batch = if is_for_jobs {
+                self.waiting.pop_within(IDLE_TIMEOUT, self.setup.max_batch, batch_wait)
+            } else {
+                self.waiting.pop(self.setup.max_batch, batch_wait)
             };
             let Some(batch) = batch else { return };
             if batch.is_empty() {
-                session.rest();
+                session.on_idle();
                 continue;
             }
+
             self.wake_decoders();
-            let (lanes, batch): (Vec<Lane>, Vec<Decoded>) = batch.into_iter().unzip();
-            // If it gets no cores, all deadlines have passed.
-            let last = batch.iter().map(|job| &job.ticket).max_by_key(|ticket| ticket.deadline);
-            let _cores = last
+            let (lanes, batch): (Vec<Lane>, Vec<InferenceTask>) = batch.into_iter().unzip();
+            // Wait for cores until the latest deadline. If that fails, all tasks have expired, and are dropped below.
+            let latest = batch
+                .iter()
+                .map(|task| &task.context)
+                .max_by_key(|context| context.deadline);
+            let _cores = latest
                 .filter(|_| is_for_jobs && self.setup.shared_cores)
-                .map(|last| job_share::take_cores(last.lane.flow.client, self.setup.threads, last.deadline));
+                .map(|latest| job_share::take_cores(latest.lane.flow.client, self.setup.threads, latest.deadline));
+
             let start = Instant::now();
-            let wanted: Vec<Decoded> = batch
+            let live_tasks: Vec<InferenceTask> = batch
                 .into_iter()
-                .filter_map(|job| {
-                    Some(Decoded {
-                        ticket: job.ticket.wanted()?,
-                        ..job
+                .filter_map(|task| {
+                    Some(InferenceTask {
+                        context: task.context.check_active()?,
+                        ..task
                     })
                 })
                 .collect();
-            if !wanted.is_empty() {
-                self.infer(session.as_mut(), wanted);
+            if !live_tasks.is_empty() {
+                self.infer(session.as_mut(), live_tasks);
             }
-            let each = start.elapsed() / lanes.len() as u32;
-            lanes.into_iter().for_each(|lane| self.waiting.done(lane, each));
+            let time_per_task = start.elapsed() / lanes.len() as u32;
+            for lane in lanes {
+                self.waiting.done(lane, time_per_task);
+            }
         }
     }
 
-    fn infer(&self, session: &mut dyn Infer, mut batch: Vec<Decoded>) {
+    fn infer(&self, session: &mut dyn Infer, mut batch: Vec<InferenceTask>) {
         let start = Instant::now();
-        let steps = &self.setup.preprocessing;
-        let pictures = batch.len();
-        self.pace.lock().begin(pictures, start);
-        let mut joined = Vec::with_capacity(pictures * steps.bytes());
-        batch
-            .iter()
-            .filter_map(|job| job.inputs.front())
-            .for_each(|next| steps.normalise(&next.pixels, &mut joined));
-        let result = catch_unwind(AssertUnwindSafe(|| session.run(&joined, pictures)))
+        let preprocessing = &self.setup.preprocessing;
+        let images = batch.len();
+        self.speed_tracker.lock().begin(images, start);
+        let mut tensor = Vec::with_capacity(images * preprocessing.bytes());
+        for input in batch.iter().filter_map(|task| task.inputs.front()) {
+            preprocessing.normalise(&input.pixels, &mut tensor);
+        }
+
+        let result = catch_unwind(AssertUnwindSafe(|| session.run(&tensor, images)))
             .unwrap_or_else(|_| Err("the runtime panicked".into()));
         let end = Instant::now();
-        self.pace.lock().end(Run {
+        self.speed_tracker.lock().end(Run {
             start,
             end,
-            pictures,
+            images,
             is_fallback: session.is_fallback(),
         });
-        let share = (end - start) / u32::try_from(batch.len()).unwrap_or(1);
+
+        let time_per_image = (end - start) / u32::try_from(batch.len()).unwrap_or(1);
         let mut finished = 0;
-        for job in &mut batch {
-            job.spent += share;
-            if job.is_last_run_of_model() {
+        for task in &mut batch {
+            task.inference_time += time_per_image;
+            if task.is_last_run_of_model() {
                 self.wait_estimate
-                    .inferred(job.ticket.lane.flow, std::mem::take(&mut job.spent));
-                finished += u64::from(job.is_counted);
+                    .record_inference(task.context.lane.flow, std::mem::take(&mut task.inference_time));
+                finished += u64::from(task.is_counted);
             }
         }
+
         let vectors = match result {
             Ok(vectors) => vectors,
-            Err(problem) => {
-                let error = ApiError::new(Reason::Internal, format!("inference failed: {problem}"));
-                return batch.into_iter().for_each(|job| job.ticket.answer(Err(error.clone())));
+            Err(error) => {
+                let error = ApiError::new(Reason::Internal, format!("inference failed: {error}"));
+                for task in batch {
+                    task.context.respond(Err(error.clone()));
+                }
+                return;
             }
         };
         for counters in [&self.counters, &self.pipeline.counters] {
             counters.batches.fetch_add(1, Ordering::Relaxed);
             counters.images.fetch_add(finished, Ordering::Relaxed);
         }
-        // The times of jobs only say how busy the cores are.
-        let is_timed = self.pipeline.purpose == Purpose::Requests;
-        if is_timed {
+        // Background jobs are excluded, because their latency only reflects how busy the CPU is.
+        let records_latency = self.pipeline.purpose == Purpose::Requests;
+        if records_latency {
             INFERENCE_SECONDS.observe_duration(end - start);
             BATCH_IMAGES.observe(batch.len() as f64);
         }
-        for (mut job, embedding) in batch.into_iter().zip(vectors) {
-            job.ticket.trace.interval("inference queue", job.queued_at, start, &[]);
-            job.ticket
+
+        for (mut task, embedding) in batch.into_iter().zip(vectors) {
+            task.context
                 .trace
-                .interval("inference", start, end, &[("pictures", pictures as i64)]);
-            job.encoded.queue += start.saturating_duration_since(job.queued_at);
-            job.encoded.inference += end - start;
-            if is_timed && job.inputs.len() == 1 {
-                ENCODER_QUEUE_SECONDS.observe_duration(job.encoded.queue);
+                .interval("inference queue", task.queued_at, start, &[]);
+            task.context
+                .trace
+                .interval("inference", start, end, &[("images", images as i64)]);
+            task.encoded.queue += start.saturating_duration_since(task.queued_at);
+            task.encoded.inference += end - start;
+            if records_latency && task.inputs.len() == 1 {
+                ENCODER_QUEUE_SECONDS.observe_duration(task.encoded.queue);
             }
-            job.go_on(embedding, end);
+            task.complete_run(embedding, end);
         }
     }
 }

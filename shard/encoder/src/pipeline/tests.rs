@@ -8,14 +8,14 @@ use tokio::task::JoinSet;
 use super::model_queue::{ModelSetup, Workers};
 use super::*;
 use crate::Device;
-use crate::picture::preprocess::{Filter, Preprocessing, Resize};
+use crate::prepare::preprocess::{Filter, Preprocessing, Resize};
 
-mod helpers;
+mod remote_encoders;
 mod several_models;
 mod tenants;
 
-fn published(models: usize, thumbnail: bool) -> Order {
-    Order {
+fn standard_spec(models: usize, thumbnail: bool) -> EncodeSpec {
+    EncodeSpec {
         framings: vec![crate::Framing::Published; models],
         options: crate::Options {
             thumbnail,
@@ -24,7 +24,7 @@ fn published(models: usize, thumbnail: bool) -> Order {
     }
 }
 
-/// Answers `[mean of the picture, 1]`, after a pause; remembers the sizes of its batches.
+/// A fake model that sleeps, and then returns `[mean of the input, 1]`. It records its batch sizes.
 #[derive(Clone, Default)]
 struct Mean {
     pause: Duration,
@@ -32,21 +32,21 @@ struct Mean {
 }
 
 impl Infer for Mean {
-    fn run(&mut self, pictures: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem> {
+    fn run(&mut self, images: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
         std::thread::sleep(self.pause);
         self.batches.lock().push(batch);
-        let each = pictures.len() / batch;
-        Ok(pictures
-            .chunks_exact(each)
-            .map(|p| vec![p.iter().sum::<f32>() / each as f32, 1.0])
+        let input_len = images.len() / batch;
+        Ok(images
+            .chunks_exact(input_len)
+            .map(|input| vec![input.iter().sum::<f32>() / input_len as f32, 1.0])
             .collect())
     }
 }
 
-struct Broken(fn() -> Result<Vec<Vec<f32>>, Problem>);
+struct Broken(fn() -> Result<Vec<Vec<f32>>, BoxError>);
 
 impl Infer for Broken {
-    fn run(&mut self, _: &[f32], _: usize) -> Result<Vec<Vec<f32>>, Problem> {
+    fn run(&mut self, _: &[f32], _: usize) -> Result<Vec<Vec<f32>>, BoxError> {
         (self.0)()
     }
 }
@@ -55,7 +55,7 @@ impl Infer for Broken {
 struct Blocked(mpsc::Receiver<()>);
 
 impl Infer for Blocked {
-    fn run(&mut self, _: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem> {
+    fn run(&mut self, _: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
         let _ = self.0.recv();
         Ok(vec![vec![1.0, 1.0]; batch])
     }
@@ -63,7 +63,7 @@ impl Infer for Blocked {
 
 fn config() -> EncoderConfig {
     EncoderConfig {
-        // Inference has a processor of its own.
+        // Inference does not share cores with decoding.
         device: Device::Cuda(0),
         max_image_bytes: 100_000,
         max_image_pixels: 100_000,
@@ -78,12 +78,12 @@ fn config() -> EncoderConfig {
 }
 
 /// A pipeline with one model.
-struct WithModel {
+struct TestPipeline {
     pipeline: Pipeline,
     model: Workers,
 }
 
-impl std::ops::Deref for WithModel {
+impl std::ops::Deref for TestPipeline {
     type Target = Pipeline;
 
     fn deref(&self) -> &Pipeline {
@@ -91,25 +91,25 @@ impl std::ops::Deref for WithModel {
     }
 }
 
-impl WithModel {
-    async fn encode(&self, picture: Bytes, flow: Flow, deadline: Deadline) -> Result<Encoded, ApiError> {
+impl TestPipeline {
+    async fn encode(&self, image: Bytes, flow: Flow, deadline: Deadline) -> Result<Encoded, ApiError> {
         self.pipeline
             .encode(
-                picture,
+                image,
                 vec![self.model.queue.clone()],
                 flow,
                 deadline,
-                published(1, false),
+                standard_spec(1, false),
             )
             .await
     }
 
     fn undecoded(&self) -> usize {
-        self.shared.to_decode.sum(|_, length| length)
+        self.shared.decode_queue.sum(|_, length| length)
     }
 }
 
-/// Adds a model whose input is the picture's values times `factor`.
+/// Adds a model whose input is the image's values times `factor`.
 fn model(pipeline: &Pipeline, factor: f64, workers: Vec<Box<dyn Infer>>) -> Workers {
     let resize = Some(Resize::Exact { width: 8, height: 8 });
     let config = &pipeline.shared.config;
@@ -138,21 +138,21 @@ fn model(pipeline: &Pipeline, factor: f64, workers: Vec<Box<dyn Infer>>) -> Work
     Workers::start(pipeline, setup, workers).unwrap()
 }
 
-fn pipeline(config: EncoderConfig, workers: Vec<Box<dyn Infer>>) -> Arc<WithModel> {
+fn pipeline(config: EncoderConfig, workers: Vec<Box<dyn Infer>>) -> Arc<TestPipeline> {
     let budget = Arc::new(Budget::new(config.decode_memory));
     let pipeline = Pipeline::start(config, Purpose::Requests, budget).unwrap();
-    Arc::new(WithModel {
+    Arc::new(TestPipeline {
         model: model(&pipeline, 1.0, workers),
         pipeline,
     })
 }
 
-fn reason(answer: &Result<Encoded, ApiError>) -> Option<Reason> {
-    answer.as_ref().err().map(|error| error.reason)
+fn reason(result: &Result<Encoded, ApiError>) -> Option<Reason> {
+    result.as_ref().err().map(|error| error.reason)
 }
 
-/// Stripes whose mean is 50 more than `gray`.
-fn picture(gray: u8) -> Bytes {
+/// Returns a striped PNG whose mean value is `gray + 50`.
+fn image(gray: u8) -> Bytes {
     let mut out = Cursor::new(Vec::new());
     let stripes = RgbImage::from_fn(8, 8, |x, _| image::Rgb([gray + 100 * (x % 2) as u8; 3]));
     stripes.write_to(&mut out, ImageFormat::Png).unwrap();
@@ -164,18 +164,18 @@ fn soon() -> Deadline {
 }
 
 #[tokio::test]
-async fn each_caller_gets_the_vector_of_its_own_picture() {
+async fn each_caller_gets_the_vector_of_its_own_image() {
     let worker = Mean {
         pause: Duration::from_millis(3),
         ..Mean::default()
     };
     let batches = Arc::clone(&worker.batches);
     let pipeline = pipeline(config(), vec![Box::new(worker.clone()), Box::new(worker)]);
-    let mut calls = JoinSet::new();
+    let mut requests = JoinSet::new();
     for gray in 1..=50u8 {
         let pipeline = Arc::clone(&pipeline);
-        calls.spawn(async move {
-            let encoded = pipeline.encode(picture(gray), Flow::COMMON, soon()).await.unwrap();
+        requests.spawn(async move {
+            let encoded = pipeline.encode(image(gray), Flow::COMMON, soon()).await.unwrap();
             let mean = f32::from(gray + 50);
             assert!(
                 (encoded.embeddings[0].whole[0] - mean / mean.hypot(1.0)).abs() < 1e-6,
@@ -183,7 +183,7 @@ async fn each_caller_gets_the_vector_of_its_own_picture() {
             );
         });
     }
-    calls.join_all().await;
+    requests.join_all().await;
     let batches = batches.lock().clone();
     assert_eq!(
         pipeline.counters(),
@@ -192,7 +192,7 @@ async fn each_caller_gets_the_vector_of_its_own_picture() {
             batches: batches.len() as u64
         }
     );
-    // Two workers take 3 ms per run, so pictures of different callers must have shared batches.
+    // Two workers take 3 ms per run, so images of different callers must have shared batches.
     assert!(
         batches.iter().any(|&n| n > 1) && batches.iter().all(|&n| n <= 4),
         "{batches:?}"
@@ -200,56 +200,60 @@ async fn each_caller_gets_the_vector_of_its_own_picture() {
 }
 
 #[tokio::test]
-async fn pictures_without_a_caller_are_not_encoded() {
-    let (release, held) = mpsc::channel();
-    // One client's pictures are decoded one after the other, so that none overtakes the first.
+async fn images_without_a_caller_are_not_encoded() {
+    let (release, blocker) = mpsc::channel();
+    // One client's images are decoded one after the other, so that none overtakes the first.
     let config = EncoderConfig {
         max_batch: 1,
         decode_threads: 1,
         ..config()
     };
-    let pipeline = pipeline(config, vec![Box::new(Blocked(held))]);
+    let pipeline = pipeline(config, vec![Box::new(Blocked(blocker))]);
     let first = {
         let pipeline = Arc::clone(&pipeline);
-        tokio::spawn(async move { pipeline.encode(picture(1), Flow::COMMON, soon()).await })
+        tokio::spawn(async move { pipeline.encode(image(1), Flow::COMMON, soon()).await })
     };
     while pipeline.occupancy().0 == 0 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     // Both wait behind the first: the deadline of one passes, the caller of the other goes away.
-    let late = pipeline
-        .encode(picture(2), Flow::COMMON, Deadline::after(Duration::from_millis(20)))
+    let expired = pipeline
+        .encode(image(2), Flow::COMMON, Deadline::after(Duration::from_millis(20)))
         .await;
-    assert_eq!(reason(&late), Some(Reason::DeadlineExceeded));
-    let gone = tokio::time::timeout(
+    assert_eq!(reason(&expired), Some(Reason::DeadlineExceeded));
+    let cancelled = tokio::time::timeout(
         Duration::from_millis(20),
-        pipeline.encode(picture(3), Flow::COMMON, soon()),
+        pipeline.encode(image(3), Flow::COMMON, soon()),
     )
     .await;
-    assert!(gone.is_err());
+    assert!(cancelled.is_err());
     drop(release);
     assert!(first.await.unwrap().is_ok());
-    assert!(pipeline.encode(picture(4), Flow::COMMON, soon()).await.is_ok());
-    assert_eq!(pipeline.counters().batches, 2, "the first and the last");
-    let passed = Deadline::after(Duration::ZERO);
-    let late = pipeline.encode(picture(5), Flow::COMMON, passed).await;
-    assert_eq!(reason(&late), Some(Reason::DeadlineExceeded));
+    assert!(pipeline.encode(image(4), Flow::COMMON, soon()).await.is_ok());
+    assert_eq!(
+        pipeline.counters().batches,
+        2,
+        "only the first and the last image should run"
+    );
+    let past_deadline = Deadline::after(Duration::ZERO);
+    let expired = pipeline.encode(image(5), Flow::COMMON, past_deadline).await;
+    assert_eq!(reason(&expired), Some(Reason::DeadlineExceeded));
 }
 
 #[tokio::test]
-async fn bad_pictures_and_bad_models_cause_one_error() {
-    let pipeline_of = |run| pipeline(config(), vec![Box::new(Broken(run))]);
-    let run = |pipeline: Arc<WithModel>, bytes: Bytes| async move {
+async fn bad_images_and_bad_models_cause_one_error() {
+    let pipeline_with = |run| pipeline(config(), vec![Box::new(Broken(run))]);
+    let run = |pipeline: Arc<TestPipeline>, bytes: Bytes| async move {
         pipeline.encode(bytes, Flow::COMMON, soon()).await.unwrap_err()
     };
     let good = pipeline(config(), vec![Box::new(Mean::default())]);
-    for (bytes, told) in [
+    for (bytes, expected) in [
         (&b"no picture"[..], "not a picture of a known format"),
         (b"", "is empty"),
     ] {
         let error = run(Arc::clone(&good), Bytes::from_static(bytes)).await;
         assert!(
-            error.reason == Reason::InvalidImage && error.message.contains(told),
+            error.reason == Reason::InvalidImage && error.message.contains(expected),
             "{error}"
         );
     }
@@ -262,16 +266,16 @@ async fn bad_pictures_and_bad_models_cause_one_error() {
             ("limit", "100000".to_owned())
         ]
     );
-    assert!(good.encode(picture(1), Flow::COMMON, soon()).await.is_ok());
+    assert!(good.encode(image(1), Flow::COMMON, soon()).await.is_ok());
 
-    let nan = run(pipeline_of(|| Ok(vec![vec![f32::NAN, 1.0]])), picture(1)).await;
+    let nan = run(pipeline_with(|| Ok(vec![vec![f32::NAN, 1.0]])), image(1)).await;
     assert!(
         nan.reason == Reason::Internal && nan.message.contains("the model's output"),
         "{nan}"
     );
-    let panics = pipeline_of(|| panic!("a runtime that panics"));
+    let panics = pipeline_with(|| panic!("a runtime that panics"));
     for _ in 0..2 {
-        let error = run(Arc::clone(&panics), picture(1)).await;
+        let error = run(Arc::clone(&panics), image(1)).await;
         assert!(
             error.reason == Reason::Internal && error.message.contains("inference failed"),
             "{error}"
@@ -280,80 +284,80 @@ async fn bad_pictures_and_bad_models_cause_one_error() {
 }
 
 #[tokio::test]
-async fn stopping_answers_all_callers() {
-    let (release, held) = mpsc::channel();
+async fn stopping_responds_to_all_callers() {
+    let (release, blocker) = mpsc::channel();
     let pipeline = pipeline(
         EncoderConfig {
             max_batch: 1,
             decode_threads: 1,
             ..config()
         },
-        vec![Box::new(Blocked(held))],
+        vec![Box::new(Blocked(blocker))],
     );
-    let calls: Vec<_> = (0..3)
+    let requests: Vec<_> = (0..3)
         .map(|_| {
             let pipeline = Arc::clone(&pipeline);
-            tokio::spawn(async move { pipeline.encode(picture(1), Flow::COMMON, soon()).await })
+            tokio::spawn(async move { pipeline.encode(image(1), Flow::COMMON, soon()).await })
         })
         .collect();
-    // The second picture is only decoded once the model has taken the first.
+    // The second image is only decoded once the model has taken the first.
     while pipeline.occupancy().0 < 3 || pipeline.undecoded() > 1 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    pipeline.shared.to_decode.close();
+    pipeline.shared.decode_queue.close();
     pipeline.model.queue.waiting.close();
     drop(release);
     let mut stopped = 0;
-    for call in calls {
-        stopped += usize::from(reason(&call.await.unwrap()) == Some(Reason::ShuttingDown));
+    for request in requests {
+        stopped += usize::from(reason(&request.await.unwrap()) == Some(Reason::ShuttingDown));
     }
     assert_eq!(stopped, 2, "all but the one that was running");
 }
 
 #[tokio::test]
 async fn a_flood_that_waits_for_inference_leaves_a_decoder_free() {
-    let (release, held) = mpsc::channel();
+    let (release, blocker) = mpsc::channel();
     let pipeline = pipeline(
         EncoderConfig {
             max_batch: 1,
             ..config()
         },
-        vec![Box::new(Blocked(held))],
+        vec![Box::new(Blocked(blocker))],
     );
     let flood = Flow {
         client: 1,
         urgent: false,
     };
-    let polite = Flow {
+    let other_tenant = Flow {
         client: 2,
         urgent: false,
     };
-    let mut calls = JoinSet::new();
+    let mut requests = JoinSet::new();
     for _ in 0..20 {
         let pipeline = Arc::clone(&pipeline);
-        calls.spawn(async move { pipeline.encode(picture(1), flood, soon()).await });
+        requests.spawn(async move { pipeline.encode(image(1), flood, soon()).await });
     }
     // One is in inference, and one waits for it.
     while pipeline.undecoded() == 0 || pipeline.undecoded() > 18 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     tokio::time::sleep(Duration::from_millis(100)).await;
-    let no_picture = pipeline
+    let invalid = pipeline
         .encode(
             Bytes::from_static(b"text"),
-            polite,
+            other_tenant,
             Deadline::after(Duration::from_secs(5)),
         )
         .await;
-    assert_eq!(reason(&no_picture), Some(Reason::InvalidImage));
+    assert_eq!(reason(&invalid), Some(Reason::InvalidImage));
     drop(release);
-    assert!(calls.join_all().await.iter().all(Result::is_ok));
+    assert!(requests.join_all().await.iter().all(Result::is_ok));
 }
 
 #[tokio::test]
 async fn on_shared_cores_a_flood_occupies_no_more_threads_than_cores() {
-    let (release, held) = mpsc::channel();
-    let workers: Vec<Box<dyn Infer>> = vec![Box::new(Blocked(held)), Box::new(Mean::default())];
+    let (release, blocker) = mpsc::channel();
+    let workers: Vec<Box<dyn Infer>> = vec![Box::new(Blocked(blocker)), Box::new(Mean::default())];
     let pipeline = pipeline(
         EncoderConfig {
             max_batch: 1,
@@ -366,29 +370,29 @@ async fn on_shared_cores_a_flood_occupies_no_more_threads_than_cores() {
         client: 1,
         urgent: false,
     };
-    let polite = Flow {
+    let other_tenant = Flow {
         client: 2,
         urgent: false,
     };
-    let mut calls = JoinSet::new();
+    let mut requests = JoinSet::new();
     for _ in 0..20 {
         let pipeline = Arc::clone(&pipeline);
-        calls.spawn(async move { pipeline.encode(picture(1), flood, soon()).await });
+        requests.spawn(async move { pipeline.encode(image(1), flood, soon()).await });
     }
-    // One worker is blocked; the other one encodes the remaining pictures, and none is lost.
+    // One worker is blocked; the other one encodes the remaining images, and none is lost.
     for _ in 0..19 {
-        assert!(calls.join_next().await.unwrap().unwrap().is_ok());
+        assert!(requests.join_next().await.unwrap().unwrap().is_ok());
     }
     assert_eq!(pipeline.undecoded(), 0);
-    assert!(pipeline.encode(picture(2), polite, soon()).await.is_ok());
+    assert!(pipeline.encode(image(2), other_tenant, soon()).await.is_ok());
     drop(release);
-    assert!(calls.join_next().await.unwrap().unwrap().is_ok());
+    assert!(requests.join_next().await.unwrap().unwrap().is_ok());
 
-    // With both workers blocked, two pictures are in progress and the rest waits where it can be refused.
-    let (release, held): (Vec<_>, Vec<_>) = (0..2).map(|_| mpsc::channel()).unzip();
-    let workers = held
+    // With both workers blocked, two images are in progress, and the rest stay in the decode queue.
+    let (release, blocker): (Vec<_>, Vec<_>) = (0..2).map(|_| mpsc::channel()).unzip();
+    let workers = blocker
         .into_iter()
-        .map(|held| Box::new(Blocked(held)) as Box<dyn Infer>)
+        .map(|blocker| Box::new(Blocked(blocker)) as Box<dyn Infer>)
         .collect();
     let pipeline = self::pipeline(
         EncoderConfig {
@@ -398,10 +402,10 @@ async fn on_shared_cores_a_flood_occupies_no_more_threads_than_cores() {
         },
         workers,
     );
-    let mut calls = JoinSet::new();
+    let mut requests = JoinSet::new();
     for _ in 0..20 {
         let pipeline = Arc::clone(&pipeline);
-        calls.spawn(async move { pipeline.encode(picture(1), flood, soon()).await });
+        requests.spawn(async move { pipeline.encode(image(1), flood, soon()).await });
     }
     while pipeline.occupancy().0 < 20 {
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -409,11 +413,11 @@ async fn on_shared_cores_a_flood_occupies_no_more_threads_than_cores() {
     tokio::time::sleep(Duration::from_millis(200)).await;
     assert_eq!(pipeline.undecoded(), 18);
     drop(release);
-    assert!(calls.join_all().await.iter().all(Result::is_ok));
+    assert!(requests.join_all().await.iter().all(Result::is_ok));
 }
 
 #[tokio::test]
-async fn a_slow_picture_times_out_and_its_decoder_is_replaced() {
+async fn a_slow_image_times_out_and_its_decoder_is_replaced() {
     let config = EncoderConfig {
         max_image_bytes: 1 << 30,
         max_image_pixels: 100_000_000,
@@ -429,7 +433,7 @@ async fn a_slow_picture_times_out_and_its_decoder_is_replaced() {
         .write_to(&mut out, ImageFormat::Png)
         .unwrap();
     let large = Bytes::from(out.into_inner());
-    // More pictures than threads: each is answered long before its decode would end.
+    // Send more images than there are threads. Each fails long before its decoding would finish.
     for _ in 0..3 {
         let error = pipeline.encode(large.clone(), Flow::COMMON, soon()).await.unwrap_err();
         assert!(
@@ -437,8 +441,8 @@ async fn a_slow_picture_times_out_and_its_decoder_is_replaced() {
             "{error}"
         );
     }
-    // On a busy machine even a small picture may exceed the limit once in a while.
-    let small = async { while pipeline.encode(picture(9), Flow::COMMON, soon()).await.is_err() {} };
+    // On a busy machine even a small image may exceed the limit once in a while.
+    let small = async { while pipeline.encode(image(9), Flow::COMMON, soon()).await.is_err() {} };
     tokio::time::timeout(Duration::from_secs(20), small)
         .await
         .expect("no thread was left");

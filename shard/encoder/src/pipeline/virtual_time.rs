@@ -1,32 +1,32 @@
-//! What each tenant's work has cost, as in start-time fair queueing. Pure.
+//! Tracks the service time that each tenant has received, as in start-time fair queuing.
 
 use std::collections::HashMap;
 use std::time::Duration;
 
-/// Most tenants that are remembered.
+/// The maximum number of tenants to track.
 const MAX_TENANTS: usize = 4096;
 
-/// How far each tenant is ahead of the one that was served last. So a tenant saves nothing up while it is idle, and does not pay
-/// later for time that nobody else wanted.
+/// Each tenant's service time, relative to the most recently served tenant. A tenant therefore earns no credit while it
+/// is idle, and is not penalized later for using time that nobody else needed.
 #[derive(Debug, Default)]
 pub(super) struct VirtualTime(HashMap<u64, Duration>);
 
 impl VirtualTime {
-    /// The tenant with the least is served next.
-    pub(super) fn of(&self, tenant: u64) -> Duration {
+    /// Returns the virtual time of `tenant`. The tenant with the lowest value is served next.
+    pub(super) fn get(&self, tenant: u64) -> Duration {
         self.0.get(&tenant).copied().unwrap_or_default()
     }
 
-    /// Work of `tenant` begins.
+    /// Records that work of `tenant` starts, which makes its virtual time the new zero.
     pub(super) fn start(&mut self, tenant: u64) {
-        let now = self.of(tenant);
+        let now = self.get(tenant);
         self.0.retain(|_, ahead| {
             *ahead = ahead.saturating_sub(now);
             !ahead.is_zero()
         });
     }
 
-    /// Work of `tenant` has ended.
+    /// Charges `tenant` for finished work.
     pub(super) fn charge(&mut self, tenant: u64, cost: Duration) {
         if self.0.len() >= MAX_TENANTS {
             self.0.clear();

@@ -1,5 +1,5 @@
-//! Estimates how long a new picture waits for those of its own flow, from their recent times of decoding and inference. What
-//! other tenants send is left out, so that their slow pictures never get a query refused.
+//! Estimates how long a new image waits behind the images of its own flow, from their recent decode and inference
+//! times. Other tenants are ignored, so that their slow images never cause a query to be rejected.
 
 use std::time::Duration;
 
@@ -7,10 +7,11 @@ use quick_cache::sync::Cache;
 
 use super::fair_queue::Flow;
 
-/// Most flows whose times are remembered.
+/// The maximum number of flows to track.
 const MAX_FLOWS: usize = 1024;
 
-/// Moving averages for both pools. The slower pool sets the pace; if both share the same cores, their times add up.
+/// Moving averages of the decode and inference times. The slower thread pool determines the throughput. If both pools
+/// share the same cores, their times add up.
 pub(crate) struct WaitEstimate {
     decoders: u32,
     workers: u32,
@@ -20,8 +21,8 @@ pub(crate) struct WaitEstimate {
 }
 
 impl WaitEstimate {
-    /// `decoders` and `workers` are the numbers of threads. `shared_cores`: both pools share as many cores as there are
-    /// `decoders`.
+    /// `decoders` and `workers` are the sizes of the two thread pools. If `shared_cores` is set, both pools run on the
+    /// same `decoders` cores.
     pub(crate) fn new(decoders: usize, workers: usize, shared_cores: bool) -> Self {
         let [decoders, workers] = [decoders, workers].map(|threads| (threads as u32).max(1));
         Self {
@@ -34,16 +35,16 @@ impl WaitEstimate {
     }
 
     /// Records the time of one decode.
-    pub(crate) fn decoded(&self, flow: Flow, took: Duration) {
-        update(&self.decoding, flow, took);
+    pub(crate) fn record_decode(&self, flow: Flow, elapsed: Duration) {
+        update(&self.decoding, flow, elapsed);
     }
 
-    /// Records the inference time of one picture: its share of the batches of all its views.
-    pub(crate) fn inferred(&self, flow: Flow, took: Duration) {
-        update(&self.inference, flow, took);
+    /// Records the inference time of one image: its share of the batches of all its views.
+    pub(crate) fn record_inference(&self, flow: Flow, elapsed: Duration) {
+        update(&self.inference, flow, elapsed);
     }
 
-    /// Estimated time of one picture, once its turn has come.
+    /// Estimates the processing time of one image, excluding queue time.
     pub(crate) fn work(&self, flow: Flow) -> Duration {
         [&self.decoding, &self.inference]
             .iter()
@@ -51,20 +52,20 @@ impl WaitEstimate {
             .sum()
     }
 
-    /// Estimated wait of a picture with `ahead` others of its flow before it.
+    /// Estimates the queue time of an image that has `ahead` images of its flow in front of it.
     pub(crate) fn wait(&self, flow: Flow, ahead: usize) -> Duration {
         let [decode, infer] = [&self.decoding, &self.inference].map(|times| times.get(&flow).unwrap_or_default());
-        let on_cores = if self.shared_cores { decode + infer } else { decode };
-        (on_cores / self.decoders)
+        let cpu_time = if self.shared_cores { decode + infer } else { decode };
+        (cpu_time / self.decoders)
             .max(infer / self.workers)
             .saturating_mul(ahead as u32)
     }
 }
 
-/// Updates a moving average. It begins at zero, because a first picture is often slow. Concurrent updates may lose a value,
-/// which does not matter.
-fn update(averages: &Cache<Flow, Duration>, flow: Flow, took: Duration) {
-    averages.insert(flow, (averages.get(&flow).unwrap_or_default() * 7 + took) / 8);
+/// Updates a moving average. It begins at zero, because a first image is often slow. Concurrent updates may lose a
+/// value, which does not matter.
+fn update(averages: &Cache<Flow, Duration>, flow: Flow, elapsed: Duration) {
+    averages.insert(flow, (averages.get(&flow).unwrap_or_default() * 7 + elapsed) / 8);
 }
 
 #[cfg(test)]
@@ -81,9 +82,9 @@ mod tests {
         ] {
             let estimate = WaitEstimate::new(4, workers, shared_cores);
             for _ in 0..99 {
-                estimate.decoded(Flow::COMMON, Duration::from_millis(decode));
-                estimate.inferred(Flow::COMMON, Duration::from_millis(10));
-                estimate.decoded(
+                estimate.record_decode(Flow::COMMON, Duration::from_millis(decode));
+                estimate.record_inference(Flow::COMMON, Duration::from_millis(10));
+                estimate.record_decode(
                     Flow {
                         client: 9,
                         urgent: false,

@@ -1,5 +1,5 @@
-//! Decodes a set of hostile files: each must give the right picture or a typed error, in time, and never end the
-//! process.
+//! Decodes a corpus of malicious files. Each must yield an image or a typed error within the time limit, and must never
+//! crash the process.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,38 +10,38 @@ use omma_decode::DecodeRequest;
 use omma_test_support::shared_data;
 use rustix::time::{ClockId, clock_gettime};
 
-/// Of processor time. It catches bombs, not a slow machine: there the largest animation takes nearly a second.
-const LIMIT: Duration = Duration::from_secs(3);
+/// Catches decompression bombs, but allows for slow machines, on which the largest animation takes almost a second.
+const CPU_TIME_LIMIT: Duration = Duration::from_secs(3);
 
-/// One line of a CSV file; quotes may hold commas.
+/// Splits a CSV line into fields. Quoted fields may contain commas.
 pub(crate) fn fields(line: &str) -> Vec<String> {
-    let mut all = vec![String::new()];
+    let mut fields = vec![String::new()];
     let mut quoted = false;
     for c in line.chars() {
         match c {
             '"' => quoted = !quoted,
-            ',' if !quoted => all.push(String::new()),
-            c => all.last_mut().unwrap().push(c),
+            ',' if !quoted => fields.push(String::new()),
+            c => fields.last_mut().unwrap().push(c),
         }
     }
-    all
+    fields
 }
 
-/// With the processor time of this thread, which other tests do not stretch.
-fn timed(bytes: &[u8]) -> (Result<image::RgbImage, ApiError>, Duration) {
+/// Decodes a file, and measures the CPU time of this thread, which concurrent tests do not affect.
+fn decode_timed(bytes: &[u8]) -> (Result<image::RgbImage, ApiError>, Duration) {
     let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap();
     let start = now();
-    let whole = DecodeRequest {
+    let request = DecodeRequest {
         max_pixels: DEFAULT_MAX_IMAGE_PIXELS,
         min_short_side: u32::MAX,
         page: 0,
         reserve: &mut |_| Ok(()),
     };
     (
-        whole
+        request
             .run(bytes)
-            .map(|picture| picture.pixels)
-            .map_err(crate::error::not_decoded),
+            .map(|image| image.pixels)
+            .map_err(crate::error::from_decode_error),
         now() - start,
     )
 }
@@ -58,7 +58,7 @@ fn peak_mebibytes() -> Option<u64> {
 }
 
 #[test]
-fn every_file_gets_an_answer() {
+fn every_file_is_decoded_or_rejected_in_time() {
     let Some(folder) = shared_data("malformed") else { return };
     let manifest = std::fs::read_to_string(folder.join("manifest.csv")).unwrap();
     let mut counts = BTreeMap::<(String, &str), usize>::new();
@@ -70,7 +70,7 @@ fn every_file_gets_an_answer() {
         let note = &row[4];
         let pillow = &row[5];
         let bytes = std::fs::read(folder.join(path)).unwrap();
-        let (result, took) = timed(&bytes);
+        let (result, elapsed) = decode_timed(&bytes);
         let verdict = result.as_ref().map_or_else(|error| error.reason.name(), |_| "decoded");
         *counts.entry((format!("Pillow: {pillow}"), verdict)).or_default() += 1;
         if pillow == "decodes" && result.is_err() || pillow != "decodes" && result.is_ok() {
@@ -79,16 +79,16 @@ fn every_file_gets_an_answer() {
                 result.as_ref().map(|i| i.dimensions())
             );
         }
-        if took > slowest.0 {
-            slowest = (took, path.clone());
+        if elapsed > slowest.0 {
+            slowest = (elapsed, path.clone());
         }
-        let right = match &result {
+        let is_expected = match &result {
             Ok(_) => pillow != "bomb",
             Err(error) => !note.starts_with("VALID") || error.message.contains("libheif: install it"),
         };
-        if !right || took >= LIMIT {
+        if !is_expected || elapsed >= CPU_TIME_LIMIT {
             failures.push(format!(
-                "{path} ({note}): {:?} in {took:?}",
+                "{path} ({note}): {:?} in {elapsed:?}",
                 result.as_ref().map(|i| i.dimensions())
             ));
         }
@@ -99,7 +99,7 @@ fn every_file_gets_an_answer() {
     );
     assert!(counts.values().sum::<usize>() > 400, "{counts:?}");
     assert!(failures.is_empty(), "{failures:#?}");
-    // Memory for one picture, and as much again for the tests that run at the same time.
+    // Memory for one image, and as much again for the tests that run at the same time.
     assert!(
         peak_mebibytes().is_none_or(|peak| peak < 1024),
         "{:?} MiB",

@@ -4,7 +4,7 @@ use omma_common::error::Reason;
 
 use super::*;
 
-fn tiny(name: &str) -> ModelSource {
+fn tiny_model(name: &str) -> ModelSource {
     ModelSource::Directory(
         Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("models/fixtures/publishers")
@@ -15,19 +15,20 @@ fn tiny(name: &str) -> ModelSource {
 #[tokio::test]
 async fn a_model_gives_the_same_embedding_alone_with_others_and_for_a_job() {
     let encoder = encoder();
-    let picture = picture(1, ImageFormat::Png);
-    let models = [tiny("siglip"), ModelSource::BuiltIn, tiny("dinov2")].map(|source| encoder.load(&source).unwrap());
+    let image = image(1, ImageFormat::Png);
+    let models =
+        [tiny_model("siglip"), ModelSource::BuiltIn, tiny_model("dinov2")].map(|source| encoder.load(&source).unwrap());
     assert_eq!(
         models.each_ref().map(|model| model.info().takes_words),
         [true, true, false]
     );
     let together = encoder
-        .encode(picture.clone(), &models, Flow::COMMON, deadline(), false)
+        .encode(image.clone(), &models, Flow::COMMON, deadline(), false)
         .await
         .unwrap();
     for (model, embedding) in models.iter().zip(together.embeddings) {
         let alone = encoder.encode(
-            picture.clone(),
+            image.clone(),
             std::slice::from_ref(model),
             Flow::COMMON,
             deadline(),
@@ -36,7 +37,7 @@ async fn a_model_gives_the_same_embedding_alone_with_others_and_for_a_job() {
         assert_eq!(alone.await.unwrap().embeddings[0], embedding);
         assert_eq!(
             encoder
-                .encode_in_background(picture.clone(), model, 0, deadline())
+                .encode_in_background(image.clone(), model, 0, deadline())
                 .await
                 .unwrap(),
             embedding
@@ -67,7 +68,7 @@ async fn jobs_obey_the_limits_and_notice_changed_files() {
     let folder = fixture("planes.onnx");
     let model = encoder.load(&ModelSource::Directory(folder.path().to_owned())).unwrap();
     let large = encoder
-        .encode_in_background(picture(1, ImageFormat::Png), &model, 0, deadline())
+        .encode_in_background(image(1, ImageFormat::Png), &model, 0, deadline())
         .await;
     assert_eq!(large.unwrap_err().reason, Reason::ImageTooLarge);
     let other = fixture("batch1.onnx");
@@ -77,7 +78,7 @@ async fn jobs_obey_the_limits_and_notice_changed_files() {
     )
     .unwrap();
     let error = encoder
-        .encode_in_background(small_picture(), &model, 0, deadline())
+        .encode_in_background(small_image(), &model, 0, deadline())
         .await
         .unwrap_err();
     assert!(error.message.contains("have changed"), "{error}");

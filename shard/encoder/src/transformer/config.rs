@@ -1,5 +1,5 @@
-//! Reads `config.json`. Publishers leave out what equals the defaults of `transformers`, so those are here, too. Sizes come
-//! from the shapes of the tensors.
+//! Reads `config.json`. The file omits values that equal the defaults of the `transformers` library, so those defaults
+//! are repeated here. Layer sizes are derived from the tensor shapes.
 
 use serde_json::Value;
 
@@ -14,7 +14,7 @@ pub(crate) enum Architecture {
     Dinov2,
 }
 
-/// The function between the two linear layers of a block.
+/// The activation function of a block's MLP.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Activation {
     Gelu,
@@ -26,33 +26,34 @@ pub(super) enum Activation {
     SwiGlu,
 }
 
-/// What the tensors of a tower do not tell.
+/// The hyperparameters of an encoder that cannot be derived from its tensors.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) struct TowerConfig {
+pub(super) struct Hyperparameters {
     pub heads: usize,
     pub activation: Activation,
-    /// Added to the variance in a layer normalisation.
+    /// Added to the variance in a layer normalization.
     pub epsilon: f32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Config {
     pub architecture: Architecture,
-    pub pictures: TowerConfig,
-    pub texts: TowerConfig,
+    pub vision: Hyperparameters,
+    pub text: Hyperparameters,
 }
 
 /// Checks whether Omma can run the model that has this `config.json`.
 ///
 /// # Errors
-/// A sentence without its final period, which names the architectures that work.
+/// Returns a message that says what is unsupported, and which architectures work.
 pub fn check_architecture(config_json: &str) -> Result<(), String> {
     Config::parse(config_json).map(drop)
 }
 
 impl Config {
     pub(super) fn parse(json: &str) -> Result<Self, String> {
-        let file: Value = serde_json::from_str(json).map_err(|e| format!("its config.json is not valid JSON: {e}"))?;
+        let file: Value =
+            serde_json::from_str(json).map_err(|error| format!("its config.json is not valid JSON: {error}"))?;
         let (architecture, activation, epsilon, text_heads) = match file["model_type"].as_str().unwrap_or("unknown") {
             "siglip" => (Architecture::Siglip, Activation::TanhGelu, 1e-6, 12),
             "clip" => (Architecture::Clip, Activation::QuickGelu, 1e-5, 8),
@@ -61,12 +62,13 @@ impl Config {
                 let other = if other == "siglip2" { "SigLIP 2 NaFlex" } else { other };
                 return Err(format!(
                     "its architecture is {other:.40}, and Omma runs SigLIP and SigLIP 2 of a fixed resolution, CLIP and DINOv2 \
-                     from their publishers' files, and other models as ONNX exports"
+                     from safetensors files, and other models as ONNX exports"
                 ));
             }
         };
-        let tower = |name: &str, heads| {
-            // Old files of CLIP have both, and the first counts.
+
+        let read_section = |name: &str, heads| {
+            // Old CLIP configurations have both sections, and the first takes precedence.
             let sections = [
                 &file[format!("{name}_config_dict")],
                 &file[format!("{name}_config")],
@@ -76,24 +78,24 @@ impl Config {
                 .into_iter()
                 .find(|section| section.is_object())
                 .unwrap_or(&file);
-            TowerConfig {
+            Hyperparameters {
                 heads,
                 activation,
                 epsilon,
             }
-            .with(section)
+            .with_overrides(section)
         };
         Ok(Self {
             architecture,
-            pictures: tower("vision", 12)?,
-            texts: tower("text", text_heads)?,
+            vision: read_section("vision", 12)?,
+            text: read_section("text", text_heads)?,
         })
     }
 }
 
-impl TowerConfig {
-    /// These defaults, with what `section` says.
-    fn with(self, section: &Value) -> Result<Self, String> {
+impl Hyperparameters {
+    /// Overrides these defaults with the values in `section`.
+    fn with_overrides(self, section: &Value) -> Result<Self, String> {
         let activation = match section["hidden_act"].as_str() {
             _ if section["use_swiglu_ffn"] == true => Activation::SwiGlu,
             None => self.activation,
@@ -102,7 +104,7 @@ impl TowerConfig {
             Some("quick_gelu") => Activation::QuickGelu,
             Some(other) => {
                 return Err(format!(
-                    "its activation is {other:.40}, and Omma only runs the kinds of GELU"
+                    "its activation is {other:.40}, but Omma only supports variants of GELU"
                 ));
             }
         };
@@ -117,7 +119,7 @@ impl TowerConfig {
         })
     }
 
-    /// Text for the identifier of the vector space. It must never change.
+    /// Returns a description that is part of the vector space ID, so its format must never change.
     pub(super) fn canonical(&self, architecture: Architecture) -> String {
         format!(
             "{architecture:?};{};{:?};{:08x};",

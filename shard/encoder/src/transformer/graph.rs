@@ -8,25 +8,27 @@ use prost::Message;
 
 use super::onnx::{self, Attribute, ValueInfo};
 
-/// The name by which a graph refers to its weights. There is no such file.
+/// The name of the in-memory external data file that holds a graph's weights.
 pub(crate) const WEIGHTS_FILE: &str = "weights";
-/// Larger constants are kept apart from the graph, which may have 2 GiB at most.
+/// Larger constants are stored as external data, because a serialized graph is limited to 2 GiB.
 const MAX_INLINE_BYTES: usize = 1024;
 const OPSET: i64 = 20;
 const IR_VERSION: i64 = 9;
-/// The domain of ONNX Runtime's own operators, and those of them that are used.
+/// The domain of ONNX Runtime's contrib operators.
 const RUNTIME_DOMAIN: &str = "com.microsoft";
+/// The contrib operators that Omma uses.
 const RUNTIME_OPERATORS: [&str; 4] = ["FastGelu", "MatMulIntegerToFloat", "MultiHeadAttention", "QuickGelu"];
 
-/// A graph for the runtime, which copies both parts.
+/// A finished graph. ONNX Runtime copies both buffers when it creates a session.
 pub(crate) struct BuiltGraph {
-    /// Serialised ONNX.
+    /// Serialized ONNX.
     pub model: Vec<u8>,
     /// The content of [`WEIGHTS_FILE`].
     pub weights: Arc<[u8]>,
 }
 
-/// A tensor in a graph: an input, a constant, or the result of a node. The default is an input that is left out.
+/// A tensor in a graph: an input, a constant, or the output of a node. The default value stands for an omitted optional
+/// input.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Value(String);
 
@@ -34,7 +36,7 @@ pub(super) struct Value(String);
 pub(super) struct GraphBuilder {
     graph: onnx::Graph,
     weights: Vec<u8>,
-    /// Whether it computes in 16-bit floats. Its input and its output still have 32.
+    /// Whether the graph computes in 16-bit floats. Its input and output are always 32-bit.
     is_half: bool,
 }
 
@@ -46,13 +48,13 @@ impl GraphBuilder {
         }
     }
 
-    /// Declares an input of floats. A side that is `None` may have any size.
+    /// Declares a float input. Dimensions that are `None` are dynamic.
     pub(super) fn input(&mut self, name: &str, shape: &[Option<usize>]) -> Value {
         self.graph.inputs.push(ValueInfo::floats(name, shape));
         self.cast(Value(name.to_owned()), onnx::FLOAT16)
     }
 
-    /// Converts between the two kinds of floats, if the graph has both.
+    /// Casts between 16-bit and 32-bit floats. Does nothing in a 32-bit graph.
     fn cast(&mut self, x: Value, to: i32) -> Value {
         if self.is_half {
             self.op_with("Cast", &[&x], [Attribute::int("to", to.into())])
@@ -61,7 +63,8 @@ impl GraphBuilder {
         }
     }
 
-    /// A constant that `compute` makes of others, in 32 bits. The runtime does that once and on the CPU, which lacks 16-bit kernels.
+    /// Adds a constant that `compute` derives from other constants. It is computed in 32 bits, because ONNX Runtime
+    /// folds constants on the CPU, which lacks 16-bit kernels.
     pub(super) fn precomputed(&mut self, compute: impl FnOnce(&mut Self) -> Value) -> Value {
         let is_half = std::mem::take(&mut self.is_half);
         let constant = compute(self);
@@ -74,13 +77,18 @@ impl GraphBuilder {
         self.op_with(operator, inputs, [])
     }
 
-    pub(super) fn op_with<const N: usize>(&mut self, operator: &str, inputs: &[&Value], with: [Attribute; N]) -> Value {
+    pub(super) fn op_with<const N: usize>(
+        &mut self,
+        operator: &str,
+        inputs: &[&Value],
+        attributes: [Attribute; N],
+    ) -> Value {
         let output = format!("{operator}{}", self.graph.nodes.len());
         self.graph.nodes.push(onnx::Node {
             inputs: inputs.iter().map(|input| input.0.clone()).collect(),
             outputs: vec![output.clone()],
             op_type: operator.to_owned(),
-            attributes: with.into(),
+            attributes: attributes.into(),
             domain: if RUNTIME_OPERATORS.contains(&operator) {
                 RUNTIME_DOMAIN
             } else {
@@ -100,35 +108,35 @@ impl GraphBuilder {
         self.op_with("Transpose", &[x], [Attribute::ints("perm", axes)])
     }
 
-    /// The positions from `start` up to `end` along an axis. Negative ones count from its end.
+    /// Slices `x` from `start` to `end` along `axis`. Negative positions count from the end.
     pub(super) fn slice(&mut self, x: &Value, axis: i64, start: i64, end: i64) -> Value {
         let [axis, start, end] = [axis, start, end].map(|number| self.integers(&[number]));
         self.op("Slice", &[x, &start, &end, &axis])
     }
 
-    pub(super) fn integers(&mut self, numbers: &[i64]) -> Value {
+    pub(super) fn integers(&mut self, values: &[i64]) -> Value {
         self.constant(
             onnx::INT64,
-            &[numbers.len()],
-            numbers.iter().flat_map(|n| n.to_le_bytes()).collect(),
+            &[values.len()],
+            values.iter().flat_map(|n| n.to_le_bytes()).collect(),
         )
     }
 
-    pub(super) fn floats(&mut self, shape: &[usize], numbers: &[f32]) -> Value {
+    pub(super) fn floats(&mut self, shape: &[usize], values: &[f32]) -> Value {
         if self.is_half {
-            let mut halves = vec![f16::ZERO; numbers.len()];
-            halves.convert_from_f32_slice(numbers);
+            let mut halves = vec![f16::ZERO; values.len()];
+            halves.convert_from_f32_slice(values);
             let bytes: Vec<[u8; 2]> = halves.into_iter().map(f16::to_le_bytes).collect();
             return self.constant(onnx::FLOAT16, shape, bytes.into_flattened());
         }
-        let bytes: Vec<[u8; 4]> = numbers.iter().map(|n| n.to_le_bytes()).collect();
+        let bytes: Vec<[u8; 4]> = values.iter().map(|n| n.to_le_bytes()).collect();
         self.constant(onnx::FLOAT, shape, bytes.into_flattened())
     }
 
-    /// Adds a constant of little-endian numbers.
+    /// Adds a constant from its little-endian bytes.
     pub(super) fn constant(&mut self, data_type: i32, shape: &[usize], bytes: Vec<u8>) -> Value {
         let name = format!("constant{}", self.graph.initializers.len());
-        let dims = shape.iter().map(|side| *side as i64).collect();
+        let dims = shape.iter().map(|dim| *dim as i64).collect();
         let mut tensor = onnx::Tensor {
             dims,
             data_type,
@@ -157,18 +165,18 @@ impl GraphBuilder {
         Value(name)
     }
 
-    /// Ends the graph with `embeddings` of the shape `[batch, 1, dimension]`, as an output of `[batch, dimension]`.
+    /// Finishes the graph. `embeddings` has the shape `[batch, 1, dimension]`, and is flattened to `[batch,
+    /// dimension]`.
     pub(super) fn finish(mut self, embeddings: &Value) -> BuiltGraph {
         const OUTPUT: &str = "embedding";
         let embeddings = self.cast(embeddings.clone(), onnx::FLOAT);
         self.op("Flatten", &[&embeddings]);
-        self.graph
-            .nodes
-            .last_mut()
-            .into_iter()
-            .for_each(|node| node.outputs = vec![OUTPUT.to_owned()]);
+        if let Some(node) = self.graph.nodes.last_mut() {
+            node.outputs = vec![OUTPUT.to_owned()];
+        }
         self.graph.outputs.push(ValueInfo::floats(OUTPUT, &[None, None]));
         self.graph.name = "omma".to_owned();
+
         let sets = [("", OPSET), (RUNTIME_DOMAIN, 1)];
         let opset_import = sets
             .map(|(domain, version)| onnx::OperatorSet {

@@ -1,19 +1,19 @@
-//! The layers of a transformer (Vaswani et al. 2017), with normalisation before attention and before the MLP.
+//! The layers of a transformer (Vaswani et al. 2017), with normalization before attention and before the MLP.
 //!
 //! Tokens have the shape `[batch, tokens, width]`. Layers are named as in the model's file, without `.weight`.
 
-use super::config::{Activation, Architecture, TowerConfig};
+use super::config::{Activation, Architecture, Hyperparameters};
 use super::graph::{GraphBuilder, Value};
 use super::onnx::Attribute;
 use super::quantize::{Matrix, Operand, Precision};
 use super::safetensors::Tensors;
-use super::{Tower, Transformer};
-use crate::error::Problem;
+use super::{Modality, Transformer};
+use crate::error::BoxError;
 
-/// What an architecture calls the layers of a block.
+/// The names of a block's layers in an architecture's checkpoints.
 pub(super) struct BlockNames {
     pub norms: [&'static str; 2],
-    /// Queries, keys, values, and the layer after the attention.
+    /// The query, key, value and output projections.
     pub attention: [&'static str; 4],
 }
 
@@ -28,7 +28,7 @@ pub(super) const CLIP_BLOCK: BlockNames = BlockNames {
     ],
 };
 
-/// Which tokens the blocks return. The last block computes no others.
+/// Selects the tokens that the last block computes and returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Output {
     All,
@@ -36,41 +36,41 @@ pub(super) enum Output {
     Last,
 }
 
-/// Builds the graph of one tower.
+/// Builds the graph of one encoder.
 pub(super) struct Layers<'a> {
     pub graph: GraphBuilder,
     pub tensors: &'a Tensors,
     pub precision: Precision,
-    pub config: TowerConfig,
+    pub config: Hyperparameters,
     /// Whether a token only attends to itself and earlier ones.
     is_causal: bool,
 }
 
 impl<'a> Layers<'a> {
-    pub(super) fn new(model: &'a Transformer, tower: Tower, precision: Precision) -> Self {
+    pub(super) fn new(model: &'a Transformer, modality: Modality, precision: Precision) -> Self {
         let architecture = model.architecture();
-        let is_for_texts = tower == Tower::Texts;
+        let is_text = modality == Modality::Text;
         Self {
             graph: GraphBuilder::new(precision == Precision::Float16),
             tensors: &model.tensors,
             precision,
-            config: if is_for_texts {
-                model.config.texts
+            config: if is_text {
+                model.config.text
             } else {
-                model.config.pictures
+                model.config.vision
             },
-            is_causal: is_for_texts && architecture == Architecture::Clip,
+            is_causal: is_text && architecture == Architecture::Clip,
         }
     }
 
-    /// A tensor of the model as a constant.
-    pub(super) fn weights(&mut self, name: &str) -> Result<Value, Problem> {
+    /// Adds a tensor of the model to the graph as a constant.
+    pub(super) fn weights(&mut self, name: &str) -> Result<Value, BoxError> {
         let tensor = self.tensors.read(name)?;
-        Ok(self.graph.floats(&tensor.shape, &tensor.numbers))
+        Ok(self.graph.floats(&tensor.shape, &tensor.values))
     }
 
-    /// Applies `operator` to `x` and a tensor, if the model has that.
-    pub(super) fn optional(&mut self, operator: &str, x: Value, name: &str) -> Result<Value, Problem> {
+    /// Applies `operator` to `x` and the tensor `name`. Returns `x` unchanged if the model has no such tensor.
+    pub(super) fn apply_if_present(&mut self, operator: &str, x: Value, name: &str) -> Result<Value, BoxError> {
         if !self.tensors.contains(name) {
             return Ok(x);
         }
@@ -78,30 +78,32 @@ impl<'a> Layers<'a> {
         Ok(self.graph.op(operator, &[&x, &tensor]))
     }
 
-    pub(super) fn norm(&mut self, x: &Value, name: &str) -> Result<Value, Problem> {
+    pub(super) fn norm(&mut self, x: &Value, name: &str) -> Result<Value, BoxError> {
         let scale = self.weights(&format!("{name}.weight"))?;
         let bias = self.weights(&format!("{name}.bias"))?;
         let epsilon = Attribute::float("epsilon", self.config.epsilon);
         Ok(self.graph.op_with("LayerNormalization", &[x, &scale, &bias], [epsilon]))
     }
 
-    /// Prepares `x` for the linear layer `name`, and for others with the same inputs.
-    fn operand(&mut self, x: &Value, name: &str) -> Result<Operand, Problem> {
+    /// Prepares `x` as the input of the linear layer `name`. The result can be reused for other layers of the same
+    /// width.
+    fn operand(&mut self, x: &Value, name: &str) -> Result<Operand, BoxError> {
         let [_, inputs] = self.tensors.shape(&format!("{name}.weight"))?;
         Ok(Operand::new(&mut self.graph, x, inputs, self.precision))
     }
 
-    pub(super) fn linear(&mut self, x: &Operand, name: &str) -> Result<Value, Problem> {
+    pub(super) fn linear(&mut self, x: &Operand, name: &str) -> Result<Value, BoxError> {
         let weights = format!("{name}.weight");
-        let ([_, inputs], tensor) = (self.tensors.shape(&weights)?, self.tensors.read(&weights)?);
-        let product = x.times(
+        let [_, inputs] = self.tensors.shape(&weights)?;
+        let tensor = self.tensors.read(&weights)?;
+        let product = x.matmul(
             &mut self.graph,
             &Matrix {
-                numbers: &tensor.numbers,
+                values: &tensor.values,
                 inputs,
             },
         );
-        self.optional("Add", product, &format!("{name}.bias"))
+        self.apply_if_present("Add", product, &format!("{name}.bias"))
     }
 
     /// Multi-head attention of queries to keys and values.
@@ -112,7 +114,7 @@ impl<'a> Layers<'a> {
             .op_with("MultiHeadAttention", &[queries, keys, values], [heads, causal])
     }
 
-    pub(super) fn mlp(&mut self, x: &Value, name: &str) -> Result<Value, Problem> {
+    pub(super) fn mlp(&mut self, x: &Value, name: &str) -> Result<Value, BoxError> {
         let is_gated = self.config.activation == Activation::SwiGlu;
         let names = if is_gated {
             ["weights_in", "weights_out"]
@@ -120,11 +122,10 @@ impl<'a> Layers<'a> {
             ["fc1", "fc2"]
         };
         let [first, second] = names.map(|layer| format!("{name}.{layer}"));
+
         let x = self.operand(x, &first)?;
-        let (x, [_, width]) = (
-            self.linear(&x, &first)?,
-            self.tensors.shape(&format!("{second}.weight"))?,
-        );
+        let x = self.linear(&x, &first)?;
+        let [_, width] = self.tensors.shape(&format!("{second}.weight"))?;
         let x = match self.config.activation {
             Activation::Gelu => self.graph.op("Gelu", &[&x]),
             Activation::TanhGelu => self.graph.op("FastGelu", &[&x]),
@@ -143,39 +144,40 @@ impl<'a> Layers<'a> {
         self.linear(&x, &second)
     }
 
-    /// All blocks: `{prefix}.0`, `{prefix}.1` and so on.
+    /// Applies all blocks, which are named `{prefix}.0`, `{prefix}.1` and so on.
     pub(super) fn blocks(
         &mut self,
         x: Value,
         prefix: &str,
         names: &BlockNames,
         output: Output,
-    ) -> Result<Value, Problem> {
-        let exists = |number: &usize| {
+    ) -> Result<Value, BoxError> {
+        let exists = |index: &usize| {
             self.tensors
-                .contains(&format!("{prefix}.{number}.{}.weight", names.norms[0]))
+                .contains(&format!("{prefix}.{index}.{}.weight", names.norms[0]))
         };
-        // Without any block, the first one tells which tensor is missing.
+        // Block 0 is assumed to exist. If it does not, building it reports which tensor is missing.
         let last = (1..).take_while(exists).count();
-        (0..=last).try_fold(x, |x, number| {
+        (0..=last).try_fold(x, |x, index| {
             self.block(
                 &x,
-                &format!("{prefix}.{number}"),
+                &format!("{prefix}.{index}"),
                 names,
-                if number == last { output } else { Output::All },
+                if index == last { output } else { Output::All },
             )
         })
     }
 
-    fn block(&mut self, x: &Value, block: &str, names: &BlockNames, output: Output) -> Result<Value, Problem> {
+    fn block(&mut self, x: &Value, block: &str, names: &BlockNames, output: Output) -> Result<Value, BoxError> {
         let name = |layer: &str| format!("{block}.{layer}");
-        let [queries, keys, values, after] = names.attention.map(name);
+        let [queries, keys, values, output_projection] = names.attention.map(name);
+
         let normed = self.norm(x, &name(names.norms[0]))?;
-        let all = self.operand(&normed, &keys)?;
-        let keys = self.linear(&all, &keys)?;
-        let values = self.linear(&all, &values)?;
-        let (x, asking) = match output {
-            Output::All => (x.clone(), all),
+        let all_tokens = self.operand(&normed, &keys)?;
+        let keys = self.linear(&all_tokens, &keys)?;
+        let values = self.linear(&all_tokens, &values)?;
+        let (x, query_tokens) = match output {
+            Output::All => (x.clone(), all_tokens),
             Output::First | Output::Last => {
                 let (start, end) = if output == Output::First {
                     (0, 1)
@@ -186,16 +188,18 @@ impl<'a> Layers<'a> {
                 (x, self.operand(&normed, &queries)?)
             }
         };
-        let queries = self.linear(&asking, &queries)?;
-        // The last token of a text sees all others anyway.
+        let queries = self.linear(&query_tokens, &queries)?;
+
+        // The last token attends to all others, so it needs no causal mask.
         let attended = self.attend([&queries, &keys, &values], self.is_causal && output == Output::All);
-        let attended = self.operand(&attended, &after)?;
-        let attended = self.linear(&attended, &after)?;
-        let attended = self.optional("Mul", attended, &name("layer_scale1.lambda1"))?;
+        let attended = self.operand(&attended, &output_projection)?;
+        let attended = self.linear(&attended, &output_projection)?;
+        let attended = self.apply_if_present("Mul", attended, &name("layer_scale1.lambda1"))?;
         let x = self.graph.op("Add", &[&x, &attended]);
+
         let normed = self.norm(&x, &name(names.norms[1]))?;
-        let mixed = self.mlp(&normed, &name("mlp"))?;
-        let mixed = self.optional("Mul", mixed, &name("layer_scale2.lambda1"))?;
-        Ok(self.graph.op("Add", &[&x, &mixed]))
+        let mlp_output = self.mlp(&normed, &name("mlp"))?;
+        let mlp_output = self.apply_if_present("Mul", mlp_output, &name("layer_scale2.lambda1"))?;
+        Ok(self.graph.op("Add", &[&x, &mlp_output]))
     }
 }

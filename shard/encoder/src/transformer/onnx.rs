@@ -1,4 +1,4 @@
-//! The messages of ONNX's `onnx.proto`, with those fields that Omma's own graphs have.
+//! The messages of `onnx.proto`, reduced to the fields that Omma's graphs use.
 
 use prost::Message;
 
@@ -125,7 +125,7 @@ pub(super) struct Shape {
     pub dims: Vec<Dimension>,
 }
 
-/// Any size, if it has no value.
+/// A dimension of a tensor. It is dynamic if it has no value.
 #[derive(Clone, Message)]
 pub(super) struct Dimension {
     #[prost(int64, optional, tag = "1")]
@@ -171,12 +171,12 @@ impl Attribute {
 }
 
 impl ValueInfo {
-    /// A tensor of floats. A side that is `None` may have any size.
+    /// Describes a float tensor. Dimensions that are `None` are dynamic.
     pub(super) fn floats(name: &str, shape: &[Option<usize>]) -> Self {
         let dims = shape
             .iter()
-            .map(|side| Dimension {
-                value: side.map(|side| side as i64),
+            .map(|dim| Dimension {
+                value: dim.map(|dim| dim as i64),
             })
             .collect();
         let tensor = Some(TensorType {

@@ -1,12 +1,14 @@
-//! Products of matrices, in floats or in 8-bit integers.
+//! Matrix multiplication in floats or 8-bit integers.
 //!
-//! Weights have a scale for each output, and activations one for each token (vector-wise quantization: Dettmers et al.
-//! 2022). A few tokens of a vision transformer are a thousand times larger than the others, so one scale for all would
-//! erase those. It would also make an embedding depend on the other pictures of its batch. A few channels of a token are that
-//! large, too, so an orthogonal matrix first spreads each over its neighbors, in activations and weights alike (Hadamard
-//! rotation: Ashkboos et al. 2024).
+//! Weights have one scale per output, and activations one per token (vector-wise quantization, Dettmers et al. 2022). A
+//! few outlier tokens of a vision transformer are a thousand times larger than the rest, so a single scale would round
+//! the rest to zero. It would also make an embedding depend on the other images in its batch.
 //!
-//! The runtime's `MatMulNBits`, with a scale for each block of channels, is slower than floats on processors without VNNI.
+//! Tokens have outlier channels as well. Both activations and weights are therefore first multiplied by an orthogonal
+//! matrix, which spreads each channel over its neighbors (Hadamard rotation, Ashkboos et al. 2024).
+//!
+//! The runtime's `MatMulNBits`, with a scale for each block of channels, is slower than floats on processors without
+//! VNNI.
 
 use std::str::FromStr;
 
@@ -16,17 +18,17 @@ use super::onnx;
 /// Largest quantized weight, and largest quantized activation before [`ZERO_POINT`] is added.
 const MAX_INTEGER: f32 = 127.0;
 const ZERO_POINT: u8 = 128;
-/// Channels that are rotated together. More cost time and gain little.
+/// The number of channels that are rotated together. Larger blocks are slower, and gain little accuracy.
 const BLOCK: usize = 16;
 
-/// The numbers in which a model from its publisher's files computes. All give embeddings of the same vector space.
+/// The numeric precision in which a safetensors model runs. All precisions share the same vector space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Precision {
     /// 32-bit floats, as published.
     Float,
-    /// 16-bit floats, for GPUs. A CPU only imitates them.
+    /// 16-bit floats, for GPUs. A CPU only emulates them.
     Float16,
-    /// 8-bit integers in the linear layers: a quarter of the memory, and about 0.6 of the time on a CPU.
+    /// 8-bit integers in the linear layers. This needs a quarter of the memory, and about 60 % of the time on a CPU.
     Int8,
 }
 
@@ -53,17 +55,17 @@ impl std::fmt::Display for Precision {
     }
 }
 
-/// The weights of a linear layer: a row of `inputs` numbers for each output.
+/// The weights of a linear layer, with a row of `inputs` values for each output.
 pub(super) struct Matrix<'a> {
-    pub numbers: &'a [f32],
+    pub values: &'a [f32],
     pub inputs: usize,
 }
 
-/// Activations of the shape `[batch, tokens, inputs]`, prepared for any number of products.
+/// Activations of the shape `[batch, tokens, inputs]`, prepared for any number of matrix products.
 pub(super) enum Operand {
     Floats(Value),
-    /// Bytes, and the scale of each token.
-    Bytes(Value, Value),
+    /// The quantized values, and the scale of each token.
+    Quantized(Value, Value),
 }
 
 impl Operand {
@@ -72,37 +74,39 @@ impl Operand {
         if precision != Precision::Int8 || !inputs.is_multiple_of(BLOCK) {
             return Self::Floats(x.clone());
         }
+
         let identity: Vec<f32> = (0..BLOCK * BLOCK)
-            .map(|at| f32::from(at / BLOCK == at % BLOCK))
+            .map(|index| f32::from(index / BLOCK == index % BLOCK))
             .collect();
-        let rotation = graph.floats(&[BLOCK, BLOCK], &rotated(&identity));
+        let rotation = graph.floats(&[BLOCK, BLOCK], &rotate(&identity));
         let shape = graph.op("Shape", &[x]);
         let blocks = graph.reshape(x, &[-1, BLOCK as i64]);
         let blocks = graph.op("MatMul", &[&blocks, &rotation]);
         let x = &graph.op("Reshape", &[&blocks, &shape]);
+
         let absolute = graph.op("Abs", &[x]);
         let last_axis = graph.integers(&[-1]);
-        let largest = graph.op("ReduceMax", &[&absolute, &last_axis]);
-        // A token of zeros must not divide by zero.
-        let [least, step, one] = [1e-12, 1.0 / MAX_INTEGER, 1.0].map(|number| graph.floats(&[], &[number]));
-        let largest = graph.op("Max", &[&largest, &least]);
-        let scales = graph.op("Mul", &[&largest, &step]);
+        let max_abs = graph.op("ReduceMax", &[&absolute, &last_axis]);
+        // The epsilon prevents a division by zero for an all-zero token.
+        let [epsilon, step, one] = [1e-12, 1.0 / MAX_INTEGER, 1.0].map(|value| graph.floats(&[], &[value]));
+        let max_abs = graph.op("Max", &[&max_abs, &epsilon]);
+        let scales = graph.op("Mul", &[&max_abs, &step]);
         let scaled = graph.op("Div", &[x, &scales]);
         let zero = graph.constant(onnx::UINT8, &[], vec![ZERO_POINT]);
-        Self::Bytes(graph.op("QuantizeLinear", &[&scaled, &one, &zero]), scales)
+        Self::Quantized(graph.op("QuantizeLinear", &[&scaled, &one, &zero]), scales)
     }
 
-    /// The product with the transposed `weights`: `[batch, tokens, outputs]`.
-    pub(super) fn times(&self, graph: &mut GraphBuilder, weights: &Matrix<'_>) -> Value {
-        let shape = [weights.inputs, weights.numbers.len() / weights.inputs];
+    /// Multiplies by the transposed `weights`. The result has the shape `[batch, tokens, outputs]`.
+    pub(super) fn matmul(&self, graph: &mut GraphBuilder, weights: &Matrix<'_>) -> Value {
+        let shape = [weights.inputs, weights.values.len() / weights.inputs];
         match self {
             Self::Floats(x) => {
-                let weights = graph.floats(&shape, &transposed(weights.numbers, weights.inputs));
+                let weights = graph.floats(&shape, &transpose(weights.values, weights.inputs));
                 graph.op("MatMul", &[x, &weights])
             }
-            Self::Bytes(x, token_scales) => {
-                let (bytes, scales) = quantized(weights);
-                let bytes = graph.constant(onnx::INT8, &shape, transposed(&bytes, weights.inputs));
+            Self::Quantized(x, token_scales) => {
+                let (bytes, scales) = quantize(weights);
+                let bytes = graph.constant(onnx::INT8, &shape, transpose(&bytes, weights.inputs));
                 let scales = graph.floats(&shape[1..], &scales);
                 let one = graph.floats(&[], &[1.0]);
                 let zero = graph.constant(onnx::UINT8, &[], vec![ZERO_POINT]);
@@ -114,61 +118,62 @@ impl Operand {
 }
 
 /// Multiplies each block of numbers with the orthogonal Hadamard matrix (fast Walsh-Hadamard transform).
-fn rotated(numbers: &[f32]) -> Vec<f32> {
+fn rotate(values: &[f32]) -> Vec<f32> {
     let butterflies = |x: [f32; BLOCK]| {
         let mut y = [0.0; BLOCK];
         for i in 0..BLOCK / 2 {
-            (y[2 * i], y[2 * i + 1]) = (x[i] + x[i + BLOCK / 2], x[i] - x[i + BLOCK / 2]);
+            y[2 * i] = x[i] + x[i + BLOCK / 2];
+            y[2 * i + 1] = x[i] - x[i + BLOCK / 2];
         }
         y
     };
-    let mut result: Vec<f32> = numbers.iter().map(|n| n / (BLOCK as f32).sqrt()).collect();
+    let mut result: Vec<f32> = values.iter().map(|n| n / (BLOCK as f32).sqrt()).collect();
     for block in result.as_chunks_mut().0 {
         *block = (0..BLOCK.ilog2()).fold(*block, |x, _| butterflies(x));
     }
     result
 }
 
-/// The rotated weights as signed bytes, and the scale of each row.
+/// Rotates and quantizes the weights. Returns signed bytes, and the scale of each row.
 ///
-/// Without VNNI, a processor adds the products of two neighbors in 16 bits, with saturation. So the limit also holds for
-/// the sum of each pair: rounding makes it 128 at most, and 128 × 255 fits.
-fn quantized(weights: &Matrix<'_>) -> (Vec<u8>, Vec<f32>) {
-    // Adding this rounds a small float to an integer, which is then in its lowest bits. Unlike `round`, it is vectorised.
+/// Without VNNI, the CPU adds adjacent products in saturating 16-bit arithmetic. The scale therefore also limits the
+/// sum of each pair of weights. After rounding, that sum is at most 128, and 128 × 255 fits in 16 bits.
+fn quantize(weights: &Matrix<'_>) -> (Vec<u8>, Vec<f32>) {
+    // Adding this rounds a small float to an integer, which is then in its lowest bits. Unlike `round`, it is
+    // vectorized.
     const ROUND: f32 = 12_582_912.0;
-    let mut bytes = Vec::with_capacity(weights.numbers.len());
+    let mut bytes = Vec::with_capacity(weights.values.len());
     let mut scales = Vec::new();
-    for row in weights.numbers.chunks_exact(weights.inputs).map(rotated) {
+    for row in weights.values.chunks_exact(weights.inputs).map(rotate) {
         // Positive floats are ordered like their bits.
         let bits = |n: f32| n.abs().to_bits();
-        let of_pairs = row
+        let pair_maxima = row
             .as_chunks()
             .0
             .iter()
             .map(|&[a, b]| bits(a).max(bits(b)).max(bits(a + b)));
-        let largest = f32::from_bits(of_pairs.fold(0, u32::max)).max(1e-30);
+        let max_abs = f32::from_bits(pair_maxima.fold(0, u32::max)).max(1e-30);
         bytes.extend(
             row.iter()
-                .map(|n| (n * (MAX_INTEGER / largest) + ROUND).to_bits() as u8),
+                .map(|n| (n * (MAX_INTEGER / max_abs) + ROUND).to_bits() as u8),
         );
-        scales.push(largest / MAX_INTEGER);
+        scales.push(max_abs / MAX_INTEGER);
     }
     (bytes, scales)
 }
 
 /// Swaps rows and columns of a matrix with `columns` columns.
-fn transposed<T: Copy + Default>(matrix: &[T], columns: usize) -> Vec<T> {
-    // So many rows at once stay in the cache.
+fn transpose<T: Copy + Default>(matrix: &[T], columns: usize) -> Vec<T> {
+    // The number of rows that are processed together, so that they stay in the CPU cache.
     const BAND: usize = 32;
     let rows = matrix.len() / columns;
     let mut result = vec![T::default(); matrix.len()];
     for (band, first) in matrix.chunks(BAND * columns).zip((0..).step_by(BAND)) {
         let end = first + band.len() / columns;
-        for (column, into) in result.chunks_exact_mut(rows).enumerate() {
-            into[first..end]
-                .iter_mut()
-                .enumerate()
-                .for_each(|(row, into)| *into = band[row * columns + column]);
+        for (column, output) in result.chunks_exact_mut(rows).enumerate() {
+            for (row, value) in output[first..end].iter_mut().enumerate() {
+                *value = band[row * columns + column];
+            }
         }
     }
     result
@@ -181,22 +186,22 @@ mod tests {
     use super::*;
     use crate::Device;
     use crate::inference::runtime;
-    use crate::inference::session::{self, Execution};
+    use crate::inference::session::{self, ExecutionOptions};
     use crate::model::OnnxGraph;
 
-    /// The product of one token, as the runtime computes it on this processor.
+    /// Multiplies one token by `weights` in 8 bits, using ONNX Runtime on this CPU.
     fn product(token: Vec<f32>, weights: &Matrix<'_>) -> Vec<f32> {
         let mut graph = GraphBuilder::default();
         let x = graph.input("x", &[None, None, Some(token.len())]);
-        let product = Operand::new(&mut graph, &x, token.len(), Precision::Int8).times(&mut graph, weights);
+        let product = Operand::new(&mut graph, &x, token.len(), Precision::Int8).matmul(&mut graph, weights);
         let graph = OnnxGraph::Bytes(graph.finish(&product).model.leak());
         let runtime = runtime::load(crate::tests::config().runtime_library.as_deref()).unwrap();
-        let how = Execution {
+        let execution = ExecutionOptions {
             device: Device::Cpu,
             threads: 1,
             precision: None,
         };
-        let mut session = session::build(&runtime, "product", &graph, how).unwrap();
+        let mut session = session::build(&runtime, "product", &graph, execution).unwrap();
         let token = ort::value::Tensor::from_array(([1, 1, token.len()], token)).unwrap();
         session::floats(&session.run(ort::inputs![token]).unwrap()[0])
             .unwrap()
@@ -206,14 +211,14 @@ mod tests {
 
     #[test]
     fn the_largest_activations_saturate_no_pattern_of_weights() {
-        // Rotating twice changes nothing, so the processor gets these very numbers.
+        // The rotation is its own inverse, so the kernel receives exactly these values.
         for first in (0..81).step_by(27) {
-            let weight = |at: usize| ((first + at / 32) / 3usize.pow(at as u32 % 4) % 3) as f32 - 1.0;
+            let weight = |index: usize| ((first + index / 32) / 3usize.pow(index as u32 % 4) % 3) as f32 - 1.0;
             let weights: Vec<f32> = (0..27 * 32).map(weight).collect();
             let products = product(
-                rotated(&[1.0; 32]),
+                rotate(&[1.0; 32]),
                 &Matrix {
-                    numbers: &rotated(&weights),
+                    values: &rotate(&weights),
                     inputs: 32,
                 },
             );
@@ -226,11 +231,11 @@ mod tests {
     #[test]
     fn one_large_channel_does_not_erase_the_others() {
         // Without the rotation, 1 is less than half a step, and the product is 0.
-        let ones: Vec<f32> = (0..32).map(|at| f32::from(at >= BLOCK)).collect();
+        let ones: Vec<f32> = (0..32).map(|index| f32::from(index >= BLOCK)).collect();
         let product = product(
             [&[300.0][..], &ones[1..]].concat(),
             &Matrix {
-                numbers: &ones,
+                values: &ones,
                 inputs: 32,
             },
         )[0];
@@ -241,19 +246,19 @@ mod tests {
         #[test]
         fn weights_are_rounded_and_cannot_saturate_avx2(row in prop::collection::vec(-1e3f32..1e3, 48), zero: bool) {
             let row = if zero { vec![0.0; row.len()] } else { row };
-            let (bytes, scales) = quantized(&Matrix { numbers: &row, inputs: row.len() });
+            let (bytes, scales) = quantize(&Matrix { values: &row, inputs: row.len() });
             for pair in bytes.chunks(2) {
                 prop_assert!(i16::try_from(pair.iter().map(|byte| 255 * i32::from(*byte as i8)).sum::<i32>()).is_ok());
             }
-            for (byte, number) in bytes.into_iter().zip(rotated(&row)) {
-                prop_assert!((f32::from(byte as i8) * scales[0] - number).abs() <= 0.501 * scales[0]);
+            for (byte, value) in bytes.into_iter().zip(rotate(&row)) {
+                prop_assert!((f32::from(byte as i8) * scales[0] - value).abs() <= 0.501 * scales[0]);
             }
         }
 
         #[test]
         fn rows_become_columns(rows in 1usize..80, columns in 1usize..9) {
-            let result = transposed(&(0..rows * columns).collect::<Vec<_>>(), columns);
-            prop_assert!(result.iter().enumerate().all(|(at, n)| *n == at % rows * columns + at / rows));
+            let result = transpose(&(0..rows * columns).collect::<Vec<_>>(), columns);
+            prop_assert!(result.iter().enumerate().all(|(index, n)| *n == index % rows * columns + index / rows));
         }
     }
 }

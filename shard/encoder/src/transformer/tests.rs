@@ -1,4 +1,5 @@
-//! Compares tiny models with `transformers`. `models/fixtures/publishers/make.py` makes them, and the expected embeddings.
+//! Compares tiny models with the `transformers` library. `models/fixtures/publishers/make.py` generates the models and
+//! the expected embeddings.
 
 use std::path::{Path, PathBuf};
 
@@ -7,7 +8,7 @@ use serde_json::Value;
 
 use super::Precision::{self, Float, Float16, Int8};
 use crate::inference::runtime;
-use crate::inference::session::{Execution, PictureSession};
+use crate::inference::session::{ExecutionOptions, ImageSession};
 use crate::model::Model;
 use crate::pipeline::Infer;
 use crate::tests::{config, deadline};
@@ -27,8 +28,8 @@ fn start(folder: &Path, precision: Precision) -> Result<Encoder, ApiError> {
     })
 }
 
-/// A copy of a model, in which the bytes of `file` are changed.
-fn changed(name: &str, file: &str, change: impl FnOnce(&mut Vec<u8>)) -> tempfile::TempDir {
+/// Copies a fixture model, and applies `change` to the bytes of `file`.
+fn modified_copy(name: &str, file: &str, change: impl FnOnce(&mut Vec<u8>)) -> tempfile::TempDir {
     let copy = tempfile::tempdir().unwrap();
     for entry in std::fs::read_dir(fixtures().join(name)).unwrap().flatten() {
         std::fs::copy(entry.path(), copy.path().join(entry.file_name())).unwrap();
@@ -41,13 +42,13 @@ fn changed(name: &str, file: &str, change: impl FnOnce(&mut Vec<u8>)) -> tempfil
 
 fn replace(old: &str, new: &str) -> impl FnOnce(&mut Vec<u8>) {
     move |bytes| {
-        let at = memchr::memmem::find(bytes, old.as_bytes()).unwrap_or_else(|| panic!("{old} is not there"));
-        bytes.splice(at..at + old.len(), new.bytes());
+        let index = memchr::memmem::find(bytes, old.as_bytes()).unwrap_or_else(|| panic!("{old} is not there"));
+        bytes.splice(index..index + old.len(), new.bytes());
     }
 }
 
 /// Changes one bit of a tensor.
-fn flip(tensor: &str) -> impl FnOnce(&mut Vec<u8>) {
+fn flip_bit(tensor: &str) -> impl FnOnce(&mut Vec<u8>) {
     move |bytes| {
         let start = 8 + u64::from_le_bytes(bytes[..8].try_into().unwrap()) as usize;
         let header: Value = serde_json::from_slice(&bytes[8..start]).unwrap();
@@ -58,26 +59,26 @@ fn flip(tensor: &str) -> impl FnOnce(&mut Vec<u8>) {
 #[tokio::test]
 async fn every_architecture_agrees_with_transformers_in_all_precisions_and_one_space() {
     let expected: Value = serde_json::from_slice(&std::fs::read(fixtures().join("expected.json")).unwrap()).unwrap();
-    let picture = bytes::Bytes::from(std::fs::read(fixtures().join("picture.png")).unwrap());
+    let image = bytes::Bytes::from(std::fs::read(fixtures().join("picture.png")).unwrap());
     for (name, expected) in expected.as_object().unwrap() {
         let mut spaces = Vec::new();
-        for (precision, least) in [(Float, 0.999_99), (Float16, 0.999_9), (Int8, 0.995)] {
-            let check = |what: &str, ours: Vec<f32>, theirs: &Value| {
-                let theirs = theirs.as_array().unwrap();
-                let cosine: f64 = ours
+        for (precision, min_cosine) in [(Float, 0.999_99), (Float16, 0.999_9), (Int8, 0.995)] {
+            let check = |label: &str, actual: Vec<f32>, reference: &Value| {
+                let reference = reference.as_array().unwrap();
+                let cosine: f64 = actual
                     .iter()
-                    .zip(theirs)
+                    .zip(reference)
                     .map(|(a, b)| f64::from(*a) * b.as_f64().unwrap())
                     .sum();
                 assert!(
-                    ours.len() == theirs.len() && cosine > least,
-                    "{name}, {precision:?}, {what}: {cosine}"
+                    actual.len() == reference.len() && cosine > min_cosine,
+                    "{name}, {precision:?}, {label}: {cosine}"
                 );
             };
             let encoder = start(&fixtures().join(name), precision).unwrap();
-            let encoded = encoder.embed(picture.clone()).await.unwrap();
-            check("the picture", encoded, &expected["picture"]);
-            for (text, theirs) in expected["texts"].as_object().into_iter().flatten() {
+            let encoded = encoder.embed(image.clone()).await.unwrap();
+            check("the image", encoded, &expected["picture"]);
+            for (text, reference) in expected["texts"].as_object().into_iter().flatten() {
                 check(
                     text,
                     encoder
@@ -87,7 +88,7 @@ async fn every_architecture_agrees_with_transformers_in_all_precisions_and_one_s
                         .unwrap()
                         .embedding
                         .unwrap(),
-                    theirs,
+                    reference,
                 );
             }
             let long = encoder
@@ -107,23 +108,23 @@ fn an_embedding_depends_neither_on_its_batch_nor_on_the_threads() {
     for name in ["siglip", "clip", "dinov2"] {
         let model = Model::read(&ModelSource::Directory(fixtures().join(name))).unwrap();
         let open = |threads| {
-            PictureSession::open(
+            ImageSession::open(
                 &runtime,
                 &model,
-                Execution {
+                ExecutionOptions {
                     device: Device::Cpu,
                     threads,
                     precision: Some(Int8),
                 },
             )
         };
-        let picture = |scale: f32| (0..3 * 32 * 32).map(move |i| scale * (i as f32).sin());
+        let image = |scale: f32| (0..3 * 32 * 32).map(move |i| scale * (i as f32).sin());
         let alone = open(1)
             .unwrap()
-            .run(&picture(1.0).collect::<Vec<_>>(), 1)
+            .run(&image(1.0).collect::<Vec<_>>(), 1)
             .unwrap()
             .remove(0);
-        let batch: Vec<f32> = [1000.0, 1.0, 0.0].into_iter().flat_map(picture).collect();
+        let batch: Vec<f32> = [1000.0, 1.0, 0.0].into_iter().flat_map(image).collect();
         let together = open(3).unwrap().run(&batch, 3).unwrap();
         assert!(together.iter().flatten().all(|number| number.is_finite()), "{name}");
         assert!(
@@ -134,13 +135,13 @@ fn an_embedding_depends_neither_on_its_batch_nor_on_the_threads() {
 }
 
 #[test]
-fn the_space_follows_the_tower_for_pictures_alone() {
+fn the_vector_space_depends_only_on_the_image_encoder() {
     let info = |folder: &Path| start(folder, Int8).unwrap().default_model().info().clone();
     let original = info(&fixtures().join("siglip"));
-    // Collections depend on it: it must be the same in every version.
+    // Stored collections depend on this ID, so it must never change.
     assert_eq!(original.space_id, "omma-enc-56734a2f3aefbd40");
-    let weights = changed("siglip", "model.safetensors", flip("vision_model.head.probe"));
-    let settings = changed("siglip", "config.json", |bytes| {
+    let weights = modified_copy("siglip", "model.safetensors", flip_bit("vision_model.head.probe"));
+    let settings = modified_copy("siglip", "config.json", |bytes| {
         let mut config: Value = serde_json::from_slice(bytes).unwrap();
         config["vision_config"]["num_attention_heads"] = 4.into();
         *bytes = config.to_string().into();
@@ -150,60 +151,60 @@ fn the_space_follows_the_tower_for_pictures_alone() {
             .iter()
             .all(|other| info(other.path()).space_id != original.space_id)
     );
-    let texts = info(changed("siglip", "model.safetensors", flip("text_model.head.bias")).path());
+    let texts = info(modified_copy("siglip", "model.safetensors", flip_bit("text_model.head.bias")).path());
     assert!(texts.space_id == original.space_id && texts.text_tower != original.text_tower);
 }
 
 #[test]
 fn errors_say_what_is_wrong_with_the_files() {
     let weights = "model.safetensors";
-    for (folder, says) in [
+    for (folder, expected) in [
         (
-            changed("dinov2", "config.json", replace("\"dinov2\"", "\"resnet\"")),
+            modified_copy("dinov2", "config.json", replace("\"dinov2\"", "\"resnet\"")),
             "resnet, and Omma runs SigLIP",
         ),
         (
-            changed("dinov2", "config.json", replace("\"gelu\"", "\"relu\"")),
+            modified_copy("dinov2", "config.json", replace("\"gelu\"", "\"relu\"")),
             "activation is relu",
         ),
         (
-            changed("dinov2", "config.json", replace("_heads\": 2", "_heads\": 5")),
+            modified_copy("dinov2", "config.json", replace("_heads\": 2", "_heads\": 5")),
             "cannot be used",
         ),
         (
-            changed("dinov2", weights, |bytes| bytes.truncate(bytes.len() - 1)),
+            modified_copy("dinov2", weights, |bytes| bytes.truncate(bytes.len() - 1)),
             "damaged or incomplete",
         ),
         (
-            changed("dinov2", weights, |bytes| bytes[..8].fill(0xff)),
+            modified_copy("dinov2", weights, |bytes| bytes[..8].fill(0xff)),
             "damaged or incomplete",
         ),
-        (changed("dinov2", weights, Vec::clear), "damaged or incomplete"),
+        (modified_copy("dinov2", weights, Vec::clear), "damaged or incomplete"),
         (
-            changed("dinov2", weights, replace("1.mlp.fc1.weight", "1.mlp.fc7.weight")),
+            modified_copy("dinov2", weights, replace("1.mlp.fc1.weight", "1.mlp.fc7.weight")),
             "no tensor encoder.layer.1.mlp.fc1",
         ),
         (
-            changed("dinov2", weights, replace("\"F32\"", "\"I32\"")),
+            modified_copy("dinov2", weights, replace("\"F32\"", "\"I32\"")),
             "has the type I32",
         ),
         (
-            changed("dinov2", weights, replace("[1,1,32]", "[1,0,32]")),
+            modified_copy("dinov2", weights, replace("[1,1,32]", "[1,0,32]")),
             "bytes for the shape",
         ),
         (
-            changed(
+            modified_copy(
                 "clip",
                 "model.safetensors.index.json",
                 replace("\"model-0", "\"../model-0"),
             ),
-            "no file in its folder",
+            "not a file in its folder",
         ),
     ] {
         let message = start(folder.path(), Int8)
             .err()
-            .unwrap_or_else(|| panic!("{says}"))
+            .unwrap_or_else(|| panic!("{expected}"))
             .message;
-        assert!(message.contains(says), "{says}: {message}");
+        assert!(message.contains(expected), "{expected}: {message}");
     }
 }

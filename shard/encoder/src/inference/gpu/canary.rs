@@ -1,42 +1,50 @@
-//! Adds a known picture to each batch of a GPU, and fails the batch if its embedding has changed. A card that overheats or has bad
-//! memory may go on without any error.
+//! Adds a canary image to each GPU batch, and fails the batch if the canary's embedding changes. A GPU that overheats
+//! or has faulty memory may return wrong results without reporting an error.
 
-use super::{MIN_AGREEMENT, cosine, sample};
-use crate::error::Problem;
+use super::{MIN_SIMILARITY, cosine, synthetic_image};
+use crate::error::BoxError;
 use crate::pipeline::Infer;
 
-pub(crate) struct WithCanary {
+pub(crate) struct CanarySession {
     session: Box<dyn Infer>,
-    picture: Vec<f32>,
-    /// The graph takes only batches of one.
-    runs_apart: bool,
-    /// That of the first batch, which the test of the GPU compares with the CPU.
+    image: Vec<f32>,
+    /// Whether the canary needs a separate run, because the graph only accepts batches of one.
+    runs_separately: bool,
+    /// The canary's embedding from the first batch, which the self-test verifies against the CPU.
     embedding: Option<Vec<f32>>,
 }
 
-impl WithCanary {
-    pub(crate) fn new(session: Box<dyn Infer>, shape: [usize; 3], runs_apart: bool) -> Self {
+impl CanarySession {
+    pub(crate) fn new(session: Box<dyn Infer>, shape: [usize; 3], runs_separately: bool) -> Self {
         Self {
             session,
-            picture: sample(shape, 0).collect(),
-            runs_apart,
+            image: synthetic_image(shape, 0).collect(),
+            runs_separately,
             embedding: None,
         }
     }
 }
 
-impl Infer for WithCanary {
-    fn run(&mut self, pictures: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem> {
-        let mut embeddings = match self.runs_apart {
-            true => [self.session.run(pictures, batch)?, self.session.run(&self.picture, 1)?].concat(),
-            false => self.session.run(&[pictures, &self.picture].concat(), batch + 1)?,
+impl Infer for CanarySession {
+    fn run(&mut self, images: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
+        let mut embeddings = if self.runs_separately {
+            [self.session.run(images, batch)?, self.session.run(&self.image, 1)?].concat()
+        } else {
+            self.session.run(&[images, &self.image].concat(), batch + 1)?
         };
-        let now = embeddings.pop().unwrap_or_default();
-        match self.embedding.as_ref().map(|first| cosine(now.clone(), first.clone())) {
-            None => self.embedding = Some(now),
-            Some(MIN_AGREEMENT..) => {}
-            Some(low) => {
-                return Err(format!("its embedding of a known picture has changed, to a cosine of {low:.3}").into());
+
+        let current = embeddings.pop().unwrap_or_default();
+        match self
+            .embedding
+            .as_ref()
+            .map(|expected| cosine(current.clone(), expected.clone()))
+        {
+            None => self.embedding = Some(current),
+            Some(MIN_SIMILARITY..) => {}
+            Some(similarity) => {
+                return Err(
+                    format!("its embedding of a known image has changed, to a cosine of {similarity:.3}").into(),
+                );
             }
         }
         Ok(embeddings)

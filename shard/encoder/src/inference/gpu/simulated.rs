@@ -1,33 +1,34 @@
-//! A GPU for the tests of whole nodes. Only development builds have it. It takes a fixed time for each batch, and remembers the CPU's
-//! embeddings, so that a picture which it has seen before takes no processor.
+//! A simulated GPU for integration tests, available only in development builds. Each batch takes a fixed time.
+//! Embeddings are computed on the CPU and cached, so a repeated image costs no CPU time.
 //!
-//! `OMMA_SIMULATED_GPU` is the milliseconds of a batch. After a comma, a fault may follow: see [`Simulation::open`].
+//! Set `OMMA_SIMULATED_GPU` to `MILLISECONDS` or `MILLISECONDS,FAULT` to enable it. [`Simulation::open`] lists the
+//! faults.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::hash::{DefaultHasher, Hasher};
 use std::time::{Duration, Instant};
 
-use crate::error::Problem;
+use crate::error::BoxError;
 use crate::pipeline::Infer;
 
-/// The runs with which a node tests and times a GPU.
-const RUNS_OF_TEST: usize = 6;
+/// The number of runs that a node needs to test and time a GPU.
+const SELF_TEST_RUNS: usize = 6;
 
 pub(crate) struct Simulation {
     batch_time: Duration,
     fault: String,
 }
 
-struct Simulated {
+struct SimulatedGpu {
     simulation: Simulation,
     cpu: Box<dyn Infer>,
-    seen: HashMap<u64, Vec<f32>>,
+    cache: HashMap<u64, Vec<f32>>,
     runs: usize,
 }
 
 impl Simulation {
-    pub(crate) fn of_this_process() -> Option<Self> {
+    pub(crate) fn from_env() -> Option<Self> {
         let text = std::env::var("OMMA_SIMULATED_GPU")
             .ok()
             .filter(|_| env!("OMMA_PROFILE") == "debug")?;
@@ -38,48 +39,54 @@ impl Simulation {
         })
     }
 
-    /// The faults `opening`, `first-run` and `wrong` show in a node's test of the GPU; `later`, `wrong-later` and `hangs` after it.
-    /// `lies` also deceives the canary.
-    pub(crate) fn open(self, cpu: Box<dyn Infer>) -> Result<Box<dyn Infer>, Problem> {
+    /// Opens a simulated session, which computes its embeddings with `cpu`.
+    ///
+    /// The faults `opening`, `first-run` and `wrong` occur during the self-test, and `later`, `wrong-later` and `hangs`
+    /// after it. `lies` returns wrong embeddings for all images except the canary.
+    pub(crate) fn open(self, cpu: Box<dyn Infer>) -> Result<Box<dyn Infer>, BoxError> {
         match self.fault.as_str() {
             "opening" => Err("CUDA failure 100: no CUDA-capable device is detected".into()),
-            _ => Ok(Box::new(Simulated {
+            _ => Ok(Box::new(SimulatedGpu {
                 simulation: self,
                 cpu,
-                seen: HashMap::new(),
+                cache: HashMap::new(),
                 runs: 0,
             })),
         }
     }
 }
 
-impl Infer for Simulated {
-    fn run(&mut self, pictures: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem> {
+impl Infer for SimulatedGpu {
+    fn run(&mut self, images: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
         let end = Instant::now() + self.simulation.batch_time;
         let mut embeddings = Vec::new();
-        for picture in pictures.chunks(pictures.len() / batch) {
+        for image in images.chunks(images.len() / batch) {
             let mut hasher = DefaultHasher::new();
-            picture
-                .iter()
-                .step_by(61)
-                .for_each(|number| hasher.write_u32(number.to_bits()));
-            embeddings.push(match self.seen.entry(hasher.finish()) {
-                Entry::Occupied(known) => known.get().clone(),
-                Entry::Vacant(new) => new.insert(self.cpu.run(picture, 1)?.pop().unwrap_or_default()).clone(),
+            for value in image.iter().step_by(61) {
+                hasher.write_u32(value.to_bits());
+            }
+            embeddings.push(match self.cache.entry(hasher.finish()) {
+                Entry::Occupied(entry) => entry.get().clone(),
+                Entry::Vacant(entry) => entry.insert(self.cpu.run(image, 1)?.pop().unwrap_or_default()).clone(),
             });
         }
         std::thread::sleep(end.saturating_duration_since(Instant::now()));
+
         self.runs += 1;
-        match (self.simulation.fault.as_str(), self.runs > RUNS_OF_TEST) {
+        match (self.simulation.fault.as_str(), self.runs > SELF_TEST_RUNS) {
             ("first-run", _) | ("later", true) => return Err("CUDA failure 719: unspecified launch failure".into()),
-            ("wrong", _) | ("wrong-later", true) => embeddings.iter_mut().for_each(|embedding| embedding.reverse()),
-            ("lies", true) => embeddings[..batch - 1]
-                .iter_mut()
-                .for_each(|embedding| embedding.reverse()),
-            // It gives some answers first, so that it is trusted.
-            ("hangs", _) if self.runs > 2 * RUNS_OF_TEST => std::thread::sleep(Duration::from_hours(1)),
+            ("wrong", _) | ("wrong-later", true) => corrupt(&mut embeddings),
+            ("lies", true) => corrupt(&mut embeddings[..batch - 1]),
+            // Respond correctly a few times first, so that other nodes start to rely on this one.
+            ("hangs", _) if self.runs > 2 * SELF_TEST_RUNS => std::thread::sleep(Duration::from_hours(1)),
             _ => {}
         }
         Ok(embeddings)
+    }
+}
+
+fn corrupt(embeddings: &mut [Vec<f32>]) {
+    for embedding in embeddings {
+        embedding.reverse();
     }
 }

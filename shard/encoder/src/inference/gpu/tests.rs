@@ -1,4 +1,4 @@
-//! Simulates GPUs, with faults of each kind.
+//! Tests the self-test and the CPU fallback with faulty fake GPUs.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,58 +8,60 @@ use parking_lot::Mutex;
 use super::*;
 
 const SHAPE: [usize; 3] = [3, 8, 8];
-const EACH: usize = 3 * 8 * 8;
+const INPUT_LEN: usize = 3 * 8 * 8;
 const BATCH: usize = 32;
 
-/// Its embedding of a picture is the picture. Clones share their state.
+/// A fake session that returns each input as its embedding. Clones share their state.
 #[derive(Clone, Default)]
-struct Fake(Arc<Mutex<State>>);
+struct FakeSession(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
-    /// Larger batches fail.
+    /// The largest batch that fits in memory.
     memory: Option<usize>,
-    /// What it does to its answers.
-    damage: Option<fn(&mut Vec<Vec<f32>>)>,
+    /// Corrupts the embeddings before they are returned.
+    corrupt: Option<fn(&mut Vec<Vec<f32>>)>,
     batches: Vec<usize>,
 }
 
-impl Infer for Fake {
-    fn run(&mut self, pictures: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem> {
+impl Infer for FakeSession {
+    fn run(&mut self, images: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
         let mut state = self.0.lock();
         state.batches.push(batch);
-        if state.memory.is_some_and(|most| batch > most) {
+        if state.memory.is_some_and(|limit| batch > limit) {
             return Err("out of memory".into());
         }
-        let mut embeddings = Vec::from_iter(pictures.chunks(EACH).map(<[f32]>::to_vec));
-        state.damage.inspect(|damage| damage(&mut embeddings));
+        let mut embeddings: Vec<_> = images.chunks(INPUT_LEN).map(<[f32]>::to_vec).collect();
+        if let Some(corrupt) = state.corrupt {
+            corrupt(&mut embeddings);
+        }
         Ok(embeddings)
     }
 }
 
-fn fake(memory: Option<usize>, damage: Option<fn(&mut Vec<Vec<f32>>)>) -> Fake {
-    Fake(Arc::new(Mutex::new(State {
+fn fake(memory: Option<usize>, corrupt: Option<fn(&mut Vec<Vec<f32>>)>) -> FakeSession {
+    FakeSession(Arc::new(Mutex::new(State {
         memory,
-        damage,
+        corrupt,
         batches: Vec::new(),
     })))
 }
 
-/// Tests a GPU that has these sessions for 16 and 32 bits.
-fn test(half: Option<&Fake>, float: Option<&Fake>) -> Result<GpuTest, String> {
-    let open = |device, precision| -> Result<Box<dyn Infer>, Problem> {
+/// Runs the self-test on a GPU with the given sessions for 16-bit and 32-bit floats.
+fn test(half: Option<&FakeSession>, float: Option<&FakeSession>) -> Result<GpuTest, String> {
+    let open = |device, precision| -> Result<Box<dyn Infer>, BoxError> {
         let on_gpu = if precision == Some(Precision::Float16) {
             half
         } else {
             float
         };
         Ok(Box::new(if device == Device::Cpu {
-            Fake::default()
+            FakeSession::default()
         } else {
             on_gpu.ok_or("no driver")?.clone()
         }))
     };
-    let candidate = Candidate {
+    let candidate = GpuCandidate {
         open: &open,
         precisions: precisions(true, None).unwrap(),
         shape: SHAPE,
@@ -68,35 +70,41 @@ fn test(half: Option<&Fake>, float: Option<&Fake>) -> Result<GpuTest, String> {
     candidate
         .open_on(Device::Cuda(0))
         .map(|(_, test)| test)
-        .map_err(|problem| problem.to_string())
+        .map_err(|error| error.to_string())
 }
 
 #[test]
 fn a_gpu_passes_only_with_the_embeddings_of_the_cpu() {
-    let good = test(Some(&Fake::default()), None).unwrap();
+    let good = test(Some(&FakeSession::default()), None).unwrap();
     assert!(
         good.precision == Some(Precision::Float16) && good.batch == BATCH && good.agreement > 0.9999,
         "{good:?}"
     );
-    for (gpu, says) in [
+    for (gpu, expected) in [
         (None, "no driver"),
         (Some(fake(Some(0), None)), "a batch of 1 has failed: out of memory"),
         (
-            Some(fake(None, Some(|all| all[0][0] = f32::NAN))),
+            Some(fake(None, Some(|embeddings| embeddings[0][0] = f32::NAN))),
             "not those of the CPU",
         ),
-        (Some(fake(None, Some(|all| all.reverse()))), "not those of the CPU"),
+        (
+            Some(fake(None, Some(|embeddings| embeddings.reverse()))),
+            "not those of the CPU",
+        ),
         (
             Some(fake(
                 None,
-                Some(|all| all.iter_mut().skip(BATCH - 1).for_each(|last| last.reverse())),
+                Some(|embeddings| embeddings.iter_mut().skip(BATCH - 1).for_each(|last| last.reverse())),
             )),
             "not those",
         ),
-        (Some(fake(None, Some(|all| all.truncate(1)))), "lacks pictures"),
+        (
+            Some(fake(None, Some(|embeddings| embeddings.truncate(1)))),
+            "wrong number of embeddings",
+        ),
     ] {
-        let problem = test(gpu.as_ref(), gpu.as_ref()).unwrap_err();
-        assert!(problem.contains(says), "{problem}");
+        let error = test(gpu.as_ref(), gpu.as_ref()).unwrap_err();
+        assert!(error.contains(expected), "{error}");
     }
     assert!(
         precisions(true, Some(Precision::Int8))
@@ -108,24 +116,25 @@ fn a_gpu_passes_only_with_the_embeddings_of_the_cpu() {
 
 #[test]
 fn a_weaker_gpu_gets_more_bits_or_smaller_batches() {
-    let overflows = fake(None, Some(|all| all[0].fill(f32::INFINITY)));
-    let passed = test(Some(&overflows), Some(&fake(Some(20), None))).unwrap();
-    assert_eq!((passed.precision, passed.batch), (Some(Precision::Float), 16));
+    let overflows = fake(None, Some(|embeddings| embeddings[0].fill(f32::INFINITY)));
+    let result = test(Some(&overflows), Some(&fake(Some(20), None))).unwrap();
+    assert_eq!((result.precision, result.batch), (Some(Precision::Float), 16));
 }
 
-/// Checks that each picture of a batch gets its own embedding. Returns the batches that the GPU and the CPU have seen.
-fn run(guard: &mut Guard, devices: [&Fake; 2], count: usize) -> [Vec<usize>; 2] {
-    let pictures = Vec::from_iter((0..count).flat_map(|number| sample(SHAPE, number)));
-    assert!(guard.run(&pictures, count).unwrap().concat() == pictures);
+/// Runs `count` images, and checks that each gets its own embedding. Returns the batch sizes that ran on the GPU and on
+/// the CPU.
+fn run(session: &mut FallbackSession, devices: [&FakeSession; 2], count: usize) -> [Vec<usize>; 2] {
+    let images: Vec<_> = (0..count).flat_map(|seed| synthetic_image(SHAPE, seed)).collect();
+    assert!(session.run(&images, count).unwrap().concat() == images);
     devices.map(|device| std::mem::take(&mut device.0.lock().batches))
 }
 
-fn guarded() -> (Guard, Fake, Fake) {
-    let gpu = Fake::default();
-    let cpu = Fake::default();
+fn fallback_session() -> (FallbackSession, FakeSession, FakeSession) {
+    let gpu = FakeSession::default();
+    let cpu = FakeSession::default();
     let shared = SharedGpu::new(Default::default(), Box::new(gpu.clone()), BATCH, BATCH);
     (
-        Guard {
+        FallbackSession {
             gpu: shared,
             cpu: Box::new(cpu.clone()),
         },
@@ -135,75 +144,78 @@ fn guarded() -> (Guard, Fake, Fake) {
 }
 
 #[test]
-fn a_gpu_sees_four_sizes_of_batches() {
-    let (mut guard, gpu, cpu) = guarded();
-    let seen = Vec::from_iter((1..=BATCH).map(|count| run(&mut guard, [&gpu, &cpu], count)));
+fn batches_are_padded_to_four_sizes() {
+    let (mut session, gpu, cpu) = fallback_session();
+    let batch_sizes: Vec<_> = (1..=BATCH)
+        .map(|count| run(&mut session, [&gpu, &cpu], count))
+        .collect();
     assert!(
-        seen.iter()
-            .all(|[on_gpu, on_cpu]| on_gpu.len() == 1 && on_cpu.is_empty())
+        batch_sizes
+            .iter()
+            .embeddings(|[on_gpu, on_cpu]| on_gpu.len() == 1 && on_cpu.is_empty())
     );
     assert_eq!(
-        BTreeSet::from_iter(seen.iter().map(|[on_gpu, _]| on_gpu[0])),
+        BTreeSet::from_iter(batch_sizes.iter().map(|[on_gpu, _]| on_gpu[0])),
         [1, 4, 16, 32].into()
     );
 }
 
 #[test]
-fn no_picture_is_lost_when_a_gpu_fails_and_it_is_used_again_when_it_works() {
-    let (mut guard, gpu, cpu) = guarded();
+fn no_image_is_lost_when_a_gpu_fails_and_it_is_used_again_when_it_works() {
+    let (mut session, gpu, cpu) = fallback_session();
     gpu.0.lock().memory = Some(5);
-    assert_eq!(run(&mut guard, [&gpu, &cpu], 9), [vec![16, 4, 4, 1], vec![]]);
+    assert_eq!(run(&mut session, [&gpu, &cpu], 9), [vec![16, 4, 4, 1], vec![]]);
     gpu.0.lock().memory = Some(0);
-    assert_eq!(run(&mut guard, [&gpu, &cpu], 3), [vec![4, 1], vec![1; 3]]);
+    assert_eq!(run(&mut session, [&gpu, &cpu], 3), [vec![4, 1], vec![1; 3]]);
     gpu.0.lock().memory = None;
     assert!(
-        run(&mut guard, [&gpu, &cpu], 2) == [vec![], vec![1; 2]] && guard.gpu.failure().unwrap() == "out of memory"
+        run(&mut session, [&gpu, &cpu], 2) == [vec![], vec![1; 2]] && session.gpu.failure().unwrap() == "out of memory"
     );
-    guard.gpu.retry_now();
-    assert!(run(&mut guard, [&gpu, &cpu], 2) == [vec![4], vec![]] && guard.gpu.failure().is_none());
-    assert_eq!(run(&mut guard, [&gpu, &cpu], 20), [vec![32], vec![]]);
+    session.gpu.retry_now();
+    assert!(run(&mut session, [&gpu, &cpu], 2) == [vec![4], vec![]] && session.gpu.failure().is_none());
+    assert_eq!(run(&mut session, [&gpu, &cpu], 20), [vec![32], vec![]]);
 }
 
 #[test]
-fn a_picture_that_overflows_goes_to_the_cpu() {
-    let (mut guard, gpu, cpu) = guarded();
-    gpu.0.lock().damage = Some(|all| all[1][7] = f32::INFINITY);
-    assert!(run(&mut guard, [&gpu, &cpu], 4) == [vec![4], vec![1]] && guard.gpu.failure().is_none());
+fn an_image_that_overflows_goes_to_the_cpu() {
+    let (mut session, gpu, cpu) = fallback_session();
+    gpu.0.lock().corrupt = Some(|embeddings| embeddings[1][7] = f32::INFINITY);
+    assert!(run(&mut session, [&gpu, &cpu], 4) == [vec![4], vec![1]] && session.gpu.failure().is_none());
 }
 
 #[test]
 fn a_gpu_that_gives_no_finite_embedding_has_failed() {
-    let (mut guard, gpu, cpu) = guarded();
-    gpu.0.lock().damage = Some(|all| all.iter_mut().for_each(|one| one.fill(f32::NAN)));
-    assert_eq!(run(&mut guard, [&gpu, &cpu], BATCH), [vec![BATCH], vec![1; BATCH]]);
-    assert!(run(&mut guard, [&gpu, &cpu], 1) == [vec![], vec![1]] && guard.gpu.failure().is_some());
+    let (mut session, gpu, cpu) = fallback_session();
+    gpu.0.lock().corrupt = Some(|embeddings| embeddings.iter_mut().for_each(|embedding| embedding.fill(f32::NAN)));
+    assert_eq!(run(&mut session, [&gpu, &cpu], BATCH), [vec![BATCH], vec![1; BATCH]]);
+    assert!(run(&mut session, [&gpu, &cpu], 1) == [vec![], vec![1]] && session.gpu.failure().is_some());
 }
 
 #[test]
-fn errors_lose_their_places_in_the_source() {
-    let whole =
+fn source_locations_are_stripped_from_errors() {
+    let message =
         "/src/info.cc:60 Parse : FAIL : CUDA failure 35: CUDA driver version is insufficient ; GPU=-1 ; line=67 \n";
     assert_eq!(
-        gist(&whole.into()),
+        summarize_error(&message.into()),
         "CUDA failure 35: CUDA driver version is insufficient"
     );
 }
 
 #[test]
 fn the_cpu_takes_over_while_a_batch_hangs() {
-    /// Says that it runs, and waits until the sender is dropped.
+    /// Signals that a run has started, and then blocks until the sender is dropped.
     struct Stuck(std::sync::mpsc::Sender<()>, std::sync::mpsc::Receiver<()>);
     struct Constant;
 
     impl Infer for Stuck {
-        fn run(&mut self, pictures: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem> {
+        fn run(&mut self, images: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
             let _ = (self.0.send(()), self.1.recv());
-            Constant.run(pictures, batch)
+            Constant.run(images, batch)
         }
     }
 
     impl Infer for Constant {
-        fn run(&mut self, _: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem> {
+        fn run(&mut self, _: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
             Ok(vec![vec![1.0]; batch])
         }
     }
@@ -211,7 +223,7 @@ fn the_cpu_takes_over_while_a_batch_hangs() {
     let (runs, has_begun) = std::sync::mpsc::channel();
     let (release, released) = std::sync::mpsc::channel();
     let gpu = SharedGpu::new(Default::default(), Box::new(Stuck(runs, released)), 1, 1);
-    let [mut first, mut second] = [(); 2].map(|()| Guard {
+    let [mut first, mut second] = [(); 2].map(|()| FallbackSession {
         gpu: gpu.clone(),
         cpu: Box::new(Constant),
     });

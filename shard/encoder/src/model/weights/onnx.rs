@@ -1,29 +1,32 @@
-//! Finds the files that an ONNX model names. The messages here have only those fields of ONNX's messages that lead to
-//! tensors.
+//! Finds the external data files of an ONNX model. The messages here are subsets of those in `onnx.proto`, with only
+//! the fields that lead to tensors.
 
 use std::collections::BTreeSet;
 
 use prost::{DecodeError, Message};
 
-/// The names of all files in which tensors of a serialised model keep their data, as the model spells them.
+/// Returns the paths of all external data files of a serialized model, exactly as the model spells them.
 pub(super) fn external_files(model: &[u8]) -> Result<BTreeSet<String>, DecodeError> {
     let Model { graph, functions } = Model::decode(model)?;
     let mut tensors = Tensors::default();
-    graph.into_iter().for_each(|graph| tensors.add_graph(graph));
+    if let Some(graph) = graph {
+        tensors.add_graph(graph);
+    }
     for Function {
         nodes,
         default_attributes,
     } in functions
     {
         tensors.add_nodes(nodes);
-        default_attributes
-            .into_iter()
-            .for_each(|attribute| tensors.add_attribute(attribute));
+        for attribute in default_attributes {
+            tensors.add_attribute(attribute);
+        }
     }
+
     let external = tensors
         .0
         .into_iter()
-        .filter(|tensor| tensor.data_location != IN_THE_GRAPH);
+        .filter(|tensor| tensor.data_location != INLINE_DATA);
     let entries = external.flat_map(|tensor| tensor.external_data);
     Ok(entries
         .filter(|entry| entry.key == "location")
@@ -43,20 +46,17 @@ impl Tensors {
     }
 
     fn add_nodes(&mut self, nodes: Vec<Node>) {
-        nodes
-            .into_iter()
-            .flat_map(|node| node.attributes)
-            .for_each(|attribute| self.add_attribute(attribute));
+        for attribute in nodes.into_iter().flat_map(|node| node.attributes) {
+            self.add_attribute(attribute);
+        }
     }
 
     fn add_attribute(&mut self, attribute: Attribute) {
         self.0.extend(attribute.tensor.into_iter().chain(attribute.tensors));
         self.add_sparse(attribute.sparse_tensor.into_iter().chain(attribute.sparse_tensors));
-        attribute
-            .graph
-            .into_iter()
-            .chain(attribute.graphs)
-            .for_each(|graph| self.add_graph(graph));
+        for graph in attribute.graph.into_iter().chain(attribute.graphs) {
+            self.add_graph(graph);
+        }
     }
 
     fn add_sparse(&mut self, tensors: impl IntoIterator<Item = SparseTensor>) {
@@ -126,7 +126,7 @@ struct SparseTensor {
 }
 
 /// The default of [`Tensor::data_location`].
-const IN_THE_GRAPH: i32 = 0;
+const INLINE_DATA: i32 = 0;
 
 #[derive(Message)]
 struct Tensor {

@@ -6,12 +6,12 @@ use super::*;
 
 const EXTERNAL: &[u8] = include_bytes!("../../../models/fixtures/external.onnx");
 const EVERYWHERE: &[u8] = include_bytes!("../../../models/fixtures/everywhere.onnx");
-/// Tensors of [`EVERYWHERE`], as `make.py` prints it.
+/// The number of tensors in [`EVERYWHERE`], which `make.py` prints.
 const TENSORS: usize = 43;
-/// The file that [`EXTERNAL`] names.
+/// The file that [`EXTERNAL`] refers to.
 const WEIGHTS: &str = "weights.bin";
 
-/// A folder with the folder `m`, which has `graph`; and the graph's path.
+/// Writes `graph` to `m/model.onnx` in a temporary folder. Returns the folder and the graph's path.
 fn folder(graph: &[u8]) -> (tempfile::TempDir, PathBuf) {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("m/model.onnx");
@@ -20,19 +20,21 @@ fn folder(graph: &[u8]) -> (tempfile::TempDir, PathBuf) {
     (folder, path)
 }
 
-/// [`EXTERNAL`] with another name of the same length.
-fn naming(name: &str) -> Vec<u8> {
+/// Returns [`EXTERNAL`] with its weights file replaced by `name`, which must have the same length.
+fn graph_referring_to(name: &str) -> Vec<u8> {
     let mut graph = EXTERNAL.to_vec();
-    let at = memchr::memmem::find(EXTERNAL, WEIGHTS.as_bytes()).unwrap();
-    graph[at..at + WEIGHTS.len()].copy_from_slice(name.as_bytes());
+    let index = memchr::memmem::find(EXTERNAL, WEIGHTS.as_bytes()).unwrap();
+    graph[index..index + WEIGHTS.len()].copy_from_slice(name.as_bytes());
     graph
 }
 
 #[test]
-fn the_file_of_every_tensor_counts() {
+fn the_digest_covers_the_file_of_every_tensor() {
     let (_folder, graph) = folder(EVERYWHERE);
     let write = |i: usize, content: &str| fs::write(graph.with_file_name(format!("w{i}")), content).unwrap();
-    (0..TENSORS).for_each(|i| write(i, "old"));
+    for i in 0..TENSORS {
+        write(i, "old");
+    }
     let mut digests = vec![digest(&graph).unwrap()];
     for i in 0..TENSORS {
         write(i, "new");
@@ -44,14 +46,14 @@ fn the_file_of_every_tensor_counts() {
     write(1, "wnew");
     assert!(
         !digests.contains(&digest(&graph).unwrap()),
-        "the same bytes, divided otherwise"
+        "moving a file boundary must change the digest"
     );
 }
 
 #[test]
 fn weights_with_the_usual_names_keep_their_digest() {
     for name in ["m.onnx_data", "./m.onnx.data"] {
-        // A model with a graph with an initializer, which is external and has an entry with the name.
+        // Encode a minimal model whose only initializer is stored in the external file `name`.
         let nest = |tag: u8, inner: Vec<u8>| [vec![tag << 3 | 2, inner.len() as u8], inner].concat();
         let entry = [nest(1, b"location".into()), nest(2, name.into())].concat();
         let bytes = nest(7, nest(5, [nest(13, entry), vec![14 << 3, 1]].concat()));
@@ -69,8 +71,8 @@ fn weights_with_the_usual_names_keep_their_digest() {
 }
 
 #[test]
-fn names_that_leave_the_folder_or_are_no_files_are_refused() {
-    for (name, problem) in [
+fn weights_must_be_regular_files_inside_the_folder() {
+    for (name, expected) in [
         ("../outs.bin", "within the graph's folder"),
         ("s/../../o.b", "within the graph's folder"),
         ("/etc/passwd", "within the graph's folder"),
@@ -78,26 +80,26 @@ fn names_that_leave_the_folder_or_are_no_files_are_refused() {
         ("endless.bin", "there is no file"),
         ("././././s/.", "there is no file"),
     ] {
-        let (folder, graph) = folder(&naming(name));
+        let (folder, graph) = folder(&graph_referring_to(name));
         fs::create_dir(graph.with_file_name("s")).unwrap();
         symlink("/dev/zero", graph.with_file_name("endless.bin")).unwrap();
-        ["outs.bin", "o.b"]
-            .iter()
-            .for_each(|name| fs::write(folder.path().join(name), "").unwrap());
+        for name in &["outs.bin", "o.b"] {
+            fs::write(folder.path().join(name), "").unwrap();
+        }
         let error = digest(&graph).unwrap_err();
         assert!(
-            error.message.contains(problem) && error.message.contains(name),
+            error.message.contains(expected) && error.message.contains(name),
             "{error}"
         );
     }
 }
 
 #[test]
-fn a_link_in_a_subfolder_counts_by_its_target() {
-    let (folder, graph) = folder(&naming("sub/weights"));
+fn the_digest_covers_the_target_of_a_symlink() {
+    let (folder, graph) = folder(&graph_referring_to("sub/weights"));
     let blob = folder.path().join("blob");
     fs::create_dir(graph.with_file_name("sub")).unwrap();
     symlink(&blob, graph.with_file_name("sub/weights")).unwrap();
-    let with = |content: &str| fs::write(&blob, content).map(|()| digest(&graph).unwrap()).unwrap();
-    assert_ne!(with("old"), with("new"));
+    let digest_with = |content: &str| fs::write(&blob, content).map(|()| digest(&graph).unwrap()).unwrap();
+    assert_ne!(digest_with("old"), digest_with("new"));
 }

@@ -1,7 +1,7 @@
 use super::*;
 
 #[tokio::test]
-async fn each_model_gets_its_own_input_and_answers_in_its_place() {
+async fn each_model_gets_its_own_input_and_results_keep_the_model_order() {
     let pipeline = pipeline(config(), vec![Box::new(Mean::default())]);
     let other = model(&pipeline, 0.01, vec![Box::new(Mean::default())]);
     let first = &pipeline.model.queue;
@@ -12,10 +12,10 @@ async fn each_model_gets_its_own_input_and_answers_in_its_place() {
         (vec![], vec![]),
     ] {
         let models: Vec<_> = models.into_iter().cloned().collect();
-        let order = published(models.len(), true);
+        let spec = standard_spec(models.len(), true);
         let encoded = pipeline
             .pipeline
-            .encode(picture(50), models, Flow::COMMON, soon(), order)
+            .encode(image(50), models, Flow::COMMON, soon(), spec)
             .await
             .unwrap();
         assert_eq!(
@@ -39,7 +39,7 @@ async fn each_model_gets_its_own_input_and_answers_in_its_place() {
 }
 
 #[tokio::test]
-async fn pictures_for_a_quick_model_pass_those_that_wait_for_a_slow_one() {
+async fn images_for_a_fast_model_overtake_images_for_a_slow_one() {
     for device in [Device::Cpu, Device::Cuda(0)] {
         let config = EncoderConfig {
             device,
@@ -47,20 +47,21 @@ async fn pictures_for_a_quick_model_pass_those_that_wait_for_a_slow_one() {
             ..config()
         };
         let pipeline = pipeline(config, vec![Box::new(Mean::default())]);
-        let (release, held) = mpsc::channel();
-        let slow = model(&pipeline, 1.0, vec![Box::new(Blocked(held))]);
+        let (release, blocker) = mpsc::channel();
+        let slow = model(&pipeline, 1.0, vec![Box::new(Blocked(blocker))]);
         slow.queue
             .wait_estimate
-            .inferred(Flow::COMMON, Duration::from_secs(8 * 3600));
+            .record_inference(Flow::COMMON, Duration::from_secs(8 * 3600));
         let mut writes = JoinSet::new();
-        // More clients than threads that decode; the first is also the one that searches.
+        // Use more clients than decode threads. The first client also sends the queries.
         for client in (0..40).map(|n| n % 5) {
-            let (pipeline, both) = (pipeline.clone(), vec![pipeline.model.queue.clone(), slow.queue.clone()]);
+            let pipeline = pipeline.clone();
+            let both = vec![pipeline.model.queue.clone(), slow.queue.clone()];
             let flow = Flow { client, urgent: false };
             writes.spawn(async move {
                 pipeline
                     .pipeline
-                    .encode(picture(1), both, flow, soon(), published(2, false))
+                    .encode(image(1), both, flow, soon(), standard_spec(2, false))
                     .await
             });
         }
@@ -71,8 +72,8 @@ async fn pictures_for_a_quick_model_pass_those_that_wait_for_a_slow_one() {
             client: 0,
             urgent: true,
         };
-        // They wait for one another, which the quick model's times allow.
-        futures::future::try_join_all((0..20).map(|_| pipeline.encode(picture(2), query, soon())))
+        // The queries only wait for each other, so the fast model can meet their deadlines.
+        futures::future::try_join_all((0..20).map(|_| pipeline.encode(image(2), query, soon())))
             .await
             .unwrap();
         assert!(pipeline.backlog(Flow::COMMON) > Duration::from_secs(3600) && pipeline.backlog(query).is_zero());
@@ -86,8 +87,8 @@ async fn pictures_for_a_quick_model_pass_those_that_wait_for_a_slow_one() {
 struct Niceness(mpsc::Sender<i32>);
 
 impl Infer for Niceness {
-    fn run(&mut self, _: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem> {
-        // On a new thread, as the runtime starts them.
+    fn run(&mut self, _: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
+        // Measure on a child thread, because ONNX Runtime starts its own threads.
         self.0.send(
             std::thread::spawn(|| rustix::process::getpriority_process(None))
                 .join()
@@ -99,22 +100,22 @@ impl Infer for Niceness {
 
 #[tokio::test]
 #[cfg(target_os = "linux")]
-async fn only_jobs_run_at_a_lower_priority_and_sessions_go_with_their_model() {
-    let usual = rustix::process::getpriority_process(None).unwrap();
+async fn only_jobs_run_at_a_lower_priority_and_sessions_are_dropped_with_their_model() {
+    let default_niceness = rustix::process::getpriority_process(None).unwrap();
     for (purpose, niceness) in [
-        (Purpose::Requests, usual),
-        (Purpose::Jobs, (usual + job_share::NICENESS).min(19)),
+        (Purpose::Requests, default_niceness),
+        (Purpose::Jobs, (default_niceness + job_share::NICENESS).min(19)),
     ] {
         let pipeline = Pipeline::start(config(), purpose, Arc::new(Budget::new(1 << 20))).unwrap();
         let (report, reports) = mpsc::channel();
         let model = model(&pipeline, 1.0, vec![Box::new(Niceness(report))]);
         pipeline
             .encode(
-                picture(1),
+                image(1),
                 vec![model.queue.clone()],
                 Flow::COMMON,
                 soon(),
-                published(1, false),
+                standard_spec(1, false),
             )
             .await
             .unwrap();

@@ -7,13 +7,13 @@ const FLOOD: Flow = Flow {
     client: 1,
     urgent: true,
 };
-const POLITE: Flow = Flow {
+const OTHER_TENANT: Flow = Flow {
     client: 2,
     urgent: true,
 };
 
-/// A pipeline in which no picture of [`FLOOD`] begins until the turn is dropped.
-fn stalled(config: EncoderConfig) -> (Arc<WithModel>, picture::Turn) {
+/// Returns a pipeline that starts no image of [`FLOOD`] until the permit is dropped.
+fn stalled(config: EncoderConfig) -> (Arc<TestPipeline>, task::TenantPermit) {
     let pipeline = pipeline(
         EncoderConfig {
             decode_threads: 1,
@@ -21,134 +21,136 @@ fn stalled(config: EncoderConfig) -> (Arc<WithModel>, picture::Turn) {
         },
         vec![Box::new(Mean::default())],
     );
-    let turn = picture::Turn::hold(
+    let permit = task::TenantPermit::hold(
         &pipeline.shared,
         Lane {
             flow: FLOOD,
             models: pipeline.model.queue.lane,
         },
     );
-    (pipeline, turn)
+    (pipeline, permit)
 }
 
-/// A call that has been admitted.
-fn waiting<F: Future>(call: F) -> std::pin::Pin<Box<F>> {
-    let mut call = Box::pin(call);
-    assert!(call.as_mut().now_or_never().is_none());
-    call
+/// Polls a request once, so that it is admitted, and asserts that it is still pending.
+fn enqueue<F: Future>(request: F) -> std::pin::Pin<Box<F>> {
+    let mut request = Box::pin(request);
+    assert!(request.as_mut().now_or_never().is_none());
+    request
 }
 
 #[tokio::test]
-async fn a_tenant_with_its_share_of_the_pictures_or_of_their_bytes_holds_up_no_other() {
+async fn a_tenant_at_its_image_or_byte_limit_does_not_block_others() {
     for (config, flag) in [
         (EncoderConfig { queue: 16, ..config() }, "--max-encoder-queue"),
         (
             EncoderConfig {
-                waiting_bytes: 16 * picture(1).len(),
+                waiting_bytes: 16 * image(1).len(),
                 ..config()
             },
             "--memory-limit-mib",
         ),
     ] {
-        let (pipeline, turn) = stalled(config);
-        let encode = |flow| pipeline.encode(picture(1), flow, soon());
-        let mut flood: Vec<_> = (0..9).map(|_| waiting(encode(FLOOD))).collect();
-        let refused = encode(FLOOD).await.unwrap_err();
+        let (pipeline, permit) = stalled(config);
+        let encode = |flow| pipeline.encode(image(1), flow, soon());
+        let mut flood: Vec<_> = (0..9).map(|_| enqueue(encode(FLOOD))).collect();
+        let error = encode(FLOOD).await.unwrap_err();
         assert!(
-            refused.reason == Reason::Overloaded && refused.message.contains(flag),
-            "{refused}"
+            error.reason == Reason::Overloaded && error.message.contains(flag),
+            "{error}"
         );
-        // A caller that has gone frees its place at once.
+        // A cancelled request frees its reservation immediately.
         flood.truncate(8);
-        flood.push(waiting(encode(FLOOD)));
-        encode(POLITE).await.unwrap();
-        drop(turn);
+        flood.push(enqueue(encode(FLOOD)));
+        encode(OTHER_TENANT).await.unwrap();
+        drop(permit);
         try_join_all(flood).await.unwrap();
         encode(FLOOD).await.unwrap();
     }
 }
 
 #[tokio::test]
-async fn a_query_is_only_refused_if_it_cannot_meet_its_deadline() {
-    let (pipeline, turn) = stalled(config());
-    (0..99).for_each(|_| {
+async fn a_query_is_only_rejected_if_it_cannot_meet_its_deadline() {
+    let (pipeline, permit) = stalled(config());
+    for _ in 0..99 {
         pipeline
             .model
             .queue
             .wait_estimate
-            .inferred(FLOOD, Duration::from_secs(20))
-    });
-    let encode = |flow, seconds| pipeline.encode(picture(1), flow, Deadline::after(Duration::from_secs(seconds)));
-    let mut calls: Vec<_> = (0..4).map(|_| waiting(encode(FLOOD, 130))).collect();
-    let refused = encode(FLOOD, 130).await.unwrap_err();
+            .record_inference(FLOOD, Duration::from_secs(20));
+    }
+    let encode = |flow, seconds| pipeline.encode(image(1), flow, Deadline::after(Duration::from_secs(seconds)));
+    let mut requests: Vec<_> = (0..4).map(|_| enqueue(encode(FLOOD, 130))).collect();
+    let error = encode(FLOOD, 130).await.unwrap_err();
     assert!(
-        refused.reason == Reason::Overloaded && refused.message.contains("would wait 80.0s"),
-        "{refused}"
+        error.reason == Reason::Overloaded && error.message.contains("would wait 80.0s"),
+        "{error}"
     );
-    // One has time to wait, one goes first, and writes always wait.
-    calls.extend(
+    // The first query has time to wait, the second moves to the front, and writes are always queued.
+    requests.extend(
         [
             encode(FLOOD, 200),
             encode(FLOOD, 50),
             encode(Flow { urgent: false, ..FLOOD }, 100),
         ]
-        .map(waiting),
+        .map(enqueue),
     );
-    try_join_all((0..9).map(|_| encode(POLITE, 100))).await.unwrap();
-    drop(turn);
-    try_join_all(calls).await.unwrap();
+    try_join_all((0..9).map(|_| encode(OTHER_TENANT, 100))).await.unwrap();
+    drop(permit);
+    try_join_all(requests).await.unwrap();
 }
 
 #[tokio::test]
-async fn a_model_takes_a_tenants_picture_before_the_decoded_ones_of_another() {
-    let (release, held) = mpsc::channel();
+async fn an_image_overtakes_the_decoded_backlog_of_another_tenant() {
+    let (release, blocker) = mpsc::channel();
     let pipeline = pipeline(
         EncoderConfig {
             max_batch: 1,
             ..config()
         },
-        vec![Box::new(Blocked(held))],
+        vec![Box::new(Blocked(blocker))],
     );
-    let own = &pipeline.model.queue;
-    // Each further model makes a lane, whose first picture always finds room at the first model.
+    let first_model = &pipeline.model.queue;
+    // Each additional model creates a lane, and the first image of a lane is always decoded.
     let others: Vec<_> = (0..4)
         .map(|_| model(&pipeline, 1.0, vec![Box::new(Mean::default())]))
         .collect();
     let encode = |other: &Workers| {
         pipeline.pipeline.encode(
-            picture(1),
-            vec![own.clone(), other.queue.clone()],
+            image(1),
+            vec![first_model.clone(), other.queue.clone()],
             FLOOD,
             soon(),
-            published(2, false),
+            standard_spec(2, false),
         )
     };
-    let decoded = async |count| {
-        while pipeline.waiting_bytes.occupancy().0 > 0 || own.waiting.sum(|_, length| length) != count {
+    let wait_until_decoded = async |count| {
+        while pipeline.waiting_bytes.occupancy().0 > 0 || first_model.waiting.sum(|_, length| length) != count {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    let _flood: Vec<_> = others.iter().map(encode).map(waiting).collect();
-    decoded(3).await;
-    let polite = waiting(pipeline.encode(picture(2), POLITE, soon()));
-    decoded(4).await;
-    (0..2).for_each(|_| release.send(()).unwrap());
-    polite.await.unwrap();
+    let _flood: Vec<_> = others.iter().map(encode).map(enqueue).collect();
+    wait_until_decoded(3).await;
+    let other_tenant = enqueue(pipeline.encode(image(2), OTHER_TENANT, soon()));
+    wait_until_decoded(4).await;
+    for _ in 0..2 {
+        release.send(()).unwrap();
+    }
+    other_tenant.await.unwrap();
 }
 
 #[tokio::test]
-async fn jobs_wait_for_the_cores_of_jobs_and_requests_do_not() {
+async fn only_jobs_wait_for_the_core_budget() {
     let [jobs, requests] = [Purpose::Jobs, Purpose::Requests]
         .map(|purpose| Pipeline::start(config(), purpose, Arc::new(Budget::new(1 << 20))).unwrap());
     let decode = async |pipeline: &Pipeline| {
         pipeline
-            .encode(picture(1), vec![], Flow::COMMON, soon(), published(0, true))
+            .encode(image(1), vec![], Flow::COMMON, soon(), standard_spec(0, true))
             .await
     };
-    let all = job_share::take_cores(9, crate::cores(), soon()).unwrap();
-    let mut job = waiting(decode(&jobs));
+    let all_cores = job_share::take_cores(9, crate::cores(), soon()).unwrap();
+    let mut job = enqueue(decode(&jobs));
     try_join_all((0..20).map(|_| decode(&requests))).await.unwrap();
     assert!(job.as_mut().now_or_never().is_none());
-    drop(all);
+    drop(all_cores);
     job.await.unwrap();
 }

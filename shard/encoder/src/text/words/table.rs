@@ -1,87 +1,100 @@
-//! The word table of the built-in model: the meaning of each word, as directions in the space of the embeddings.
+//! The word table of the built-in model, which represents each word as a weighted sum of directions in the embedding
+//! space.
 //!
-//! Format, little-endian: `OMMAWORD`; the dimension, the number of directions and the number of words (u32 each); the
-//! directions (4 bits per number, offset by 8, the lower half of a byte first); then for each word: its length in bytes
-//! (u8), its text, the confidence of its meaning (u8, of 255), its number of parts (u8), and for each part the index of
-//! a direction (u16) and its weight (u8). A word without parts has no visible meaning.
+//! The file is little-endian, and consists of:
+//!
+//! 1. The magic bytes `OMMAWORD`.
+//! 2. The dimension, the number of directions and the number of words (u32 each).
+//! 3. The directions, with 4 bits per value, offset by 8, low nibble first.
+//! 4. For each word: its length in bytes (u8), its text, its confidence (u8, out of 255), its number of components
+//!    (u8), and for each component the index of a direction (u16) and its weight (u8).
 
 use std::collections::HashMap;
 
 const MAGIC: &[u8] = b"OMMAWORD";
 
-/// The table; its data stays in place, and only the index of its words is built.
+/// An index over the table file. The data is borrowed, not copied.
 pub(super) struct Table {
     /// Dimension of the embeddings.
     pub dimension: usize,
     /// Number of words in the longest phrase.
-    pub longest: usize,
+    pub max_phrase_words: usize,
     directions: &'static [u8],
-    /// Of phrases in lower case with single spaces.
-    pub meanings: HashMap<&'static str, WordVector>,
+    /// The vector of each phrase. Keys are in lower case, with single spaces.
+    pub vectors: HashMap<&'static str, WordVector>,
 }
 
-/// The meaning of a word.
+/// A word, as a weighted sum of directions.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct WordVector {
     confidence: u8,
-    /// Empty if the word has no visible meaning.
-    pub parts: &'static [[u8; 3]],
+    /// The direction index and weight of each component. Empty for stop words, which name nothing visible.
+    pub components: &'static [[u8; 3]],
 }
 
 impl Table {
-    /// Parses `file`; `None` if it is damaged or no table.
+    /// Parses `file`. Returns `None` if it is not a valid table.
     pub(super) fn read(file: &'static [u8]) -> Option<Self> {
         let mut rest = file.strip_prefix(MAGIC)?;
-        let [dimension, directions, words] = [number(&mut rest)?, number(&mut rest)?, number(&mut rest)?];
-        let numbers = rest.split_off(..directions.checked_mul(dimension / 2)?)?;
+        let dimension = read_u32(&mut rest)?;
+        let directions = read_u32(&mut rest)?;
+        let words = read_u32(&mut rest)?;
+        let packed = rest.split_off(..directions.checked_mul(dimension / 2)?)?;
         let mut table = Self {
             dimension,
-            longest: 0,
-            directions: numbers,
-            meanings: HashMap::with_capacity(words),
+            max_phrase_words: 0,
+            directions: packed,
+            vectors: HashMap::with_capacity(words),
         };
+
         for _ in 0..words {
             let length = *rest.split_off_first()?;
             let word = str::from_utf8(rest.split_off(..usize::from(length))?).ok()?;
             let confidence = *rest.split_off_first()?;
-            let parts = *rest.split_off_first()?;
-            let (parts, _) = rest.split_off(..3 * usize::from(parts))?.as_chunks::<3>();
-            if parts.iter().any(|part| direction(part) >= directions) {
+            let component_count = *rest.split_off_first()?;
+            let (components, _) = rest.split_off(..3 * usize::from(component_count))?.as_chunks::<3>();
+            if components
+                .iter()
+                .any(|component| direction_index(component) >= directions)
+            {
                 return None;
             }
-            table.longest = table.longest.max(word.split(' ').count());
-            table.meanings.insert(word, WordVector { confidence, parts });
+            table.max_phrase_words = table.max_phrase_words.max(word.split(' ').count());
+            table.vectors.insert(word, WordVector { confidence, components });
         }
         rest.is_empty().then_some(table)
     }
 
-    /// Adds the direction of `meaning` to `sum`, scaled by its confidence.
-    pub(super) fn add(&self, meaning: WordVector, sum: &mut [f32]) {
-        let mut own = vec![0.0_f32; self.dimension];
-        for part in meaning.parts {
-            let numbers = self
+    /// Normalizes the vector of `word`, scales it by its confidence, and adds it to `sum`.
+    pub(super) fn add(&self, word: WordVector, sum: &mut [f32]) {
+        let mut vector = vec![0.0_f32; self.dimension];
+        for component in word.components {
+            let packed = self
                 .directions
                 .chunks_exact(self.dimension / 2)
-                .nth(direction(part))
+                .nth(direction_index(component))
                 .unwrap_or_default();
-            for (own, byte) in own.as_chunks_mut::<2>().0.iter_mut().zip(numbers) {
-                own[0] += f32::from(part[2]) * (f32::from(byte & 15) - 8.0);
-                own[1] += f32::from(part[2]) * (f32::from(byte >> 4) - 8.0);
+            for (pair, byte) in vector.as_chunks_mut::<2>().0.iter_mut().zip(packed) {
+                pair[0] += f32::from(component[2]) * (f32::from(byte & 15) - 8.0);
+                pair[1] += f32::from(component[2]) * (f32::from(byte >> 4) - 8.0);
             }
         }
-        let length = own.iter().map(|x| x * x).sum::<f32>().sqrt();
+
+        let length = vector.iter().map(|x| x * x).sum::<f32>().sqrt();
         if length > 0.0 {
-            let scale = f32::from(meaning.confidence) / length;
-            sum.iter_mut().zip(own).for_each(|(sum, own)| *sum += scale * own);
+            let scale = f32::from(word.confidence) / length;
+            for (total, value) in sum.iter_mut().zip(vector) {
+                *total += scale * value;
+            }
         }
     }
 }
 
-fn number(rest: &mut &'static [u8]) -> Option<usize> {
+fn read_u32(rest: &mut &'static [u8]) -> Option<usize> {
     let bytes = rest.split_off(..4)?.try_into().ok()?;
     usize::try_from(u32::from_le_bytes(bytes)).ok()
 }
 
-fn direction(part: &[u8; 3]) -> usize {
-    usize::from(u16::from_le_bytes([part[0], part[1]]))
+fn direction_index(component: &[u8; 3]) -> usize {
+    usize::from(u16::from_le_bytes([component[0], component[1]]))
 }

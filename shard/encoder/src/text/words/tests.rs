@@ -8,9 +8,9 @@ use super::*;
 static WORDS: LazyLock<Words> = LazyLock::new(|| Words::built_in(None).expect("words.bin is damaged"));
 
 fn embed(text: &str) -> Vec<f32> {
-    let found = WORDS.embed(text).unwrap();
-    assert_eq!(found.unknown, Vec::<String>::new(), "{text}");
-    found.embedding.unwrap()
+    let result = WORDS.embed(text).unwrap();
+    assert_eq!(result.unknown, Vec::<String>::new(), "{text}");
+    result.embedding.unwrap()
 }
 
 fn cosine(a: &str, b: &str) -> f32 {
@@ -18,9 +18,11 @@ fn cosine(a: &str, b: &str) -> f32 {
 }
 
 /// A table with two dimensions, two directions and three words.
-fn small() -> Vec<u8> {
+fn small_table() -> Vec<u8> {
     let mut file = b"OMMAWORD".to_vec();
-    [2_u32, 2, 3].iter().for_each(|n| file.extend(n.to_le_bytes()));
+    for n in &[2_u32, 2, 3] {
+        file.extend(n.to_le_bytes());
+    }
     file.extend([0x8f, 0x18]); // (7, 0) and (0, -7)
     file.extend(b"\x03the\x00\x00");
     file.extend(b"\x03cat\xff\x01\x00\x00\xff");
@@ -44,40 +46,40 @@ fn the_table_is_the_one_that_the_readme_describes() {
 
 #[test]
 fn a_text_is_the_sum_of_its_words() {
-    let words = read(small()).unwrap();
+    let words = read(small_table()).unwrap();
     assert_eq!(words.embed("The cat").unwrap().embedding.unwrap(), [1.0, 0.0]);
     let both = words.embed("big cats, cat").unwrap().embedding.unwrap();
-    // 128 of (0.71, -0.71), and 255 of (1, 0).
+    // The expected sum is 128 × (0.71, -0.71) + 255 × (1, 0).
     let x = 128.0 * 0.5_f32.sqrt() + 255.0;
     let y = -128.0 * 0.5_f32.sqrt();
     assert!((both[1] / both[0] - y / x).abs() < 1e-5, "{both:?}");
 }
 
 #[test]
-fn a_damaged_table_is_refused() {
-    let whole = small();
-    for length in 0..whole.len() {
-        assert!(read(whole[..length].to_vec()).is_none(), "{length}");
+fn a_damaged_table_is_rejected() {
+    let file = small_table();
+    for length in 0..file.len() {
+        assert!(read(file[..length].to_vec()).is_none(), "{length}");
     }
-    assert!(read([whole.as_slice(), b"x"].concat()).is_none());
-    let mut beyond = whole;
-    let last = beyond.len() - 3;
-    beyond[last] = 2;
-    assert!(read(beyond).is_none(), "a direction that there is not");
+    assert!(read([file.as_slice(), b"x"].concat()).is_none());
+    let mut out_of_range = file;
+    let last = out_of_range.len() - 3;
+    out_of_range[last] = 2;
+    assert!(read(out_of_range).is_none(), "the direction index is out of range");
 }
 
 #[test]
 fn similar_words_are_near_each_other() {
-    for (one, alike, other) in [
+    for (word, similar, other) in [
         ("dog", "puppy", "car"),
         ("ship", "boat", "apple"),
         ("space shuttle", "a rocket", "a school bus"),
         ("portrait", "a woman's face", "a bridge"),
         ("a woman's hat", "hat", "woman"),
     ] {
-        let near = cosine(one, alike);
-        let far = cosine(one, other);
-        assert!(near > far + 0.1, "{one}: {alike} {near}, {other} {far}");
+        let near = cosine(word, similar);
+        let far = cosine(word, other);
+        assert!(near > far + 0.1, "{word}: {similar} {near}, {other} {far}");
     }
 }
 
@@ -97,46 +99,46 @@ fn case_plurals_punctuation_and_articles_have_no_effect() {
     }
     assert!(
         cosine("fire engine", "engine, fire") < 0.9,
-        "a phrase is more than its words"
+        "a phrase must differ from the sum of its words"
     );
 }
 
 #[test]
 fn unknown_words_are_returned() {
-    let found = WORDS.embed("a dog, a Blorple and a cat").unwrap();
-    assert_eq!(found.unknown, ["blorple"]);
+    let result = WORDS.embed("a dog, a Blorple and a cat").unwrap();
+    assert_eq!(result.unknown, ["blorple"]);
     assert_eq!(WORDS.embed("a dog and a Blörple").unwrap().unknown, ["blörple"]);
-    assert_eq!(found.embedding, Some(embed("dog cat")));
+    assert_eq!(result.embedding, Some(embed("dog cat")));
     // The model has no class that distinguishes a carrot from a pepper.
     assert_eq!(
         WORDS.embed("carrots and an astronaut").unwrap().unknown,
         ["carrots", "astronaut"]
     );
-    let nothing = WORDS.embed("the blorple's frobnitz").unwrap();
-    assert_eq!(nothing.unknown, ["blorple", "frobnitz"]);
-    assert_eq!(nothing.embedding, None);
+    let all_unknown = WORDS.embed("the blorple's frobnitz").unwrap();
+    assert_eq!(all_unknown.unknown, ["blorple", "frobnitz"]);
+    assert_eq!(all_unknown.embedding, None);
 }
 
 #[test]
 fn colors_are_not_part_of_the_embedding() {
     let colors = |text: &str| {
-        let found = WORDS.embed(text).unwrap();
-        assert_eq!(found.unknown, Vec::<String>::new(), "{text}");
-        found.colors.concat()
+        let result = WORDS.embed(text).unwrap();
+        assert_eq!(result.unknown, Vec::<String>::new(), "{text}");
+        result.colors.concat()
     };
     assert_eq!(colors("a red dress"), ["red"]);
     assert_eq!(embed("a red dress"), embed("dress"));
     assert_eq!(colors("a black and white shirt"), ["black", "white"]);
     assert_eq!(colors("an orange bag"), ["orange"]);
     assert_eq!(colors("dark-blue trousers"), ["blue"]);
-    for thing in [
+    for object in [
         "a red panda",
         "an orange",
         "oranges and lemons",
         "a gold",
         "a black widow",
     ] {
-        assert_eq!(colors(thing), Vec::<&str>::new(), "{thing}");
+        assert_eq!(colors(object), Vec::<&str>::new(), "{object}");
     }
     let green = WORDS.embed("green").unwrap();
     assert!(green.embedding.is_none() && green.colors == [["green"]]);
@@ -156,10 +158,10 @@ fn texts_without_an_embedding_are_errors() {
 proptest! {
     #[test]
     fn any_text_has_a_unit_vector_or_an_error(text in ".{0,300}|([a-z]{1,4}['’ ]{0,2}){0,80}") {
-        if let Ok(found) = WORDS.embed(&text) {
-            match found.embedding {
+        if let Ok(result) = WORDS.embed(&text) {
+            match result.embedding {
                 Some(embedding) => prop_assert!((embedding.iter().map(|x| x * x).sum::<f32>() - 1.0).abs() < 1e-4),
-                None => prop_assert!(!(found.colors.is_empty() && found.unknown.is_empty())),
+                None => prop_assert!(!(result.colors.is_empty() && result.unknown.is_empty())),
             }
         }
     }

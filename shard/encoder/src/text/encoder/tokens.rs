@@ -1,4 +1,4 @@
-//! Converts texts to token ids by the model's `tokenizer.json`.
+//! Converts text to token IDs with the model's `tokenizer.json`.
 
 use tokenizers::models::bpe::BPE;
 use tokenizers::utils::padding::{PaddingParams, PaddingStrategy};
@@ -8,30 +8,30 @@ use tokenizers::{
 };
 
 use super::settings::{Padding, TextSettings};
-use crate::error::Problem;
+use crate::error::BoxError;
 
-/// A tokenizer that pads and truncates texts as the tower needs it.
+/// A tokenizer that pads and truncates texts as the encoder needs it.
 pub(super) struct TextTokenizer {
     tokenizer: Tokenizer,
     pub(super) settings: TextSettings,
 }
 
-/// The input of the tower for one text.
+/// The input of the encoder for one text.
 pub(super) struct Tokens {
-    /// Token ids in the vocabulary.
+    /// Token IDs in the vocabulary.
     pub ids: Vec<i64>,
     /// 1 for tokens of the text, 0 for padding.
     pub mask: Vec<i64>,
 }
 
-/// The error for a problem with the tokenizer.
-pub(super) fn unusable(problem: Problem) -> Problem {
-    format!("its tokenizer.json cannot be used: {problem}").into()
+/// Adds context to a tokenizer error.
+pub(super) fn unusable(error: BoxError) -> BoxError {
+    format!("its tokenizer.json cannot be used: {error}").into()
 }
 
 /// Parses a `tokenizer.json`. Byte-pair encoding is tried first: to detect the kind by itself, the library copies the
 /// vocabulary several times, which takes seconds for SigLIP 2.
-pub(super) fn parse(json: &[u8]) -> Result<Tokenizer, Problem> {
+pub(super) fn parse(json: &[u8]) -> Result<Tokenizer, BoxError> {
     type BytePairs = TokenizerImpl<BPE, NormalizerWrapper, PreTokenizerWrapper, PostProcessorWrapper, DecoderWrapper>;
     // Unlike `from_bytes`, `parse` is not generic, so this crate does not compile the readers of all other kinds.
     BytePairs::from_bytes(json)
@@ -43,52 +43,56 @@ impl TextTokenizer {
     /// Configures a parsed `tokenizer.json`. `length` is the number of tokens that the graph needs, if it is fixed.
     ///
     /// # Errors
-    /// What is wrong, as a sentence without its final period.
+    /// Fails if the tokenizer adds no end token, the length limit is too low, or a required padding token is unknown.
     pub(super) fn new(
         mut tokenizer: Tokenizer,
         mut settings: TextSettings,
         length: Option<usize>,
-    ) -> Result<Self, Problem> {
+    ) -> Result<Self, BoxError> {
         // Otherwise a query could contain the end token.
         tokenizer.set_encode_special_tokens(true);
-        let declared = tokenizer.get_padding().cloned();
+
+        let declared_padding = tokenizer.get_padding().cloned();
         if let Some(PaddingParams {
             strategy: PaddingStrategy::Fixed(length),
             ..
-        }) = &declared
+        }) = &declared_padding
         {
-            (settings.longest, settings.fixed) = (*length, true);
+            settings.max_tokens = *length;
+            settings.is_fixed_length = true;
         }
         if let Some(length) = length {
-            (settings.longest, settings.fixed) = (length, true);
+            settings.max_tokens = length;
+            settings.is_fixed_length = true;
         }
-        let longest = settings.longest;
-        let marks = tokenizer
+        let max_tokens = settings.max_tokens;
+        let special_tokens = tokenizer
             .get_post_processor()
             .map_or(0, |processor| processor.added_tokens(false));
-        if marks == 0 {
+        if special_tokens == 0 {
             return Err(unusable(
-                "it does not mark the end of a text, as text towers need".into(),
+                "it does not mark the end of a text, as text encoders need".into(),
             ));
         }
-        if longest <= marks {
-            return Err(format!("its limit of {longest} tokens leaves none for the text").into());
+        if max_tokens <= special_tokens {
+            return Err(format!("its limit of {max_tokens} tokens leaves none for the text").into());
         }
+
         let padding = match &settings.padding {
             Some(Padding::Id(id)) => Some((*id, String::new())),
             Some(Padding::Token(token)) => tokenizer.token_to_id(token).map(|id| (id, token.clone())),
-            None => declared.map(|padding| (padding.pad_id, padding.pad_token)),
+            None => declared_padding.map(|padding| (padding.pad_id, padding.pad_token)),
         };
-        if padding.is_none() && settings.fixed {
+        if padding.is_none() && settings.is_fixed_length {
             return Err(format!(
-                "it takes texts of exactly {longest} tokens, and no file names the padding: tokenizer_config.json is \
+                "it takes texts of exactly {max_tokens} tokens, and no file names the padding: tokenizer_config.json is \
                  missing, or names a pad_token that the tokenizer does not know"
             )
             .into());
         }
         let (pad_id, pad_token) = padding.unwrap_or_default();
-        let strategy = if settings.fixed {
-            PaddingStrategy::Fixed(longest)
+        let strategy = if settings.is_fixed_length {
+            PaddingStrategy::Fixed(max_tokens)
         } else {
             PaddingStrategy::BatchLongest
         };
@@ -98,36 +102,37 @@ impl TextTokenizer {
             pad_token,
             ..PaddingParams::default()
         }));
-        // The tokenizer cuts the text, not its end token.
+
+        // Truncation shortens the text, but keeps the end token.
         let truncation = TruncationParams {
-            max_length: longest,
+            max_length: max_tokens,
             ..TruncationParams::default()
         };
         tokenizer.with_truncation(Some(truncation)).map_err(unusable)?;
         Ok(Self { tokenizer, settings })
     }
 
-    /// The tokens of a text that was cleaned by the settings.
-    pub(super) fn tokens(&self, text: &str) -> Result<Tokens, Problem> {
-        let whole = format!("{}{text}", self.settings.prefix);
+    /// Tokenizes a text that has already been normalized.
+    pub(super) fn tokens(&self, text: &str) -> Result<Tokens, BoxError> {
+        let prefixed = format!("{}{text}", self.settings.prefix);
         let encoding = self
             .tokenizer
-            .encode_fast(whole, true)
-            .map_err(|e| format!("the text has no tokens: {e}"))?;
-        let numbers = |numbers: &[u32]| numbers.iter().map(|&n| i64::from(n)).collect();
+            .encode_fast(prefixed, true)
+            .map_err(|error| format!("the text has no tokens: {error}"))?;
+        let widen = |values: &[u32]| values.iter().map(|&value| i64::from(value)).collect();
         Ok(Tokens {
-            ids: numbers(encoding.get_ids()),
-            mask: numbers(encoding.get_attention_mask()),
+            ids: widen(encoding.get_ids()),
+            mask: widen(encoding.get_attention_mask()),
         })
     }
 
-    /// Adds padding up to the longest text.
+    /// Pads `tokens` to the maximum length.
     pub(super) fn pad(&self, tokens: &mut Tokens) {
         let padding = self
             .tokenizer
             .get_padding()
             .map_or(0, |padding| i64::from(padding.pad_id));
-        tokens.ids.resize(self.settings.longest, padding);
-        tokens.mask.resize(self.settings.longest, 0);
+        tokens.ids.resize(self.settings.max_tokens, padding);
+        tokens.mask.resize(self.settings.max_tokens, 0);
     }
 }

@@ -1,22 +1,22 @@
-//! Runs the graph of a text tower, which turns tokens into a vector. Its inputs are detected from the graph.
+//! Runs the graph of a text encoder, which turns tokens into a vector. Its inputs are detected from the graph.
 
 use ort::session::{Session, SessionInputValue};
 use ort::value::{Tensor, TensorElementType};
 
 use super::settings::TokenPooling;
 use super::tokens::Tokens;
-use crate::error::Problem;
+use crate::error::BoxError;
 use crate::inference::readout::{Pooling, Readout, TEXT_NAMES};
 use crate::inference::session::{float_outputs, floats, integers, is_integer, shape};
 use crate::transformer::TokenTable;
 
-/// A text tower on its device.
+/// A text encoder on its device.
 pub(super) struct TextSession {
     session: Session,
     inputs: Vec<Input>,
     readout: Readout,
     pooling: TokenPooling,
-    /// For a graph that takes the vectors of tokens instead of their ids.
+    /// The token embedding table, for a graph that takes token embeddings instead of token IDs.
     table: Option<TokenTable>,
     /// Number of tokens that the graph needs, if it is fixed.
     pub length: Option<usize>,
@@ -25,52 +25,52 @@ pub(super) struct TextSession {
 struct Input {
     name: String,
     kind: TensorElementType,
-    role: Role,
+    role: InputRole,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Role {
+enum InputRole {
     Ids,
-    /// The vectors of the tokens.
+    /// The token embeddings.
     Vectors,
     Mask,
-    /// The token types, which distinguish two texts: always the first.
+    /// The token type IDs, which distinguish the texts of a pair. They are always 0.
     Types,
-    /// Pictures for an image tower in the same graph, as channels, height and width. Gets an empty batch.
-    Pictures([usize; 3]),
+    /// The input of an image encoder in the same graph, with its channels, height and width. It is fed an empty batch.
+    Images([usize; 3]),
 }
 
 impl TextSession {
-    /// `picture` is channels, height and width of the model's pictures.
+    /// Detects the inputs and the output of `session`. `image_shape` is the model's channels, height and width.
     ///
     /// # Errors
-    /// If the graph needs an unknown input, or has no output that is an embedding.
+    /// Fails if the graph needs an unknown input, or has no output that is an embedding.
     pub(super) fn new(
         session: Session,
         pooling: TokenPooling,
-        picture: [usize; 3],
+        image_shape: [usize; 3],
         table: Option<TokenTable>,
-    ) -> Result<Self, Problem> {
+    ) -> Result<Self, BoxError> {
         let mut inputs = Vec::new();
         let mut length = None;
         for outlet in session.inputs() {
             let name = outlet.name();
             let shape = shape(outlet);
             let role = match name {
-                _ if table.is_some() => Role::Vectors,
-                _ if !is_integer(outlet) && shape.len() == 4 => Role::Pictures(picture),
+                _ if table.is_some() => InputRole::Vectors,
+                _ if !is_integer(outlet) && shape.len() == 4 => InputRole::Images(image_shape),
                 _ if !is_integer(outlet) || shape.len() != 2 => {
                     let kind = outlet.dtype();
                     return Err(format!("it has an input {name} of {kind:?}, which is not for texts").into());
                 }
-                _ if name.contains("mask") => Role::Mask,
-                _ if name.contains("type") => Role::Types,
-                _ if inputs.iter().any(|input: &Input| input.role == Role::Ids) => {
+                _ if name.contains("mask") => InputRole::Mask,
+                _ if name.contains("type") => InputRole::Types,
+                _ if inputs.iter().any(|input: &Input| input.role == InputRole::Ids) => {
                     return Err(format!("it has an unknown input {name}").into());
                 }
-                _ => Role::Ids,
+                _ => InputRole::Ids,
             };
-            if role == Role::Ids {
+            if role == InputRole::Ids {
                 length = usize::try_from(shape[1]).ok().filter(|&length| length > 0);
             }
             let kind = outlet.dtype().tensor_type().unwrap_or(TensorElementType::Int64);
@@ -82,10 +82,11 @@ impl TextSession {
         }
         if !inputs
             .iter()
-            .any(|input| matches!(input.role, Role::Ids | Role::Vectors))
+            .any(|input| matches!(input.role, InputRole::Ids | InputRole::Vectors))
         {
             return Err("it has no input for tokens".into());
         }
+
         let outputs = float_outputs(&session);
         let readout = Readout::choose(&TEXT_NAMES, &outputs)
             .ok_or_else(|| format!("none of its outputs is an embedding: {outputs:?}"))?;
@@ -99,59 +100,59 @@ impl TextSession {
         })
     }
 
-    /// Whether it is told which tokens are padding.
+    /// Whether the graph knows which tokens are padding.
     pub(super) fn takes_mask(&self) -> bool {
         self.inputs
             .iter()
-            .any(|input| matches!(input.role, Role::Mask | Role::Vectors))
+            .any(|input| matches!(input.role, InputRole::Mask | InputRole::Vectors))
     }
 
-    /// Embeds one text. The vector is not normalised.
-    pub(super) fn run(&mut self, tokens: &Tokens) -> Result<Vec<f32>, Problem> {
-        let value = |input: &Input| -> Result<SessionInputValue<'static>, Problem> {
+    /// Embeds one text. The vector is not normalized.
+    pub(super) fn run(&mut self, tokens: &Tokens) -> Result<Vec<f32>, BoxError> {
+        let value = |input: &Input| -> Result<SessionInputValue<'static>, BoxError> {
             match input.role {
-                Role::Ids => integers(input.kind, &tokens.ids),
-                Role::Vectors => {
+                InputRole::Ids => integers(input.kind, &tokens.ids),
+                InputRole::Vectors => {
                     let table = self.table.as_ref().ok_or("it has no table of tokens")?;
                     Ok(Tensor::from_array(table.input(&tokens.ids, &tokens.mask)?)?.into())
                 }
-                Role::Mask => integers(input.kind, &tokens.mask),
-                Role::Types => integers(input.kind, &vec![0; tokens.ids.len()]),
-                Role::Pictures([channels, height, width]) => {
+                InputRole::Mask => integers(input.kind, &tokens.mask),
+                InputRole::Types => integers(input.kind, &vec![0; tokens.ids.len()]),
+                InputRole::Images([channels, height, width]) => {
                     Ok(Tensor::from_array(([0, channels, height, width], Vec::<f32>::new()))?.into())
                 }
             }
         };
-        let inputs: Result<Vec<_>, Problem> = self
+        let inputs: Result<Vec<_>, BoxError> = self
             .inputs
             .iter()
             .map(|input| Ok((input.name.as_str(), value(input)?)))
             .collect();
+
         let outputs = self.session.run(inputs?)?;
-        let (shape, numbers) = floats(outputs.get(&self.readout.output).ok_or("the output is missing")?)?;
+        let (shape, values) = floats(outputs.get(&self.readout.output).ok_or("the output is missing")?)?;
         if let (Pooling::FirstToken, TokenPooling::Mean) = (self.readout.pooling, self.pooling) {
-            return masked_sum(&numbers, &tokens.mask);
+            return masked_sum(&values, &tokens.mask);
         }
         self.readout
-            .read(shape, &numbers, 1)?
+            .read(shape, &values, 1)?
             .pop()
             .ok_or_else(|| "the output is empty".into())
     }
 }
 
-/// The sum of the vectors of all tokens but padding: the caller normalises it, so it needs no division.
-fn masked_sum(numbers: &[f32], mask: &[i64]) -> Result<Vec<f32>, Problem> {
-    let dimension = numbers.len() / mask.len().max(1);
-    if dimension == 0 || numbers.len() != dimension * mask.len() {
-        return Err(format!("the output has {} numbers for {} tokens", numbers.len(), mask.len()).into());
+/// Sums the vectors of all non-padding tokens. This is mean pooling without the division, since the caller normalizes
+/// the result.
+fn masked_sum(values: &[f32], mask: &[i64]) -> Result<Vec<f32>, BoxError> {
+    let dimension = values.len() / mask.len().max(1);
+    if dimension == 0 || values.len() != dimension * mask.len() {
+        return Err(format!("the output has {} numbers for {} tokens", values.len(), mask.len()).into());
     }
     let mut sum = vec![0.0; dimension];
-    for (vector, _) in numbers
-        .chunks_exact(dimension)
-        .zip(mask)
-        .filter(|(_, mask)| **mask == 1)
-    {
-        sum.iter_mut().zip(vector).for_each(|(sum, number)| *sum += number);
+    for (vector, _) in values.chunks_exact(dimension).zip(mask).filter(|(_, mask)| **mask == 1) {
+        for (sum, value) in sum.iter_mut().zip(vector) {
+            *sum += value;
+        }
     }
     Ok(sum)
 }

@@ -6,44 +6,48 @@ use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer, encode_jpeg};
 
 /// Pixels on the shorter side of a thumbnail.
 pub(crate) const SHORT_SIDE: u32 = 256;
-/// Most pixels on the longer side; thumbnails of panoramas are smaller.
+/// The maximum length of the longer side. Panoramas are scaled down further to meet it.
 const MAX_LONG_SIDE: u32 = 1024;
 /// JPEG quality: a photo of 256 × 341 pixels has about 14 KB.
 const QUALITY: u8 = 75;
-/// A JPEG within these limits is its own thumbnail: bytes, and pixels on the shorter side. Encoding a new one would
-/// cost more than storing up to twice the bytes.
-const MAX_REUSED: (usize, u32) = (32_000, 2 * SHORT_SIDE);
+/// A JPEG of up to this size is reused as its own thumbnail. Encoding a new one would cost more than storing up to
+/// twice the bytes.
+const MAX_REUSED_BYTES: usize = 32_000;
+/// The maximum shorter side of a JPEG that is reused as its own thumbnail.
+const MAX_REUSED_SHORT_SIDE: u32 = 2 * SHORT_SIDE;
 
-/// Returns a JPEG thumbnail of `picture`, which was decoded from `file`; it is never larger than the picture. `colors`
+/// Returns a JPEG thumbnail of `image`, which was decoded from `file`; it is never larger than the image. `colors`
 /// converts it to sRGB.
 ///
 /// # Errors
-/// None for a picture with pixels; the message is the library's.
+/// Returns the message of the resizer or the JPEG encoder. They only fail for an empty image.
 pub(crate) fn thumbnail(
     file: &[u8],
-    picture: &RgbImage,
+    image: &RgbImage,
     colors: Option<&SrgbConversion>,
     resizer: &mut Resizer,
 ) -> Result<Vec<u8>, String> {
-    let width = picture.width();
-    let height = picture.height();
-    // The metadata may be larger than the picture.
+    let width = image.width();
+    let height = image.height();
+    // Allow for metadata, which is stripped below and may be larger than the image data.
     let is_reusable = colors.is_none()
-        && file.len() < 4 * MAX_REUSED.0
-        && width.min(height) <= MAX_REUSED.1
+        && file.len() < 4 * MAX_REUSED_BYTES
+        && width.min(height) <= MAX_REUSED_SHORT_SIDE
         && width.max(height) <= MAX_LONG_SIDE;
-    if is_reusable && let Some(stripped) = strip_metadata(file).filter(|jpeg| jpeg.len() <= MAX_REUSED.0) {
+    if is_reusable && let Some(stripped) = strip_metadata(file).filter(|jpeg| jpeg.len() <= MAX_REUSED_BYTES) {
         return Ok(stripped);
     }
+
     let pixels = Pixels {
         width,
         height,
-        bytes: picture.as_raw(),
+        bytes: image.as_raw(),
     };
     let (small_width, small_height) = thumbnail_size(width, height);
     if (small_width, small_height) == (width, height) && colors.is_none() {
         return encode_jpeg(pixels, QUALITY);
     }
+
     let whole = CropBox {
         left: 0.0,
         top: 0.0,
@@ -84,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_shorter_side_decides_but_for_panoramas() {
+    fn the_shorter_side_sets_the_size_except_for_panoramas() {
         assert_eq!(thumbnail_size(4000, 3000), (341, 256));
         assert_eq!(thumbnail_size(3000, 4000), (256, 341));
         assert_eq!(thumbnail_size(100, 80), (100, 80));
@@ -93,9 +97,9 @@ mod tests {
     }
 
     #[test]
-    fn a_thumbnail_is_the_picture_only_smaller() {
-        let picture = RgbImage::from_fn(800, 600, |x, _| image::Rgb([if x < 400 { 250 } else { 5 }, 100, 30]));
-        let small = thumbnail(b"", &picture, None, &mut Resizer::new()).unwrap();
+    fn a_thumbnail_is_a_downscaled_copy() {
+        let image = RgbImage::from_fn(800, 600, |x, _| image::Rgb([if x < 400 { 250 } else { 5 }, 100, 30]));
+        let small = thumbnail(b"", &image, None, &mut Resizer::new()).unwrap();
         assert!(small.len() < 20_000, "{}", small.len());
         let small = image::load_from_memory(&small).unwrap().to_rgb8();
         assert_eq!(small.dimensions(), (341, 256));
@@ -106,17 +110,17 @@ mod tests {
     #[test]
     fn a_small_jpeg_is_its_own_thumbnail() {
         let mut resizer = Resizer::new();
-        let picture = RgbImage::from_pixel(400, 300, image::Rgb([9, 99, 199]));
+        let image = RgbImage::from_pixel(400, 300, image::Rgb([9, 99, 199]));
         let file = encode_jpeg(
             Pixels {
                 width: 400,
                 height: 300,
-                bytes: picture.as_raw(),
+                bytes: image.as_raw(),
             },
             90,
         )
         .unwrap();
-        assert_eq!(thumbnail(&file, &picture, None, &mut resizer).unwrap(), file);
+        assert_eq!(thumbnail(&file, &image, None, &mut resizer).unwrap(), file);
         let noise = RgbImage::from_fn(400, 300, |x, y| {
             image::Rgb([(x * x * 7 + y * y * 13) as u8, (x * y) as u8, 0])
         });

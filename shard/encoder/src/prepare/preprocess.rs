@@ -1,8 +1,8 @@
 //! Converts RGB pixels to the input of a model: resize, crop, rescale, normalise; channels first.
 //!
 //! The arithmetic is that of Hugging Face's image processors on Pillow: resize with antialiasing, center crop (padded
-//! with black where the picture is smaller), `(x · factor − mean) / std`. Resize and crop are one step: only the
-//! visible part is computed, so that even a picture of 1 × 20,000 pixels is cheap. Pictures of a single color are
+//! with black where the image is smaller), `(x · factor − mean) / std`. Resize and crop are one step: only the
+//! visible part is computed, so that even an image of 1 × 20,000 pixels is cheap. Images of a single color are
 //! darkened first: see `single_color`.
 
 use image::RgbImage;
@@ -16,27 +16,22 @@ use super::single_color;
 /// A resizer's buffers are freed after use if they are larger than this.
 const MAX_BUFFER_BYTES: usize = 8 << 20;
 
-/// Radius of the widest filter, Lanczos, in pixels of the smaller side of a resize.
+/// The radius of the widest filter (Lanczos), in pixels of the source or the output, whichever has the lower
+/// resolution.
 const MAX_FILTER_RADIUS: f64 = 3.0;
-/// Part of the difference to its neighbors that is added to each pixel of a picture decoded at a reduced size: its
-/// pixels are means of squares, which blurs it slightly. Measured: with 1/16 to 1/20, embeddings are closest to those
-/// of the full picture.
+/// The unsharp mask strength for images that were decoded at a reduced size, which averages blocks of pixels and so
+/// blurs slightly. In measurements, 1/16 to 1/20 gave the embeddings closest to those of the full-size image.
 const SHARPENING: f64 = 1.0 / 18.0;
-/// Most pixels between the two passes of a resize.
+/// The maximum number of pixels in the buffer between the horizontal and the vertical resize pass.
 const MAX_INTERMEDIATE_PIXELS: u64 = 32_000_000;
 
-/// How pictures are resized.
+/// How images are resized.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Resize {
     /// Resizes the shorter side to this, and keeps the aspect ratio.
     ShortestEdge(u32),
     /// Ignores the aspect ratio.
-    Exact {
-        /// Pixels.
-        width: u32,
-        /// Pixels.
-        height: u32,
-    },
+    Exact { width: u32, height: u32 },
 }
 
 /// Pillow's resampling filters, with Pillow's numbers.
@@ -96,8 +91,8 @@ impl Axis {
         }
     }
 
-    /// Squashes a part of the source, in fractions of it, into the output.
-    fn squashed(source: u32, start: f32, length: f32, output: u32) -> Self {
+    /// Stretches a part of the source over the whole output. `start` and `length` are fractions of the source.
+    fn stretched(source: u32, start: f32, length: f32, output: u32) -> Self {
         let [start, length] = [start, length.min(1.0 - start)].map(|fraction| f64::from(fraction) * f64::from(source));
         Self {
             start,
@@ -107,7 +102,7 @@ impl Axis {
         }
     }
 
-    /// Adapts to a source whose sides are divided by `divisor` and that begins at `start`.
+    /// Adjusts the mapping for a source that was downscaled by `divisor`, and whose content begins at `start`.
     fn reduced(self, divisor: u32, start: f64) -> Self {
         let divisor = f64::from(divisor);
         Self {
@@ -117,7 +112,7 @@ impl Axis {
         }
     }
 
-    /// Number of source lines that the filter may read, and the first of them.
+    /// Returns the number of source lines that the filter may read, and the index of the first.
     fn source_lines(&self, source: u32) -> (u32, u32) {
         let radius = MAX_FILTER_RADIUS * (self.length / f64::from(self.visible)).max(1.0) + 1.0;
         let first = (self.start - radius).floor().max(0.0) as u32;
@@ -127,7 +122,7 @@ impl Axis {
 }
 
 impl Preprocessing {
-    /// Width and height of the output; `None` if they depend on the picture.
+    /// Width and height of the output; `None` if they depend on the image.
     pub(crate) fn output(&self) -> Option<(u32, u32)> {
         match (self.crop, self.resize) {
             (Some(crop), _) => Some(crop),
@@ -136,10 +131,10 @@ impl Preprocessing {
         }
     }
 
-    /// Least pixels on the shorter side of a picture that need no upscaling; `u32::MAX` if the full size is needed.
+    /// Returns the shorter side that an image needs to avoid upscaling, or `u32::MAX` if the full size is required.
     pub(crate) fn min_side(&self) -> u32 {
         match self.resize {
-            // This filter copies single pixels, and those of a reduced picture are means.
+            // This filter copies single pixels, whereas decoding at a reduced size would average them.
             _ if self.filter == Filter::Nearest => u32::MAX,
             None => u32::MAX,
             Some(Resize::ShortestEdge(n)) => n,
@@ -147,8 +142,8 @@ impl Preprocessing {
         }
     }
 
-    /// The same text for all configurations with the same meaning. It must never change: vector spaces are identified
-    /// by its digest.
+    /// Returns a canonical description, which is equal for equivalent configurations. The format must never change,
+    /// because its digest is part of the vector space ID.
     pub(crate) fn canonical(&self) -> String {
         let resize = match self.resize {
             None => "none".to_owned(),
@@ -156,7 +151,7 @@ impl Preprocessing {
             Some(Resize::Exact { width, height }) => format!("exact:{width}x{height}:{}", self.filter as u8),
         };
         let crop = self.crop.map_or("none".to_owned(), |(w, h)| format!("{w}x{h}"));
-        let list = |numbers: [f64; 3]| numbers.map(|x| format!("{x:e}")).join(",");
+        let list = |values: [f64; 3]| values.map(|x| format!("{x:e}")).join(",");
         format!(
             "v1;resize={resize};crop={crop};factor={:e};mean={};std={}",
             self.factor,
@@ -167,62 +162,65 @@ impl Preprocessing {
 
     /// Width and height after the resize, rounded as Hugging Face does it.
     fn resized(&self, width: u32, height: u32) -> (u32, u32) {
-        let along = |short: u32, long: u32, n: u32| {
+        let scale_long_side = |short: u32, long: u32, n: u32| {
             let long = u64::from(n) * u64::from(long) / u64::from(short);
             u32::try_from(long).unwrap_or(u32::MAX)
         };
         match self.resize {
             None => (width, height),
             Some(Resize::Exact { width, height }) => (width, height),
-            Some(Resize::ShortestEdge(n)) if width <= height => (n, along(width, height, n)),
-            Some(Resize::ShortestEdge(n)) => (along(height, width, n), n),
+            Some(Resize::ShortestEdge(n)) if width <= height => (n, scale_long_side(width, height, n)),
+            Some(Resize::ShortestEdge(n)) => (scale_long_side(height, width, n), n),
         }
     }
 
-    /// Length of [`Preprocessing::pixels`].
+    /// Returns the length of the result of [`Preprocessing::pixels`].
     pub(crate) fn bytes(&self) -> usize {
         self.output()
             .map_or(0, |(width, height)| 3 * width as usize * height as usize)
     }
 
-    /// Returns the pixels of a view of a picture, three bytes each, in sRGB. `resizer` keeps its buffers between
+    /// Returns the pixels of a view of an image, three bytes each, in sRGB. `resizer` keeps its buffers between
     /// calls.
     ///
     /// # Errors
-    /// None for a picture with pixels and a configuration that has an [output](Preprocessing::output) size; the message
-    /// is the resizer's.
-    pub(crate) fn pixels(&self, picture: &DecodedImage, view: View, resizer: &mut Resizer) -> Result<Vec<u8>, String> {
-        let (width, height) = self.output().ok_or("the output size depends on the picture")?;
-        let whole = full_size(picture);
-        let squashed = |[left, top, across, down]: [f32; 4]| {
+    /// Returns the resizer's message if the image is empty. Also fails if the [output](Preprocessing::output) size is
+    /// not fixed.
+    pub(crate) fn pixels(&self, image: &DecodedImage, view: View, resizer: &mut Resizer) -> Result<Vec<u8>, String> {
+        let (width, height) = self.output().ok_or("the output size depends on the image")?;
+        let source_size = full_size(image);
+        let stretched = |[left, top, part_width, part_height]: [f32; 4]| {
             (
-                Axis::squashed(whole.0, left, across, width),
-                Axis::squashed(whole.1, top, down, height),
+                Axis::stretched(source_size.0, left, part_width, width),
+                Axis::stretched(source_size.1, top, part_height, height),
             )
         };
         let (mut x, mut y) = match view {
-            View::Published => {
-                let (resized_width, resized_height) = self.resized(whole.0, whole.1);
+            View::Standard => {
+                let (resized_width, resized_height) = self.resized(source_size.0, source_size.1);
                 (
-                    Axis::new(whole.0, resized_width, width),
-                    Axis::new(whole.1, resized_height, height),
+                    Axis::new(source_size.0, resized_width, width),
+                    Axis::new(source_size.1, resized_height, height),
                 )
             }
-            View::Squashed => squashed([0.0, 0.0, 1.0, 1.0]),
-            View::Part(window) => squashed(window),
+            View::Stretched => stretched([0.0, 0.0, 1.0, 1.0]),
+            View::Part(window) => stretched(window),
         };
-        if let Some(Extent { divisor, start, .. }) = picture.extent {
-            (x, y) = (x.reduced(divisor, start.0), y.reduced(divisor, start.1));
+        if let Some(Extent { divisor, start, .. }) = image.extent {
+            x = x.reduced(divisor, start.0);
+            y = y.reduced(divisor, start.1);
         }
-        let mut part = self.resample(&picture.pixels, x, y, resizer)?;
-        if picture.extent.is_some() {
+
+        let mut part = self.resample(&image.pixels, x, y, resizer)?;
+        if image.extent.is_some() {
             sharpen(&mut part, x, y);
         }
-        if let Some(colors) = &picture.color_conversion {
+        if let Some(colors) = &image.color_conversion {
             colors.apply(&mut part);
         }
         single_color::darken(&mut part);
         resizer.free_buffers_above(MAX_BUFFER_BYTES);
+
         let mut padded = vec![0; self.bytes()];
         let rows = padded.chunks_exact_mut(3 * width as usize).skip(y.offset as usize);
         for (row, visible) in rows.zip(part.chunks_exact(3 * x.visible as usize)) {
@@ -233,16 +231,16 @@ impl Preprocessing {
 
     /// Resizes the visible part, first along x, then along y, as Pillow does it. The order matters, because a filter's
     /// overshoot is clamped to 0 and 255 after each pass.
-    fn resample(&self, picture: &RgbImage, x: Axis, y: Axis, resizer: &mut Resizer) -> Result<Vec<u8>, String> {
-        let (rows, below) = y.source_lines(picture.height());
+    fn resample(&self, image: &RgbImage, x: Axis, y: Axis, resizer: &mut Resizer) -> Result<Vec<u8>, String> {
+        let (rows, first_row) = y.source_lines(image.height());
         let source = Pixels {
-            width: picture.width(),
-            height: picture.height(),
-            bytes: picture.as_raw(),
+            width: image.width(),
+            height: image.height(),
+            bytes: image.as_raw(),
         };
         let algorithm = self.filter.algorithm();
         if self.filter == Filter::Nearest || u64::from(x.visible) * u64::from(rows) > MAX_INTERMEDIATE_PIXELS {
-            // In one step, where the resizer may resize along y first.
+            // Resize in a single call, in which the resizer may do the vertical pass first.
             let whole = CropBox {
                 left: x.start,
                 top: y.start,
@@ -251,9 +249,10 @@ impl Preprocessing {
             };
             return resizer.resize(source, whole, (x.visible, y.visible), algorithm);
         }
+
         let along_x = CropBox {
             left: x.start,
-            top: below.into(),
+            top: first_row.into(),
             width: x.length,
             height: rows.into(),
         };
@@ -265,19 +264,19 @@ impl Preprocessing {
         };
         let along_y = CropBox {
             left: 0.0,
-            top: y.start - f64::from(below),
+            top: y.start - f64::from(first_row),
             width: x.visible.into(),
             height: y.length,
         };
         resizer.resize(intermediate, along_y, (x.visible, y.visible), algorithm)
     }
 
-    /// Appends the model's input for [`Preprocessing::pixels`] to `out`: 3 × height × width numbers.
+    /// Normalizes the result of [`Preprocessing::pixels`], and appends it to `out` as a 3 × height × width tensor.
     pub(crate) fn normalise(&self, pixels: &[u8], out: &mut Vec<f32>) {
         for channel in 0..3 {
-            // The number of each of the 256 values.
-            let number = |value: usize| ((value as f64 * self.factor - self.mean[channel]) / self.std[channel]) as f32;
-            let table: [f32; 256] = std::array::from_fn(number);
+            // Precompute the result for each of the 256 byte values.
+            let scale = |value: usize| ((value as f64 * self.factor - self.mean[channel]) / self.std[channel]) as f32;
+            let table: [f32; 256] = std::array::from_fn(scale);
             out.extend(
                 pixels
                     .as_chunks::<3>()
@@ -289,33 +288,35 @@ impl Preprocessing {
     }
 }
 
-/// Width and height of a picture, even if it was decoded at a reduced size.
-pub(crate) fn full_size(picture: &DecodedImage) -> (u32, u32) {
-    picture.extent.map_or(picture.pixels.dimensions(), |extent| extent.size)
+/// Returns the original width and height of an image, even if it was decoded at a reduced size.
+pub(crate) fn full_size(image: &DecodedImage) -> (u32, u32) {
+    image.extent.map_or(image.pixels.dimensions(), |extent| extent.size)
 }
 
-/// Sharpens a picture that was decoded at a reduced size, in which squares of pixels became their means.
+/// Compensates for the blur that results from decoding at a reduced size.
 fn sharpen(pixels: &mut [u8], x: Axis, y: Axis) {
     const ONE: i32 = 1 << 16;
     // The fewer reduced pixels there are per output pixel, the more of the blur remains.
-    let part =
+    let strength =
         |axis: Axis| (SHARPENING * (f64::from(axis.visible) / axis.length).min(2.0).powi(2) * f64::from(ONE)) as i32;
-    let across = part(x);
-    let down = part(y);
+    let x_strength = strength(x);
+    let y_strength = strength(y);
+
     let width = 3 * x.visible as usize;
-    let before = pixels.to_vec();
-    let rows: Vec<&[u8]> = before.chunks_exact(width).collect();
-    for (n, into) in pixels.chunks_exact_mut(width).enumerate() {
-        let own = rows[n];
-        let above = rows[n.saturating_sub(1)];
-        let below = rows[(n + 1).min(rows.len() - 1)];
+    let original = pixels.to_vec();
+    let rows: Vec<&[u8]> = original.chunks_exact(width).collect();
+    for (row, output) in pixels.chunks_exact_mut(width).enumerate() {
+        let center = rows[row];
+        let above = rows[row.saturating_sub(1)];
+        let below = rows[(row + 1).min(rows.len() - 1)];
         // A pixel at the edge is its own neighbor.
-        let padded = [&own[..3], own, &own[width - 3..]].concat();
-        let beside = padded.iter().zip(&padded[6..]).zip(above.iter().zip(below));
-        for ((into, own), ((left, right), (above, below))) in into.iter_mut().zip(own).zip(beside) {
-            let [own, left, right, above, below] = [own, left, right, above, below].map(|value| i32::from(*value));
-            let more = across * (2 * own - left - right) + down * (2 * own - above - below);
-            *into = ((own * ONE + more + ONE / 2) >> 16).clamp(0, 255) as u8;
+        let padded = [&center[..3], center, &center[width - 3..]].concat();
+        let neighbors = padded.iter().zip(&padded[6..]).zip(above.iter().zip(below));
+        for ((output, center), ((left, right), (above, below))) in output.iter_mut().zip(center).zip(neighbors) {
+            let [center, left, right, above, below] =
+                [center, left, right, above, below].map(|value| i32::from(*value));
+            let correction = x_strength * (2 * center - left - right) + y_strength * (2 * center - above - below);
+            *output = ((center * ONE + correction + ONE / 2) >> 16).clamp(0, 255) as u8;
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The towers for pictures: vision transformers (Dosovitskiy et al. 2020). Each takes `[batch, 3, height, width]`.
+//! Builds the image encoders, which are vision transformers (Dosovitskiy et al. 2020). Their input has the shape
+//! `[batch, 3, height, width]`.
 
 use super::Precision;
 use super::config::Architecture;
@@ -6,7 +7,7 @@ use super::graph::{BuiltGraph, Value};
 use super::layers::{BlockNames, CLIP_BLOCK, Layers, Output};
 use super::onnx::Attribute;
 use super::quantize::{Matrix, Operand};
-use crate::error::Problem;
+use crate::error::BoxError;
 
 const DINO_BLOCK: BlockNames = BlockNames {
     norms: ["norm1", "norm2"],
@@ -18,11 +19,11 @@ const DINO_BLOCK: BlockNames = BlockNames {
     ],
 };
 
-/// What an architecture calls the tensors that make tokens of pixels.
+/// The names of the embedding tensors in an architecture's checkpoints.
 struct EmbeddingNames {
     patches: &'static str,
     positions: &'static str,
-    /// The token that comes before those of the patches, and stands for the whole picture.
+    /// The class token, which precedes the patch tokens and represents the whole image.
     class: Option<&'static str>,
 }
 
@@ -41,29 +42,29 @@ const DINO_EMBEDDING: EmbeddingNames = EmbeddingNames {
     class: Some("embeddings.cls_token"),
 };
 
-/// The graph for pictures of `size`: height and width.
+/// Builds the graph for images of `size`, given as height and width.
 pub(super) fn graph(
     mut layers: Layers<'_>,
     architecture: Architecture,
     size: [usize; 2],
-) -> Result<BuiltGraph, Problem> {
+) -> Result<BuiltGraph, BoxError> {
     let embeddings = match architecture {
         Architecture::Siglip => {
-            let x = layers.tokens(size, &SIGLIP_EMBEDDING)?;
+            let x = layers.embed_patches(size, &SIGLIP_EMBEDDING)?;
             let x = layers.blocks(x, "vision_model.encoder.layers", &CLIP_BLOCK, Output::All)?;
             let x = layers.norm(&x, "vision_model.post_layernorm")?;
             layers.attention_pooling(&x, "vision_model.head")?
         }
         Architecture::Clip => {
-            let x = layers.tokens(size, &CLIP_EMBEDDING)?;
-            // The publisher's spelling.
+            let x = layers.embed_patches(size, &CLIP_EMBEDDING)?;
+            // The checkpoints misspell this name.
             let x = layers.norm(&x, "vision_model.pre_layrnorm")?;
             let x = layers.blocks(x, "vision_model.encoder.layers", &CLIP_BLOCK, Output::First)?;
             let x = layers.norm(&x, "vision_model.post_layernorm")?;
             layers.linear(&Operand::Floats(x), "visual_projection")?
         }
         Architecture::Dinov2 => {
-            let x = layers.tokens(size, &DINO_EMBEDDING)?;
+            let x = layers.embed_patches(size, &DINO_EMBEDDING)?;
             let x = layers.blocks(x, "encoder.layer", &DINO_BLOCK, Output::First)?;
             layers.norm(&x, "layernorm")?
         }
@@ -72,9 +73,9 @@ pub(super) fn graph(
 }
 
 impl Layers<'_> {
-    /// Declares the input, and makes a token of each patch. That is a product of matrices: for a convolution, cuDNN would plan anew
-    /// whenever the size of the batch changes.
-    fn tokens(&mut self, [height, width]: [usize; 2], names: &EmbeddingNames) -> Result<Value, Problem> {
+    /// Declares the input, and embeds each patch as a token. This uses a matrix product instead of a convolution, which
+    /// cuDNN would plan again for every new batch size.
+    fn embed_patches(&mut self, [height, width]: [usize; 2], names: &EmbeddingNames) -> Result<Value, BoxError> {
         let mut x = self
             .graph
             .input("pixel_values", &[None, Some(3), Some(height), Some(width)]);
@@ -83,6 +84,7 @@ impl Layers<'_> {
         let rows = height / patch;
         let columns = width / patch;
         let inputs = 3 * patch * patch;
+
         for (axis, side) in [(2, height), (3, width)]
             .into_iter()
             .filter(|(_, side)| side % patch != 0)
@@ -94,7 +96,8 @@ impl Layers<'_> {
             .reshape(&x, &[0, 3, rows, patch, columns, patch].map(|side| side as i64));
         let x = self.graph.transpose(&x, &[0, 2, 4, 1, 3, 5]);
         let x = self.graph.reshape(&x, &[0, -1, inputs as i64]);
-        let kernel = self.tensors.read(&kernel)?.numbers;
+
+        let kernel = self.tensors.read(&kernel)?.values;
         if kernel.len() != channels * inputs {
             return Err(format!(
                 "its tensor {}.weight is not for square patches of three colors",
@@ -102,63 +105,67 @@ impl Layers<'_> {
             )
             .into());
         }
-        let x = Operand::Floats(x).times(
+        let x = Operand::Floats(x).matmul(
             &mut self.graph,
             &Matrix {
-                numbers: &kernel,
+                values: &kernel,
                 inputs,
             },
         );
-        let x = self.optional("Add", x, &format!("{}.bias", names.patches))?;
+        let x = self.apply_if_present("Add", x, &format!("{}.bias", names.patches))?;
+
         let (positions, class) = self.positions(names, channels, [rows, columns])?;
         let x = self.graph.op("Add", &[&x, &positions]);
         let Some(class) = class else { return Ok(x) };
-        let class = self.for_each_picture(&class, &x);
+        let class = self.repeat_for_batch(&class, &x);
         Ok(self.graph.op_with("Concat", &[&class, &x], [Attribute::int("axis", 1)]))
     }
 
-    /// The embeddings of the patches' positions as `[1, patches, channels]`, and the class token with its own.
+    /// Returns the position embeddings of the patches as `[1, patches, channels]`, and the class token with its
+    /// position embedding added.
     fn positions(
         &mut self,
         names: &EmbeddingNames,
         channels: usize,
         [rows, columns]: [usize; 2],
-    ) -> Result<(Value, Option<Value>), Problem> {
-        let all = self.tensors.read(names.positions)?.numbers;
-        let (of_class, of_patches) = all.split_at(if names.class.is_some() {
-            channels.min(all.len())
+    ) -> Result<(Value, Option<Value>), BoxError> {
+        let table = self.tensors.read(names.positions)?.values;
+        let (class_position, patch_positions) = table.split_at(if names.class.is_some() {
+            channels.min(table.len())
         } else {
             0
         });
-        let side = (of_patches.len() / channels).isqrt();
-        if side == 0 || side * side * channels != of_patches.len() {
+        let side = (patch_positions.len() / channels).isqrt();
+        if side == 0 || side * side * channels != patch_positions.len() {
             return Err(format!("its tensor {} is not a square of patches", names.positions).into());
         }
+
         let grid = self.graph.precomputed(|graph| {
-            let mut grid = graph.floats(&[1, side, side, channels], of_patches);
+            let mut grid = graph.floats(&[1, side, side, channels], patch_positions);
             if [rows, columns] != [side, side] {
-                let none = Value::default();
+                let omitted = Value::default();
                 let size = graph.integers(&[1, channels, rows, columns].map(|n| n as i64));
                 grid = graph.transpose(&grid, &[0, 3, 1, 2]);
                 grid = graph.op_with(
                     "Resize",
-                    &[&grid, &none, &none, &size],
+                    &[&grid, &omitted, &omitted, &size],
                     [Attribute::text("mode", "cubic")],
                 );
                 grid = graph.transpose(&grid, &[0, 2, 3, 1]);
             }
             graph.reshape(&grid, &[1, -1, channels as i64])
         });
+
         let Some(class) = names.class else {
             return Ok((grid, None));
         };
         let class = self.weights(class)?;
-        let position = self.graph.floats(&[1, 1, channels], of_class);
+        let position = self.graph.floats(&[1, 1, channels], class_position);
         Ok((grid, Some(self.graph.op("Add", &[&class, &position]))))
     }
 
-    /// Repeats a token of the shape `[1, 1, width]` for each picture of the batch `x`.
-    fn for_each_picture(&mut self, token: &Value, x: &Value) -> Value {
+    /// Repeats a token of the shape `[1, 1, width]` for each image of the batch `x`.
+    fn repeat_for_batch(&mut self, token: &Value, x: &Value) -> Value {
         let batch = self.graph.op_with("Shape", &[x], [Attribute::int("end", 1)]);
         let ones = self.graph.integers(&[1, 1]);
         let shape = self
@@ -167,35 +174,39 @@ impl Layers<'_> {
         self.graph.op("Expand", &[token, &shape])
     }
 
-    /// One learned query attends to all tokens (Lee et al. 2019). It stays in floats: no later layer evens out its errors.
+    /// Attention pooling, in which one learned query attends to all tokens (Lee et al. 2019). It is not quantized,
+    /// because no later layer would average out the errors.
     ///
-    /// With one query, no token needs a key or a value: the keys' weights are applied to the query, and the values' weights
-    /// to the weighted mean of the tokens. The keys' bias is the same for all tokens, so the softmax ignores it.
-    fn attention_pooling(&mut self, x: &Value, head: &str) -> Result<Value, Problem> {
+    /// With a single query, there is no need to project each token to a key and a value. Instead, the key weights are
+    /// applied to the query, and the value weights to the weighted mean of the tokens. The key bias is the same for all
+    /// tokens, so the softmax cancels it.
+    fn attention_pooling(&mut self, x: &Value, head: &str) -> Result<Value, BoxError> {
         self.precision = Precision::Float;
         let [weights, biases] = ["weight", "bias"].map(|part| format!("{head}.attention.in_proj_{part}"));
         let [_, inputs] = self.tensors.shape(&weights)?;
-        let weights = self.tensors.read(&weights)?.numbers;
-        let biases = self.tensors.read(&biases)?.numbers;
+        let weights = self.tensors.read(&weights)?.values;
+        let biases = self.tensors.read(&biases)?.values;
         if [weights.len(), biases.len()] != [3 * inputs * inputs, 3 * inputs] {
             return Err(
                 format!("its tensors {head}.attention.in_proj_… are not those of queries, keys and values").into(),
             );
         }
+
         let probe = self.weights(&format!("{head}.probe"))?;
         let graph = &mut self.graph;
         let heads = self.config.heads as i64;
-        let [of_queries, of_keys, of_values] =
+        let [query_weights, key_weights, value_weights] =
             [0, 1, 2].map(|part| &weights[part * inputs * inputs..][..inputs * inputs]);
         let [query_bias, value_bias] = [0, 2].map(|part| graph.floats(&[inputs], &biases[part * inputs..][..inputs]));
-        let [of_keys, of_values] = [of_keys, of_values].map(|numbers| {
-            let matrix = graph.floats(&[inputs, inputs], numbers);
+        let [key_weights, value_weights] = [key_weights, value_weights].map(|values| {
+            let matrix = graph.floats(&[inputs, inputs], values);
             graph.reshape(&matrix, &[heads, -1, inputs as i64])
         });
-        let query = Operand::Floats(probe).times(
+
+        let query = Operand::Floats(probe).matmul(
             graph,
             &Matrix {
-                numbers: of_queries,
+                values: query_weights,
                 inputs,
             },
         );
@@ -204,19 +215,21 @@ impl Layers<'_> {
         let query = graph.reshape(&query, &[heads, 1, -1]);
         let scale = graph.floats(&[], &[scale]);
         let query = graph.op("Mul", &[&query, &scale]);
-        let query = graph.op("MatMul", &[&query, &of_keys]);
+        let query = graph.op("MatMul", &[&query, &key_weights]);
         let query = graph.reshape(&query, &[heads, -1]);
+
         let tokens = graph.transpose(x, &[0, 2, 1]);
         let scores = graph.op("MatMul", &[&query, &tokens]);
-        let shares = graph.op("Softmax", &[&scores]);
-        let means = graph.op("MatMul", &[&shares, x]);
+        let attention = graph.op("Softmax", &[&scores]);
+        let means = graph.op("MatMul", &[&attention, x]);
         let means = graph.reshape(&means, &[0, heads, -1, 1]);
-        let x = graph.op("MatMul", &[&of_values, &means]);
+        let x = graph.op("MatMul", &[&value_weights, &means]);
         let x = graph.reshape(&x, &[0, 1, -1]);
         let x = graph.op("Add", &[&x, &value_bias]);
+
         let x = self.linear(&Operand::Floats(x), &format!("{head}.attention.out_proj"))?;
         let normed = self.norm(&x, &format!("{head}.layernorm"))?;
-        let mixed = self.mlp(&normed, &format!("{head}.mlp"))?;
-        Ok(self.graph.op("Add", &[&x, &mixed]))
+        let mlp_output = self.mlp(&normed, &format!("{head}.mlp"))?;
+        Ok(self.graph.op("Add", &[&x, &mlp_output]))
     }
 }

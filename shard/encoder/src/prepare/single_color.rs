@@ -1,12 +1,12 @@
-//! Darkens pictures of a single color: placeholders, blank frames, lens caps.
+//! Darkens images of a single color: placeholders, blank frames, lens caps.
 //!
 //! Preprocessing turns a middle gray into zeros, from which the model derives arbitrary embeddings: even two
 //! indistinguishable grays get different ones. Among dark colors, embeddings hardly depend on the shade. So the model
-//! gets a dark shade of the picture's color.
+//! gets a dark shade of the image's color.
 
 use omma_decode::spread;
 
-/// Largest difference within a channel of a picture of a single color.
+/// The maximum range of each channel for an image to count as a single color.
 const MAX_DIFFERENCE: u8 = 10;
 
 /// If `pixels`, three bytes each, have a single color, replaces it by a dark shade of it.
@@ -32,8 +32,8 @@ mod tests {
     fn only_a_single_color_is_darkened() {
         assert_eq!(darkened([128; 9].into()), [40; 9]);
         assert_eq!(darkened(vec![0, 255, 128, 10, 245, 128]), [16, 62, 40, 16, 62, 40]);
-        let shows = vec![0, 255, 128, 11, 255, 128];
-        assert_eq!(darkened(shows.clone()), shows);
+        let multicolored = vec![0, 255, 128, 11, 255, 128];
+        assert_eq!(darkened(multicolored.clone()), multicolored);
         assert!(darkened(vec![]).is_empty());
     }
 }

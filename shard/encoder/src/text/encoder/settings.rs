@@ -1,22 +1,22 @@
-//! Reads how a model expects its texts from its files: their length, their padding and their normalisation.
+//! Reads a text encoder's length limit, padding and normalization from the model's configuration files.
 //!
-//! Models differ in this, and a tower with the wrong input still answers, only worse. So the declared settings apply,
-//! and it is an error if a necessary one is missing.
+//! These differ between models, and wrong settings silently give worse embeddings. It is therefore an error if a
+//! required setting is missing.
 
 use std::path::PathBuf;
 
 use serde_json::Value;
 
-use crate::error::{Problem, unreadable};
+use crate::error::{BoxError, read_error};
 
-/// Default length limit in tokens: that of most transformers.
+/// The default length limit in tokens, which most transformers use.
 const DEFAULT_LENGTH: usize = 512;
 /// Valid length limits in tokens. Some files declare huge ones to say that any length is accepted.
 const VALID_LENGTHS: std::ops::RangeInclusive<usize> = 4..=65_536;
 
-/// Normalisation of a text before tokenisation, beside that of `tokenizer.json`.
+/// Text normalization that is applied before the normalizer in `tokenizer.json`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Cleaning {
+pub(super) enum Normalization {
     None,
     /// Curly quotes become straight, as in CLIP's training data.
     StraightQuotes,
@@ -41,17 +41,17 @@ pub(super) enum TokenPooling {
     Mean,
 }
 
-/// How a model expects its texts.
+/// The input format and pooling of a text encoder.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct TextSettings {
-    /// Most tokens, including the start and end tokens.
-    pub longest: usize,
+    /// The maximum number of tokens, including the start and end tokens.
+    pub max_tokens: usize,
     /// Whether all texts are padded to that length.
-    pub fixed: bool,
+    pub is_fixed_length: bool,
     /// The padding token.
     pub padding: Option<Padding>,
-    /// The normalisation, which comes first.
-    pub cleaning: Cleaning,
+    /// The normalization that is applied before tokenizing.
+    pub normalization: Normalization,
     /// Prefix for each text.
     pub prefix: String,
     /// Pooling for outputs with one vector per token.
@@ -60,7 +60,7 @@ pub(super) struct TextSettings {
 
 /// The configuration files; [`Value::Null`] for missing ones.
 #[derive(Debug, Default)]
-struct Files {
+struct ConfigFiles {
     config: Value,
     tokenizer: Value,
     preprocessor: Value,
@@ -73,18 +73,18 @@ impl TextSettings {
     /// Reads the configuration files of `folders`, the nearest first.
     ///
     /// # Errors
-    /// If a file cannot be read or is invalid JSON.
-    pub(super) fn read(folders: &[PathBuf]) -> Result<Self, Problem> {
-        let read = |name: &str| -> Result<Value, Problem> {
+    /// Fails if a file cannot be read or is invalid JSON.
+    pub(super) fn read(folders: &[PathBuf]) -> Result<Self, BoxError> {
+        let read = |name: &str| -> Result<Value, BoxError> {
             let path = folders
                 .iter()
                 .map(|folder| folder.join(name))
                 .find(|path| path.is_file());
             let Some(path) = path else { return Ok(Value::Null) };
-            let text = std::fs::read_to_string(&path).map_err(unreadable(&path))?;
-            serde_json::from_str(&text).map_err(|e| format!("{} is not valid JSON: {e}", path.display()).into())
+            let text = std::fs::read_to_string(&path).map_err(read_error(&path))?;
+            serde_json::from_str(&text).map_err(|error| format!("{} is not valid JSON: {error}", path.display()).into())
         };
-        Ok(Self::from(&Files {
+        Ok(Self::from(&ConfigFiles {
             config: read("config.json")?,
             tokenizer: read("tokenizer_config.json")?,
             preprocessor: read("preprocessor_config.json")?,
@@ -93,25 +93,27 @@ impl TextSettings {
         }))
     }
 
-    /// The same text for equal settings. `length` is the number of tokens that the graph needs, if it is fixed.
+    /// Returns a canonical description, which is part of the encoder's ID. `length` is the number of tokens that the
+    /// graph requires, if it is fixed.
     pub(super) fn canonical(&self, length: Option<usize>) -> String {
         let Self {
-            longest,
-            fixed,
+            max_tokens,
+            is_fixed_length,
             padding,
-            cleaning,
+            normalization,
             prefix,
             pooling,
         } = self;
-        format!("v1;{longest};{fixed};{padding:?};{cleaning:?};{prefix:?};{pooling:?};{length:?}")
+        format!("v1;{max_tokens};{is_fixed_length};{padding:?};{normalization:?};{prefix:?};{pooling:?};{length:?}")
     }
 }
 
-impl From<&Files> for TextSettings {
-    fn from(files: &Files) -> Self {
-        let Files { config, tokenizer, .. } = files;
+impl From<&ConfigFiles> for TextSettings {
+    fn from(files: &ConfigFiles) -> Self {
+        let ConfigFiles { config, tokenizer, .. } = files;
         let siglip = is_siglip(files);
         let open_clip = config.get("text_cfg").is_some();
+
         let number = |value: &Value, pointer: &str| {
             let number = value
                 .pointer(pointer)
@@ -119,7 +121,7 @@ impl From<&Files> for TextSettings {
                 .and_then(|n| usize::try_from(n).ok());
             number.filter(|n| VALID_LENGTHS.contains(n))
         };
-        let longest = number(config, "/text_config/max_position_embeddings")
+        let max_tokens = number(config, "/text_config/max_position_embeddings")
             .or_else(|| number(config, "/text_encoder/max_position_embeddings"))
             .or_else(|| number(config, "/text_cfg/context_length"))
             // Defaults of these models, which their files omit.
@@ -127,18 +129,19 @@ impl From<&Files> for TextSettings {
             .or(open_clip.then_some(77))
             .or_else(|| number(tokenizer, "/model_max_length"))
             .or_else(|| number(config, "/max_position_embeddings"));
+
         let text = |value: &Value, pointer: &str| value.pointer(pointer).and_then(Value::as_str).map(str::to_owned);
         let padding_id = config.pointer("/text_encoder/padding_idx").and_then(Value::as_u64);
         let padding_token = text(tokenizer, "/pad_token").or_else(|| text(tokenizer, "/pad_token/content"));
         let mean = files.pooling.get("pooling_mode_mean_tokens").and_then(Value::as_bool) == Some(true);
         Self {
-            longest: longest.unwrap_or(DEFAULT_LENGTH),
-            fixed: siglip || open_clip || padding_id.is_some(),
+            max_tokens: max_tokens.unwrap_or(DEFAULT_LENGTH),
+            is_fixed_length: siglip || open_clip || padding_id.is_some(),
             padding: padding_id
                 .and_then(|id| u32::try_from(id).ok())
                 .map(Padding::Id)
                 .or_else(|| padding_token.map(Padding::Token)),
-            cleaning: cleaning(files, siglip),
+            normalization: normalization(files, siglip),
             prefix: text(&files.prompts, "/prompts/query").unwrap_or_default(),
             pooling: if mean { TokenPooling::Mean } else { TokenPooling::First },
         }
@@ -147,23 +150,23 @@ impl From<&Files> for TextSettings {
 
 /// Whether the model is a SigLIP: these need texts of exactly 64 tokens in lower case, which neither graph nor
 /// tokenizer declares.
-fn is_siglip(files: &Files) -> bool {
-    let says = |value: &Value, pointer: &str| {
+fn is_siglip(files: &ConfigFiles) -> bool {
+    let names_siglip = |value: &Value, pointer: &str| {
         let kind = value.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
         kind.get(..6).is_some_and(|kind| kind.eq_ignore_ascii_case("siglip"))
     };
     ["/model_type", "/text_config/model_type"]
         .iter()
-        .any(|at| says(&files.config, at))
+        .any(|pointer| names_siglip(&files.config, pointer))
         || ["/tokenizer_class", "/processor_class"]
             .iter()
-            .any(|at| says(&files.tokenizer, at))
+            .any(|pointer| names_siglip(&files.tokenizer, pointer))
         || ["/image_processor_type", "/processor_class"]
             .iter()
-            .any(|at| says(&files.preprocessor, at))
+            .any(|pointer| names_siglip(&files.preprocessor, pointer))
 }
 
-fn cleaning(files: &Files, siglip: bool) -> Cleaning {
+fn normalization(files: &ConfigFiles, siglip: bool) -> Normalization {
     let clean = files
         .config
         .pointer("/text_cfg/tokenizer_kwargs/clean")
@@ -174,25 +177,25 @@ fn cleaning(files: &Files, siglip: bool) -> Cleaning {
         .and_then(Value::as_str)
         .unwrap_or_default();
     match clean {
-        Some("canonicalize") => Cleaning::Canonical,
-        Some("lower") => Cleaning::Lower,
-        _ if kind == "clip" || files.config.get("text_cfg").is_some() => Cleaning::StraightQuotes,
-        _ if siglip => Cleaning::Lower,
+        Some("canonicalize") => Normalization::Canonical,
+        Some("lower") => Normalization::Lower,
+        _ if kind == "clip" || files.config.get("text_cfg").is_some() => Normalization::StraightQuotes,
+        _ if siglip => Normalization::Lower,
         // Otherwise `tokenizer.json` alone decides: `do_lower_case` may be left over from another tokenizer.
-        _ => Cleaning::None,
+        _ => Normalization::None,
     }
 }
 
-impl Cleaning {
-    /// Normalises `text` for the tokenizer.
+impl Normalization {
+    /// Normalizes `text` for the tokenizer.
     pub(super) fn apply(self, text: &str) -> String {
-        let straight = |text: &str| text.replace(['’', '‘'], "'").replace(['“', '”'], "\"");
+        let straighten_quotes = |text: &str| text.replace(['’', '‘'], "'").replace(['“', '”'], "\"");
         let text = match self {
             Self::None => text.to_owned(),
-            Self::StraightQuotes => straight(text),
+            Self::StraightQuotes => straighten_quotes(text),
             Self::Lower => text.to_lowercase(),
             Self::Canonical => {
-                let text = straight(text).replace('_', " ").to_lowercase();
+                let text = straighten_quotes(text).replace('_', " ").to_lowercase();
                 text.replace(|c: char| c.is_ascii_punctuation(), "")
             }
         };
@@ -207,10 +210,10 @@ mod tests {
     use super::*;
 
     fn settings(config: Value, tokenizer: Value) -> TextSettings {
-        TextSettings::from(&Files {
+        TextSettings::from(&ConfigFiles {
             config,
             tokenizer,
-            ..Files::default()
+            ..ConfigFiles::default()
         })
     }
 
@@ -221,8 +224,8 @@ mod tests {
             json!({"pad_token": "<|endoftext|>", "model_max_length": 77}),
         );
         assert_eq!(
-            (clip.longest, clip.fixed, clip.cleaning),
-            (77, false, Cleaning::StraightQuotes)
+            (clip.max_tokens, clip.is_fixed_length, clip.normalization),
+            (77, false, Normalization::StraightQuotes)
         );
         // SigLIP's files omit its defaults, and this tokenizer declares no length limit.
         let siglip = settings(
@@ -230,24 +233,24 @@ mod tests {
             json!({"pad_token": {"content": "</s>"}, "model_max_length": 1e30}),
         );
         assert_eq!(
-            (siglip.longest, siglip.fixed, siglip.cleaning),
-            (64, true, Cleaning::Lower)
+            (siglip.max_tokens, siglip.is_fixed_length, siglip.normalization),
+            (64, true, Normalization::Lower)
         );
         assert_eq!(siglip.padding, Some(Padding::Token("</s>".into())));
         let preprocessor = json!({"image_processor_type": "SiglipImageProcessor"});
         assert!(
-            TextSettings::from(&Files {
+            TextSettings::from(&ConfigFiles {
                 preprocessor,
-                ..Files::default()
+                ..ConfigFiles::default()
             })
-            .fixed
+            .is_fixed_length
         );
         let uform = settings(
             json!({"text_encoder": {"max_position_embeddings": 64, "padding_idx": 0}}),
             Value::Null,
         );
         assert_eq!(
-            (uform.longest, uform.fixed, uform.padding),
+            (uform.max_tokens, uform.is_fixed_length, uform.padding),
             (64, true, Some(Padding::Id(0)))
         );
         let open_clip = settings(
@@ -255,20 +258,23 @@ mod tests {
             Value::Null,
         );
         assert_eq!(
-            (open_clip.longest, open_clip.fixed, open_clip.cleaning),
-            (77, true, Cleaning::Canonical)
+            (open_clip.max_tokens, open_clip.is_fixed_length, open_clip.normalization),
+            (77, true, Normalization::Canonical)
         );
         let bert = settings(Value::Null, json!({"model_max_length": 8192, "do_lower_case": true}));
-        assert_eq!((bert.longest, bert.fixed, bert.cleaning), (8192, false, Cleaning::None));
-        assert_eq!(settings(Value::Null, Value::Null).longest, DEFAULT_LENGTH);
+        assert_eq!(
+            (bert.max_tokens, bert.is_fixed_length, bert.normalization),
+            (8192, false, Normalization::None)
+        );
+        assert_eq!(settings(Value::Null, Value::Null).max_tokens, DEFAULT_LENGTH);
     }
 
     #[test]
-    fn the_files_of_sentence_transformers() {
-        let settings = TextSettings::from(&Files {
+    fn reads_sentence_transformers_settings() {
+        let settings = TextSettings::from(&ConfigFiles {
             pooling: json!({"pooling_mode_mean_tokens": true}),
             prompts: json!({"prompts": {"query": "search_query: "}}),
-            ..Files::default()
+            ..ConfigFiles::default()
         });
         assert_eq!(
             (settings.pooling, settings.prefix.as_str()),
@@ -277,15 +283,15 @@ mod tests {
     }
 
     #[test]
-    fn texts_are_normalised() {
+    fn texts_are_normalized() {
         let text = " A man’s\thot-air_balloon,  “BIG”! ";
-        for (cleaning, expected) in [
-            (Cleaning::None, "A man’s hot-air_balloon, “BIG”!"),
-            (Cleaning::StraightQuotes, "A man's hot-air_balloon, \"BIG\"!"),
-            (Cleaning::Lower, "a man’s hot-air_balloon, “big”!"),
-            (Cleaning::Canonical, "a mans hotair balloon big"),
+        for (normalization, expected) in [
+            (Normalization::None, "A man’s hot-air_balloon, “BIG”!"),
+            (Normalization::StraightQuotes, "A man's hot-air_balloon, \"BIG\"!"),
+            (Normalization::Lower, "a man’s hot-air_balloon, “big”!"),
+            (Normalization::Canonical, "a mans hotair balloon big"),
         ] {
-            assert_eq!(cleaning.apply(text), expected);
+            assert_eq!(normalization.apply(text), expected);
         }
     }
 }

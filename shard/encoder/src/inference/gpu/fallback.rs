@@ -1,0 +1,229 @@
+//! Shares one GPU session among the worker threads of a model. Batches are padded to a few fixed sizes, and images fall
+//! back to the CPU if the GPU fails.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, MutexGuard};
+
+use crate::error::BoxError;
+use crate::pipeline::Infer;
+
+/// How long after a failure larger batches are tried again. Another program may have needed the GPU memory only
+/// briefly.
+const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+/// The GPU counts as hung if it does not become available within this time.
+const HANG_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 3 } else { 15 });
+/// The number of consecutive non-finite embeddings after which the GPU counts as failed.
+const MAX_NON_FINITE: usize = 32;
+
+/// Returns the sizes to which batches are padded, in ascending order. There are only a few, because CUDA plans kernels
+/// and allocates memory for each new size.
+pub(super) fn batch_sizes(largest: usize) -> Vec<usize> {
+    let mut sizes = vec![1, largest.div_ceil(8), largest.div_ceil(2), largest];
+    sizes.dedup();
+    sizes
+}
+
+/// The session of a model on a GPU.
+pub(crate) struct SharedGpu {
+    /// The model and the device, for messages.
+    names: [String; 2],
+    sizes: Vec<usize>,
+    state: Mutex<State>,
+    /// The reason for falling back to the CPU. It has its own lock, so that readers need not wait for a batch.
+    failure: Mutex<Option<String>>,
+    is_hung: AtomicBool,
+}
+
+struct State {
+    session: Box<dyn Infer>,
+    /// The largest batch size that works, or 0 if none does.
+    limit: usize,
+    retry_at: Instant,
+    /// The number of consecutive non-finite embeddings.
+    non_finite_streak: usize,
+}
+
+/// The session of one worker thread: the shared GPU, with the CPU as a fallback.
+pub(crate) struct FallbackSession {
+    pub gpu: Arc<SharedGpu>,
+    pub cpu: Box<dyn Infer>,
+}
+
+impl Infer for FallbackSession {
+    fn run(&mut self, images: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
+        let input_len = images.len() / batch;
+        let mut embeddings = Vec::with_capacity(batch);
+        while embeddings.len() < batch {
+            let rest = &images[embeddings.len() * input_len..];
+            let mut results = self.gpu.run_batch(rest, input_len).into_iter();
+            // If the GPU returned nothing, the CPU embeds one image. It also redoes images that overflowed 16 bits.
+            for image in rest.chunks(input_len).take(results.len().max(1)) {
+                embeddings.push(match results.next().filter(|embedding| is_finite(embedding)) {
+                    Some(embedding) => embedding,
+                    None => self.cpu.run(image, 1)?.pop().ok_or("the output is empty")?,
+                });
+            }
+        }
+        Ok(embeddings)
+    }
+
+    fn on_idle(&mut self) {
+        self.cpu.on_idle();
+    }
+
+    fn is_fallback(&self) -> bool {
+        self.gpu.failure().is_some()
+    }
+}
+
+impl SharedGpu {
+    /// `max_batch` is the configured batch size, and `limit` is the largest size that is known to work.
+    pub(crate) fn new(names: [String; 2], session: Box<dyn Infer>, max_batch: usize, limit: usize) -> Arc<Self> {
+        let state = Mutex::new(State {
+            session,
+            limit,
+            retry_at: Instant::now() + RETRY_INTERVAL,
+            non_finite_streak: 0,
+        });
+        Arc::new(Self {
+            names,
+            sizes: batch_sizes(max_batch),
+            state,
+            failure: Mutex::new(None),
+            is_hung: AtomicBool::new(false),
+        })
+    }
+
+    /// Returns the reason why inference has fallen back to the CPU, if it has.
+    pub(crate) fn failure(&self) -> Option<String> {
+        self.failure
+            .lock()
+            .clone()
+            .or_else(|| self.is_hung.load(Ordering::Relaxed).then(|| "a batch hangs".to_owned()))
+    }
+
+    /// Locks the session. Returns `None` while another thread's batch hangs, which cannot be interrupted.
+    fn lock_session(&self) -> Option<MutexGuard<'_, State>> {
+        let timeout = if self.is_hung.load(Ordering::Relaxed) {
+            Duration::ZERO
+        } else {
+            HANG_TIMEOUT
+        };
+        let guard = self.state.try_lock_for(timeout);
+
+        let was_hung = self.is_hung.swap(guard.is_none(), Ordering::Relaxed);
+        if guard.is_none() && !was_hung {
+            let [model, device] = &self.names;
+            tracing::error!(
+                model,
+                device,
+                "the GPU hangs, falling back to the CPU until it responds; this may require a restart"
+            );
+        }
+        guard
+    }
+
+    #[cfg(test)]
+    pub(super) fn retry_now(&self) {
+        self.state.lock().retry_at = Instant::now();
+    }
+
+    /// Embeds as many of the leading `images` as fit in one GPU batch. Each image has `input_len` values.
+    fn run_batch(&self, images: &[f32], input_len: usize) -> Vec<Vec<f32>> {
+        let Some(mut guard) = self.lock_session() else {
+            return Vec::new();
+        };
+        let state = &mut *guard;
+        let count = images.len() / input_len;
+        let max_size = if Instant::now() < state.retry_at {
+            state.limit
+        } else {
+            usize::MAX
+        };
+
+        // Try the smallest batch size that holds all images, and then ever smaller ones.
+        let mut untried: Vec<_> = self.sizes.iter().copied().filter(|size| *size <= max_size).collect();
+        untried.truncate(untried.partition_point(|size| *size < count) + 1);
+        let mut embeddings = Vec::new();
+        let mut size = 0;
+        let mut failure = None;
+        while let Some(next) = untried.pop() {
+            match run_padded(
+                state.session.as_mut(),
+                &images[..count.min(next) * input_len],
+                input_len,
+                next,
+            ) {
+                Ok(results) => {
+                    embeddings = results;
+                    size = next;
+                    break;
+                }
+                Err(error) => failure = Some(super::summarize_error(&error)),
+            }
+        }
+
+        for embedding in &embeddings {
+            state.non_finite_streak = if is_finite(embedding) {
+                0
+            } else {
+                state.non_finite_streak + 1
+            };
+        }
+        if size > 0 && state.non_finite_streak >= MAX_NON_FINITE {
+            size = 0;
+            failure = Some("its embeddings are not finite".to_owned());
+        }
+
+        if failure.is_some() {
+            state.retry_at = Instant::now() + RETRY_INTERVAL;
+        }
+        if failure.is_some() || size > state.limit {
+            self.report_limit(std::mem::replace(&mut state.limit, size), size, failure);
+        }
+        embeddings
+    }
+
+    /// Logs a change of the batch size limit, and records whether the GPU has failed.
+    fn report_limit(&self, old: usize, new: usize, error: Option<String>) {
+        let [model, device] = &self.names;
+        match (old, new) {
+            (0, 0) => {}
+            (_, 0) => tracing::error!(
+                model,
+                device,
+                error,
+                "the GPU has failed, falling back to the CPU until it recovers; this may require a restart"
+            ),
+            (0, _) => tracing::info!(model, device, "the GPU works again"),
+            _ if new < old => tracing::warn!(model, device, error, batch = new, "reducing the GPU batch size"),
+            _ => {}
+        }
+        *self.failure.lock() = error.filter(|_| new == 0);
+    }
+}
+
+fn is_finite(embedding: &[f32]) -> bool {
+    embedding.iter().all(|value| value.is_finite())
+}
+
+/// Pads `images` with zeros to a batch of `size`, runs it, and returns the embeddings of the real images.
+fn run_padded(
+    session: &mut dyn Infer,
+    images: &[f32],
+    input_len: usize,
+    size: usize,
+) -> Result<Vec<Vec<f32>>, BoxError> {
+    let count = images.len() / input_len;
+    let mut padded = Cow::Borrowed(images);
+    if count < size {
+        padded.to_mut().resize(size * input_len, 0.0);
+    }
+    let mut embeddings = session.run(&padded, size)?;
+    embeddings.truncate(count);
+    Ok(embeddings)
+}

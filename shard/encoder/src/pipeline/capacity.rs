@@ -1,0 +1,95 @@
+//! Limits the size of a queue, in entries or in bytes, and shares it among tenants.
+//!
+//! A tenant is rejected once it holds more than is free, so a single tenant can use about half of the capacity. Its
+//! writes are rejected from a third on, which leaves room for its queries.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use omma_common::error::{ApiError, Reason};
+use parking_lot::Mutex;
+
+use super::fair_queue::Flow;
+
+/// The capacity of a queue.
+pub(crate) struct QueueCapacity {
+    total: usize,
+    /// The unit for error messages, as a plural noun phrase.
+    unit: &'static str,
+    /// The command-line flag that determines the total, if it is configurable.
+    flag: Option<&'static str>,
+    /// The amount that each tenant holds. Tenants that hold nothing have no entry.
+    held: Mutex<HashMap<u64, usize>>,
+}
+
+/// Reserved capacity, which is released when dropped.
+pub(crate) struct Reservation {
+    capacity: Arc<QueueCapacity>,
+    tenant: u64,
+    size: usize,
+}
+
+impl QueueCapacity {
+    pub(crate) fn new(total: usize, unit: &'static str, flag: Option<&'static str>) -> Arc<Self> {
+        Arc::new(Self {
+            total,
+            unit,
+            flag,
+            held: Mutex::default(),
+        })
+    }
+
+    /// Returns the amount in use, and the limit.
+    pub(crate) fn occupancy(&self) -> (usize, usize) {
+        (self.held.lock().values().sum(), self.total)
+    }
+
+    /// Reserves `size`, or fails with `OVERLOADED`.
+    pub(crate) fn take(self: &Arc<Self>, flow: Flow, size: usize) -> Result<Reservation, ApiError> {
+        let Self { total, unit, flag, .. } = &**self;
+        let mut held = self.held.lock();
+        let free = total - held.values().sum::<usize>();
+        let usage = held.get(&flow.client).copied().unwrap_or(0);
+        let max_usage = if flow.urgent { free } else { free / 2 };
+        if size <= free && usage <= max_usage {
+            held.insert(flow.client, usage + size);
+            return Ok(Reservation {
+                capacity: Arc::clone(self),
+                tenant: flow.client,
+                size,
+            });
+        }
+
+        let limit = flag.map_or_else(|| "a fixed limit".to_owned(), |flag| format!("see --{flag}"));
+        let message = format!(
+            "a node has room for {total} {unit} ({limit}), and this tenant has used its share: send less at once"
+        );
+        Err(ApiError::new(Reason::Overloaded, message).with_limit(unit, total))
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        let mut held = self.capacity.held.lock();
+        if let Some(usage) = held.remove(&self.tenant).filter(|usage| *usage > self.size) {
+            held.insert(self.tenant, usage - self.size);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writes_leave_room_for_queries_and_both_for_other_tenants() {
+        let capacity = QueueCapacity::new(120, "bytes", None);
+        let fill =
+            |client, urgent| std::iter::from_fn(|| capacity.take(Flow { client, urgent }, 2).ok()).collect::<Vec<_>>();
+        let reservations = [fill(1, false), fill(1, true), fill(2, true), fill(3, false)];
+        assert_eq!(reservations.each_ref().map(Vec::len), [21, 10, 15, 5]);
+        assert!(capacity.take(Flow::COMMON, 19).is_err() && capacity.take(Flow::COMMON, 18).is_ok());
+        drop(reservations);
+        assert!(capacity.held.lock().is_empty());
+    }
+}

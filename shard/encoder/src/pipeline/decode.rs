@@ -1,0 +1,157 @@
+//! The main loop of the decode threads. Each thread drives one sandboxed child process.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use omma_common::embeddings::Embeddings;
+use omma_common::error::ApiError;
+
+use super::budget::Budget;
+use super::fair_queue::FairQueue;
+use super::latest_start::LatestStart;
+use super::model_queue::Counters;
+use super::task::{DecodeTask, InferenceTask, RequestContext, TenantPermit};
+use super::{Encoded, Purpose, job_share};
+use crate::error::spawn_error;
+use crate::metrics::DECODE_SECONDS;
+use crate::prepare::decoder::{Decoder, Input, Request};
+use crate::{EncoderConfig, os};
+
+/// State that the threads of a pipeline share.
+pub(super) struct Shared {
+    pub(super) config: EncoderConfig,
+    pub(super) purpose: Purpose,
+    pub(super) decode_queue: FairQueue<DecodeTask>,
+    pub(super) budget: Arc<Budget>,
+    /// The totals over all models.
+    pub(super) counters: Counters,
+}
+
+impl Shared {
+    /// Decodes until the queue closes.
+    pub(super) fn decode_loop(self: &Arc<Self>) {
+        if self.purpose == Purpose::Jobs {
+            os::lower_priority(job_share::NICENESS);
+        }
+
+        let mut decoder = Decoder::new(self.config.decode_timeout);
+        let has_room = |next: &DecodeTask| {
+            next.context
+                .models
+                .iter()
+                .all(|model| model.has_room(next.context.lane))
+        };
+        while let Some((lane, task)) = self
+            .decode_queue
+            .pop_ready(1, Duration::ZERO, has_room)
+            .and_then(|mut batch| batch.pop())
+        {
+            let start = Instant::now();
+            self.decode(&mut decoder, task, start);
+            self.decode_queue.done(lane, start.elapsed());
+        }
+    }
+
+    /// Decodes an image and schedules its inference, or responds with the error.
+    fn decode(self: &Arc<Self>, decoder: &mut Decoder, task: DecodeTask, start: Instant) {
+        let DecodeTask {
+            content,
+            context,
+            queued_at,
+            latest_start,
+            _bytes_reservation,
+            _undecoded_guards,
+        } = task;
+        drop(_undecoded_guards);
+
+        let Some(context) = context.check_active() else { return };
+        if let Some(Err(error)) = latest_start.map(LatestStart::check) {
+            return context.respond(Err(error));
+        }
+
+        context.trace.interval("decode queue", queued_at, start, &[]);
+        let result = self.prepare(decoder, &content, &context);
+        let end = Instant::now();
+        let queue = start - queued_at;
+        let decode = end - start;
+        context.trace.interval("decode", start, end, &[]);
+        for model in &context.models {
+            model.wait_estimate.record_decode(context.lane.flow, decode);
+        }
+
+        match result {
+            Ok((inputs, encoded)) => {
+                if self.purpose == Purpose::Requests {
+                    DECODE_SECONDS.observe_duration(decode);
+                }
+                let _permit = context
+                    .models
+                    .iter()
+                    .any(|model| model.setup.shared_cores)
+                    .then(|| TenantPermit::hold(self, context.lane));
+                let embeddings = vec![Embeddings::default(); context.models.len()];
+                let encoded = Encoded {
+                    decode,
+                    queue,
+                    embeddings,
+                    ..encoded
+                };
+                InferenceTask {
+                    inputs,
+                    inference_time: Duration::ZERO,
+                    encoded,
+                    context,
+                    queued_at: end,
+                    _permit,
+                    is_local_only: false,
+                    is_counted: true,
+                }
+                .schedule_next();
+            }
+            Err(error) => context.respond(Err(error)),
+        }
+    }
+
+    /// Decodes and preprocesses `file`. Returns the model inputs, and a result that has no embeddings yet.
+    fn prepare(
+        &self,
+        decoder: &mut Decoder,
+        file: &[u8],
+        context: &RequestContext,
+    ) -> Result<(VecDeque<Input>, Encoded), ApiError> {
+        let models = context
+            .models
+            .iter()
+            .map(|model| model.setup.preprocessing.clone())
+            .zip(context.spec.framings.clone());
+        let max_pixels = self.config.max_image_pixels;
+        let options = context.spec.options;
+        let request = Request {
+            max_pixels,
+            models: models.collect(),
+            options,
+        };
+
+        let tenant = context.lane.flow.client;
+        let mut memory_permit = None;
+        let _core = (self.purpose == Purpose::Jobs)
+            .then(|| job_share::take_cores(tenant, 1, context.deadline))
+            .transpose()?;
+        decoder.prepare(&request, file, context.deadline, &mut |bytes| {
+            // Release the previous reservation first, or this thread could wait for memory that it holds itself.
+            drop(memory_permit.take());
+            Some(
+                memory_permit
+                    .insert(self.budget.take(tenant, bytes, context.deadline)?)
+                    .size,
+            )
+        })
+    }
+}
+
+/// Starts a thread of the pipeline.
+pub(super) fn spawn(name: String, run: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, ApiError> {
+    std::thread::Builder::new().name(name).spawn(run).map_err(spawn_error)
+}

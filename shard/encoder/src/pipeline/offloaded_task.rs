@@ -1,0 +1,155 @@
+//! Tracks an image while a remote encoder works on it, and reschedules the image if that encoder fails.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use omma_common::deadline::Deadline;
+use omma_common::vector::normalise;
+
+use super::fair_queue::Flow;
+use super::model_queue::ModelQueue;
+use super::prepare::InferenceTask;
+use super::remote_encoders::RemoteEncoder;
+use crate::metrics::OFFLOADED;
+
+/// A remote encoder has failed if it takes longer than three times the expected time plus this period.
+const GRACE_PERIOD: Duration = Duration::from_secs(1);
+
+/// A request from one node to another to run a model on one view of an image.
+#[derive(Debug, Clone)]
+// RENAME: InferenceRequest
+pub struct Inference {
+    /// The resized and cropped RGB pixels, in row-major order.
+    pub pixels: Bytes,
+    /// The flow in which the request is queued.
+    pub flow: Flow,
+    /// Whether the request belongs to a background job. Jobs have separate queues.
+    pub is_background: bool,
+    /// Whether this is the image's last view. The node that runs it counts the image in its statistics.
+    pub is_last_view: bool,
+    /// The deadline of the original request.
+    pub deadline: Deadline,
+}
+
+/// One view of an image that was sent to a remote encoder. Dropping it unfinished counts as a failure of that encoder,
+/// and reschedules the image.
+pub struct OffloadedTask {
+    /// The request to send to the remote encoder.
+    pub inference: Inference,
+    task: Option<Box<InferenceTask>>,
+    queue: Arc<ModelQueue>,
+    remote: Arc<RemoteEncoder>,
+    sent_at: Instant,
+    expected_time: Duration,
+}
+
+impl OffloadedTask {
+    pub(super) fn new(
+        task: InferenceTask,
+        queue: Arc<ModelQueue>,
+        remote: Arc<RemoteEncoder>,
+        expected_seconds: f64,
+    ) -> Self {
+        let pixels = task
+            .inputs
+            .front()
+            .map(|input| input.pixels.clone())
+            .unwrap_or_default();
+        let flow = task.context.lane.flow;
+        let deadline = task.context.deadline;
+        let is_background = queue.is_for_jobs();
+        let is_last_view = task.is_last_run_of_model();
+        let inference = Inference {
+            pixels,
+            flow,
+            is_background,
+            is_last_view,
+            deadline,
+        };
+        let expected_time = Duration::try_from_secs_f64(expected_seconds).unwrap_or_default();
+        Self {
+            inference,
+            task: Some(Box::new(task)),
+            queue,
+            remote,
+            sent_at: Instant::now(),
+            expected_time,
+        }
+    }
+
+    fn take(&mut self) -> Option<InferenceTask> {
+        let task = *self.task.take()?;
+        self.remote
+            .stats
+            .lock()
+            .remove_in_flight((self.inference.flow, task.inputs.len()));
+        Some(task)
+    }
+
+    /// Completes the task with the remote encoder's `embedding`. An invalid embedding counts as a failure.
+    ///
+    /// `remote_time` is how long the task spent on the remote node, and `ahead` is that node's queue length.
+    pub fn finish(mut self, mut embedding: Vec<f32>, remote_time: Duration, ahead: usize) {
+        if normalise(&mut embedding, self.queue.setup.dimension).is_err() {
+            return;
+        }
+        let Some(mut task) = self.take() else { return };
+
+        let end = Instant::now();
+        task.inference_time +=
+            self.remote
+                .stats
+                .lock()
+                .record_response((end - self.sent_at).saturating_sub(remote_time), ahead, end);
+        if task.is_last_run_of_model() {
+            self.queue
+                .wait_estimate
+                .record_inference(self.inference.flow, std::mem::take(&mut task.inference_time));
+        }
+
+        OFFLOADED.with(&["done"]).inc();
+        task.context
+            .trace
+            .interval("inference on another node", self.sent_at, end, &[]);
+        task.encoded.inference += end - self.sent_at;
+        self.queue.wake_decoders();
+        task.complete_run(embedding, end);
+    }
+
+    /// Runs the task locally instead. The remote encoder is not penalized, because any client can cause a rejection.
+    pub fn run_locally(mut self) {
+        if let Some(task) = self.take() {
+            OFFLOADED.with(&["taken_back"]).inc();
+            InferenceTask {
+                is_local_only: true,
+                ..task
+            }
+            .schedule_next();
+        }
+    }
+
+    /// Returns the task if its response is still worth waiting for. Otherwise, reschedules the image.
+    #[must_use]
+    pub fn check_timeout(self) -> Option<Self> {
+        let elapsed = self.sent_at.elapsed();
+        if elapsed > 3 * self.expected_time + GRACE_PERIOD {
+            None
+        } else if elapsed > 2 * self.expected_time && elapsed > self.inference.deadline.left() {
+            self.run_locally();
+            None
+        } else {
+            Some(self)
+        }
+    }
+}
+
+impl Drop for OffloadedTask {
+    fn drop(&mut self) {
+        if let Some(task) = self.take() {
+            OFFLOADED.with(&["failed"]).inc();
+            self.remote.stats.lock().record_failure(Instant::now());
+            task.schedule_next();
+        }
+    }
+}

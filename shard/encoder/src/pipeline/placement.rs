@@ -1,0 +1,116 @@
+//! Decides whether inference for an image runs locally or on a remote encoder.
+
+use super::speed::Speed;
+
+/// The factor by which a remote encoder must be faster, because offloading has some overhead on both nodes.
+const MIN_SPEEDUP: f64 = 1.5;
+
+/// How busy a node is with one model.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub struct Load {
+    /// The recent inference speed.
+    pub speed: Speed,
+    /// The number of images that must finish before a new one can start.
+    pub ahead: usize,
+}
+
+impl Load {
+    /// Returns how long a new image would be queued, in seconds.
+    pub(super) fn wait(self) -> f64 {
+        self.ahead as f64 * self.speed.interval
+    }
+
+    /// Returns the time until a new image would be finished, in seconds.
+    pub(super) fn completion_time(self) -> f64 {
+        self.wait() + self.speed.latency
+    }
+}
+
+/// The expected result of sending an image to a remote encoder.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct RemoteEstimate {
+    /// The time until the embedding would arrive, in seconds.
+    pub(super) completion_time: f64,
+    /// Whether the remote encoder has capacity for more work.
+    pub(super) has_room: bool,
+}
+
+/// Where to run inference. A remote encoder is identified by the index of its estimate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Placement {
+    Local,
+    Remote(usize),
+    /// This remote encoder is saturated, but would still finish first.
+    Busy(usize),
+}
+
+/// Chooses where to run inference for one image.
+///
+/// Running it locally also delays the `undecoded` images behind it, so they count toward the local cost. A remote GPU
+/// therefore receives a backlog even if a single image would be faster locally.
+pub(super) fn choose(local: Load, undecoded: usize, estimates: &[RemoteEstimate]) -> Placement {
+    let fastest = |needs_room: bool| {
+        let eligible = estimates
+            .iter()
+            .enumerate()
+            .filter(|(_, estimate)| estimate.has_room || !needs_room);
+        eligible.min_by(|(_, a), (_, b)| a.completion_time.total_cmp(&b.completion_time))
+    };
+    let local_backlog_time = Load {
+        ahead: local.ahead + undecoded,
+        ..local
+    }
+    .completion_time();
+
+    match (fastest(true), fastest(false)) {
+        (Some((index, estimate)), _) if estimate.completion_time * MIN_SPEEDUP < local_backlog_time => {
+            Placement::Remote(index)
+        }
+        (_, Some((index, estimate))) if !estimate.has_room && estimate.completion_time < local.completion_time() => {
+            Placement::Busy(index)
+        }
+        _ => Placement::Local,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn cpu(latency: f64, ahead: usize) -> Load {
+        Load {
+            speed: Speed {
+                latency,
+                interval: latency / 2.0,
+            },
+            ahead,
+        }
+    }
+
+    #[test]
+    fn an_image_runs_locally_unless_a_remote_encoder_is_clearly_faster() {
+        let [equal, gpu] = [0.25, 0.06].map(|completion_time| RemoteEstimate {
+            completion_time,
+            has_room: true,
+        });
+        assert_eq!(choose(cpu(0.25, 0), 0, &[]), Placement::Local);
+        assert_eq!(choose(cpu(0.25, 1), 0, &[equal]), Placement::Local);
+        assert_eq!(choose(cpu(0.25, 0), 0, &[equal, gpu]), Placement::Remote(1));
+        assert_eq!(choose(cpu(0.015, 0), 0, &[gpu]), Placement::Local);
+    }
+
+    #[test]
+    fn a_backlog_prefers_free_encoders_but_waits_for_a_busy_gpu() {
+        let idle = RemoteEstimate {
+            completion_time: 0.25,
+            has_room: true,
+        };
+        let busy = RemoteEstimate {
+            completion_time: 0.3,
+            has_room: false,
+        };
+        assert_eq!(choose(cpu(0.25, 0), 50, &[busy, idle]), Placement::Remote(1));
+        assert_eq!(choose(cpu(0.25, 0), 50, &[busy]), Placement::Local);
+        assert_eq!(choose(cpu(0.25, 1), 50, &[busy]), Placement::Busy(0));
+    }
+}

@@ -1,0 +1,209 @@
+//! Tracks the remote encoders of a model, and dispatches decoded images to them. The caller provides the transport.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use super::fair_queue::Flow;
+use super::model_queue::ModelQueue;
+use super::offloaded_task::OffloadedTask;
+use super::placement::{Load, Placement, RemoteEstimate, choose};
+use super::prepare::InferenceTask;
+
+/// The initial number of views that may be in flight to a remote encoder. As in TCP slow start, each fast response
+/// grows the window by one.
+const INITIAL_WINDOW: usize = 4;
+const MAX_WINDOW: usize = 128;
+/// A response that spends longer than this on the network shrinks the window, because the network is the bottleneck.
+const MAX_TRANSIT_SECONDS: f64 = 0.25;
+/// A remote encoder receives no work if it has not been heard from for this long.
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(2500);
+/// How long a remote encoder receives no work after it failed to respond.
+const FAILURE_BACKOFF: Duration = Duration::from_secs(3);
+
+/// Registers a remote encoder for one model, either for requests or for background jobs. Dropping it unregisters the
+/// encoder.
+// RENAME: RemoteEncoderHandle
+pub struct Helper {
+    queue: Arc<ModelQueue>,
+    state: Arc<RemoteEncoder>,
+}
+
+pub(super) struct RemoteEncoder {
+    send: Box<dyn Fn(OffloadedTask) + Send + Sync>,
+    pub(super) stats: Mutex<RemoteStats>,
+}
+
+/// The load, health and congestion window of a remote encoder.
+pub(super) struct RemoteStats {
+    load: Load,
+    last_seen: Instant,
+    backoff_until: Instant,
+    /// The moving average of the network round-trip time, in seconds.
+    transit: f64,
+    window: usize,
+    /// For each image in flight, its flow and the number of its remaining views.
+    in_flight: Vec<(Flow, usize)>,
+}
+
+impl RemoteStats {
+    /// Estimates when a new image would be finished. Returns `None` if the encoder is unresponsive or recently failed.
+    fn estimate(&self, now: Instant) -> Option<RemoteEstimate> {
+        let load = Load {
+            ahead: self.load.ahead.max(self.in_flight.len()),
+            ..self.load
+        };
+        // Three batches saturate an encoder: one running, one queued, and one on the network.
+        let is_saturated = load.wait() > 2.0 * load.speed.latency + self.transit;
+        let has_room = !is_saturated && self.in_flight.iter().map(|(_, views)| views).sum::<usize>() < self.window;
+        let is_usable = now >= self.backoff_until && now < self.last_seen + HEARTBEAT_TIMEOUT;
+        is_usable.then_some(RemoteEstimate {
+            completion_time: load.completion_time() + self.transit,
+            has_room,
+        })
+    }
+
+    pub(super) fn remove_in_flight(&mut self, image: (Flow, usize)) {
+        if let Some(index) = self.in_flight.iter().position(|other| *other == image) {
+            self.in_flight.swap_remove(index);
+        }
+    }
+
+    /// Records a response, and returns the encoder's processing time per image.
+    pub(super) fn record_response(&mut self, transit: Duration, ahead: usize, now: Instant) -> Duration {
+        let transit = transit.as_secs_f64();
+        self.transit += (transit - self.transit) / 8.0;
+        let window = if transit < MAX_TRANSIT_SECONDS {
+            self.window + 1
+        } else {
+            self.window - 1
+        };
+        self.window = window.clamp(1, MAX_WINDOW);
+        self.load.ahead = ahead;
+        self.last_seen = now;
+        Duration::try_from_secs_f64(self.load.speed.interval).unwrap_or_default()
+    }
+
+    pub(super) fn record_failure(&mut self, now: Instant) {
+        self.window = 1;
+        self.backoff_until = now + FAILURE_BACKOFF;
+    }
+}
+
+impl Helper {
+    pub(crate) fn new(queue: &Arc<ModelQueue>, load: Load, send: Box<dyn Fn(OffloadedTask) + Send + Sync>) -> Self {
+        let now = Instant::now();
+        let stats = RemoteStats {
+            load,
+            last_seen: now,
+            backoff_until: now,
+            transit: 0.0,
+            window: INITIAL_WINDOW,
+            in_flight: Vec::new(),
+        };
+        let state = Arc::new(RemoteEncoder {
+            send,
+            stats: Mutex::new(stats),
+        });
+        queue.remote_encoders.lock().push(Arc::clone(&state));
+        Self {
+            queue: Arc::clone(queue),
+            state,
+        }
+    }
+
+    /// Records the load that the remote encoder reports. Must be called every second. The times in `load` must be
+    /// finite and non-negative.
+    pub fn report(&self, load: Load) {
+        let mut stats = self.state.stats.lock();
+        stats.load = load;
+        stats.last_seen = Instant::now();
+        // Decay the estimate while idle. Otherwise, one latency spike would keep work away forever.
+        if stats.in_flight.is_empty() {
+            stats.transit *= 0.8;
+        }
+        drop(stats);
+        self.queue.wake_decoders();
+    }
+
+    pub(crate) fn serves(&self, queue: &Arc<ModelQueue>) -> bool {
+        Arc::ptr_eq(&self.queue, queue)
+    }
+}
+
+impl Drop for Helper {
+    fn drop(&mut self) {
+        self.queue
+            .remote_encoders
+            .lock()
+            .retain(|other| !Arc::ptr_eq(other, &self.state));
+        self.queue.wake_decoders();
+    }
+}
+
+impl ModelQueue {
+    /// Returns the remote encoder that would finish an image of `flow` first, its estimate, and whether it is
+    /// saturated. Returns `None` if the image should run locally.
+    fn best_remote(&self, flow: Flow) -> Option<(Arc<RemoteEncoder>, RemoteEstimate, bool)> {
+        let estimate =
+            |remote: &Arc<RemoteEncoder>| Some((Arc::clone(remote), remote.stats.lock().estimate(Instant::now())?));
+        let (mut remote_encoders, estimates): (Vec<_>, Vec<_>) =
+            self.remote_encoders.lock().iter().filter_map(estimate).unzip();
+        if estimates.is_empty() {
+            return None;
+        }
+
+        match choose(self.load(), self.undecoded(flow.urgent), &estimates) {
+            Placement::Local => None,
+            Placement::Remote(index) => Some((remote_encoders.swap_remove(index), estimates[index], false)),
+            Placement::Busy(index) => Some((remote_encoders.swap_remove(index), estimates[index], true)),
+        }
+    }
+
+    /// Whether the best remote encoder can accept an image of `flow`, or `None` if the image would run locally. Even a
+    /// saturated encoder accepts one image per flow.
+    pub(super) fn remote_has_room(&self, flow: Flow) -> Option<bool> {
+        let (remote, _, is_busy) = self.best_remote(flow)?;
+        Some(!is_busy || remote.stats.lock().in_flight.iter().all(|(other, _)| *other != flow))
+    }
+
+    /// Sends the next view of an image to the local queue or a remote encoder, whichever will finish it first.
+    pub(super) fn dispatch(self: &Arc<Self>, task: InferenceTask) {
+        let lane = task.context.lane;
+        let deadline = task.context.deadline;
+        let best_remote = if task.is_local_only {
+            None
+        } else {
+            self.best_remote(lane.flow)
+        };
+        match best_remote {
+            None => self.waiting.push(lane, deadline, task),
+            Some((remote, estimate, _)) => {
+                remote.stats.lock().in_flight.push((lane.flow, task.inputs.len()));
+                // Release the permit, because the image no longer uses a local core.
+                let task = InferenceTask { _permit: None, ..task };
+                (remote.send)(OffloadedTask::new(
+                    task,
+                    Arc::clone(self),
+                    Arc::clone(&remote),
+                    estimate.completion_time,
+                ));
+            }
+        }
+    }
+
+    /// Returns how many images must be in flight to saturate this node and its remote encoders.
+    pub(crate) fn capacity(&self) -> usize {
+        let pipeline_depth = |Load { speed, .. }: Load, transit: f64| {
+            (((3.0 * speed.latency + transit) / speed.interval) as usize).clamp(1, MAX_WINDOW)
+        };
+        let remote_depth = |remote: &Arc<RemoteEncoder>| {
+            let stats = remote.stats.lock();
+            stats
+                .estimate(Instant::now())
+                .map_or(0, |_| pipeline_depth(stats.load, stats.transit))
+        };
+        pipeline_depth(self.load(), 0.0) + self.remote_encoders.lock().iter().map(remote_depth).sum::<usize>()
+    }
+}

@@ -1,0 +1,207 @@
+//! Measures how fast a model runs on this node.
+
+use std::time::{Duration, Instant};
+
+use super::Infer;
+use crate::error::BoxError;
+
+/// The weight of a new measurement in the moving averages.
+const SMOOTHING_FACTOR: f64 = 0.25;
+/// After this much idle time, the estimate is reset to the best speed seen. Otherwise, one slow run would keep work
+/// away from this node forever.
+const RESET_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How fast a model runs on a node. Each view of an image counts as a separate image.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub struct Speed {
+    /// The duration of one inference run, in seconds.
+    pub latency: f64,
+    /// The seconds per image at full load: the inverse of the throughput.
+    pub interval: f64,
+}
+
+impl Speed {
+    /// Times a single image and a batch of `batch` images. `input_len` is the number of values per image. Blocks.
+    pub(crate) fn measure(session: &mut dyn Infer, input_len: usize, batch: usize) -> Result<Self, BoxError> {
+        let mut time = |batch: usize| {
+            let images = vec![0.0; batch * input_len];
+            let start = Instant::now();
+            session.run(&images, batch).map(|_| start.elapsed().as_secs_f64())
+        };
+        let latency = time(1)?;
+        Ok(Self {
+            latency,
+            interval: if batch > 1 { time(batch)? } else { latency } / batch as f64,
+        })
+    }
+}
+
+/// A finished inference run.
+pub(super) struct Run {
+    pub(super) start: Instant,
+    pub(super) end: Instant,
+    pub(super) images: usize,
+    /// Whether it ran on the CPU because the GPU has failed.
+    pub(super) is_fallback: bool,
+}
+
+/// The kind of device that runs a model.
+#[derive(Clone, Copy)]
+pub(super) enum Engine {
+    /// The CPU runs several sessions in parallel.
+    Cpu { sessions: usize },
+    /// A GPU runs one batch at a time, of up to `batch` images.
+    Gpu { batch: usize },
+}
+
+/// Tracks the speed of one model in one pipeline.
+pub(super) struct SpeedTracker {
+    engine: Engine,
+    recent: Speed,
+    pub(super) best: Speed,
+    /// The number of images in unfinished runs.
+    running: usize,
+    /// When a run last ended, or began on an idle engine.
+    updated_at: Instant,
+}
+
+impl SpeedTracker {
+    pub(super) fn new(engine: Engine, measured: Speed) -> Self {
+        Self {
+            engine,
+            recent: measured,
+            best: measured,
+            running: 0,
+            updated_at: Instant::now(),
+        }
+    }
+
+    /// Returns the current estimate. An unfinished run raises the latency as time passes, so that a hung GPU is
+    /// noticed.
+    pub(super) fn speed(&self, now: Instant) -> Speed {
+        match now.saturating_duration_since(self.updated_at) {
+            elapsed if self.running > 0 => Speed {
+                latency: self.recent.latency.max(elapsed.as_secs_f64()),
+                ..self.recent
+            },
+            elapsed if elapsed > RESET_TIMEOUT => self.best,
+            _ => self.recent,
+        }
+    }
+
+    /// Returns how many images must finish before a new one can start, given the number of `queued` images.
+    pub(super) fn ahead(&self, queued: usize) -> usize {
+        match self.engine {
+            Engine::Cpu { sessions } => (self.running + queued + 1).saturating_sub(sessions),
+            Engine::Gpu { .. } => self.running + queued,
+        }
+    }
+
+    pub(super) fn begin(&mut self, images: usize, now: Instant) {
+        if self.running == 0 {
+            self.recent = self.speed(now);
+            self.updated_at = now;
+        }
+        self.running += images;
+    }
+
+    pub(super) fn end(
+        &mut self,
+        Run {
+            start,
+            end,
+            images,
+            is_fallback,
+        }: Run,
+    ) {
+        let latency = (end - start).as_secs_f64();
+        let exclusive_time = (end - start.max(self.updated_at).min(end)).as_secs_f64();
+        let interval = match self.engine {
+            Engine::Cpu { sessions } => latency / (images * sessions) as f64,
+            Engine::Gpu { batch } if images == batch || is_fallback => exclusive_time / images as f64,
+            // A full batch would have taken at least as long.
+            Engine::Gpu { batch } => self.recent.interval.max(exclusive_time / batch as f64),
+        };
+
+        self.recent.latency += SMOOTHING_FACTOR * (latency - self.recent.latency);
+        self.recent.interval += SMOOTHING_FACTOR * (interval - self.recent.interval);
+        let best = if is_fallback { self.recent } else { self.best };
+        self.best = Speed {
+            latency: best.latency.min(self.recent.latency),
+            interval: best.interval.min(self.recent.interval),
+        };
+        self.running -= images;
+        self.updated_at = end;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    /// Simulates two threads that feed a GPU, each waiting for the other's batch. Returns when the last batch ends.
+    fn feed(tracker: &mut SpeedTracker, images: usize, batch_time: Duration, is_fallback: bool) -> Instant {
+        let mut now = tracker.updated_at;
+        tracker.begin(images, now);
+        for _ in 0..50 {
+            tracker.begin(images, now);
+            now += batch_time;
+            tracker.end(Run {
+                start: now - 2 * batch_time,
+                end: now,
+                images,
+                is_fallback,
+            });
+        }
+        tracker.end(Run {
+            start: now - batch_time,
+            end: now + batch_time,
+            images,
+            is_fallback,
+        });
+        now + batch_time
+    }
+
+    fn rate(speed: Speed) -> f64 {
+        speed.interval.recip().round()
+    }
+
+    #[test]
+    fn gpu_throughput_is_based_on_full_batches_until_the_cpu_takes_over() {
+        let mut tracker = SpeedTracker::new(
+            Engine::Gpu { batch: 32 },
+            Speed {
+                latency: 0.01,
+                interval: 0.01,
+            },
+        );
+        let now = feed(&mut tracker, 32, 64 * MS, false);
+        assert_eq!(rate(tracker.speed(now)), 500.0);
+        let now = feed(&mut tracker, 1, 3 * MS, false);
+        assert_eq!(rate(tracker.speed(now)), 500.0);
+        let now = feed(&mut tracker, 32, 128 * MS, false);
+        assert_eq!(
+            [now, now + 2 * RESET_TIMEOUT].map(|time| rate(tracker.speed(time))),
+            [250.0, 500.0]
+        );
+        let now = feed(&mut tracker, 2, 500 * MS, true);
+        assert_eq!(rate(tracker.speed(now + 2 * RESET_TIMEOUT)), 4.0);
+    }
+
+    #[test]
+    fn a_run_that_hangs_makes_its_node_slow() {
+        let mut tracker = SpeedTracker::new(Engine::Cpu { sessions: 2 }, Speed::default());
+        let now = Instant::now();
+        tracker.begin(1, now);
+        assert_eq!(
+            (
+                tracker.speed(now + 9000 * MS).latency,
+                tracker.ahead(0),
+                tracker.ahead(3)
+            ),
+            (9.0, 0, 3)
+        );
+    }
+}

@@ -1,0 +1,164 @@
+//! The tasks that represent an image in the decode queue and the inference queues.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use omma_common::boxes;
+use omma_common::deadline::Deadline;
+use omma_common::embeddings::Embeddings;
+use omma_common::error::{ApiError, Reason};
+use omma_common::telemetry::TracePoint;
+use omma_common::vector::{InvalidVector, normalise};
+use tokio::sync::oneshot;
+
+use super::Encoded;
+use super::capacity::Reservation;
+use super::decode::Shared;
+use super::fair_queue::Lane;
+use super::latest_start::LatestStart;
+use super::model_queue::ModelQueue;
+use crate::error::deadline_exceeded;
+use crate::prepare::decoder::{Input, Options};
+use crate::prepare::framing::{Framing, STRETCHED_WEIGHT, View};
+
+/// Specifies what to compute for an image.
+pub(crate) struct EncodeSpec {
+    /// The framing for each model.
+    pub(crate) framings: Vec<Framing>,
+    pub(crate) options: Options,
+}
+
+/// The state of the request for one image, including the channel for its result.
+pub(super) struct RequestContext {
+    pub(super) lane: Lane,
+    /// The models to run, in order.
+    pub(super) models: Vec<Arc<ModelQueue>>,
+    pub(super) sender: oneshot::Sender<Result<Encoded, ApiError>>,
+    pub(super) deadline: Deadline,
+    pub(super) spec: EncodeSpec,
+    pub(super) trace: TracePoint,
+    pub(super) _reservation: Reservation,
+}
+
+/// An image that waits to be decoded.
+pub(super) struct DecodeTask {
+    pub(super) content: Bytes,
+    pub(super) context: RequestContext,
+    pub(super) queued_at: Instant,
+    /// Only set for queries.
+    pub(super) latest_start: Option<LatestStart>,
+    pub(super) _bytes_reservation: Reservation,
+    /// See [`ModelQueue::track_undecoded`].
+    pub(super) _undecoded_guards: Vec<Arc<()>>,
+}
+
+/// An image that waits for inference.
+pub(super) struct InferenceTask {
+    /// The inputs of the remaining runs. Each is queued separately, so that an image with many views does not block
+    /// others.
+    pub(super) inputs: VecDeque<Input>,
+    /// This image's share of the current model's inference time so far.
+    pub(super) inference_time: Duration,
+    /// The result, with the embeddings computed so far.
+    pub(super) encoded: Encoded,
+    pub(super) context: RequestContext,
+    pub(super) queued_at: Instant,
+    pub(super) _permit: Option<TenantPermit>,
+    /// Whether the task must run locally, because it came from another node or a remote encoder returned it.
+    pub(super) is_local_only: bool,
+    /// See [`super::offloaded_task::Inference::is_last_view`].
+    pub(super) is_counted: bool,
+}
+
+/// Keeps a decoded image counted toward its tenant's concurrency limit until it is dropped.
+pub(super) struct TenantPermit(Arc<Shared>, Lane);
+
+impl TenantPermit {
+    pub(super) fn hold(shared: &Arc<Shared>, lane: Lane) -> Self {
+        shared.decode_queue.hold(lane);
+        Self(Arc::clone(shared), lane)
+    }
+}
+
+impl Drop for TenantPermit {
+    fn drop(&mut self) {
+        self.0.decode_queue.release(self.1);
+    }
+}
+
+impl InferenceTask {
+    /// Whether the first input is the last one for its model.
+    pub(super) fn is_last_run_of_model(&self) -> bool {
+        self.inputs.get(1).map(|next| next.model) != self.inputs.front().map(|first| first.model)
+    }
+
+    /// Removes the first input, and adds its normalized `embedding` to the result.
+    fn add(&mut self, embedding: Vec<f32>) -> Result<(), InvalidVector> {
+        let Some(Input { model, view, .. }) = self.inputs.pop_front() else {
+            return Ok(());
+        };
+        let Embeddings { whole, parts } = &mut self.encoded.embeddings[model];
+        match view {
+            View::Standard => *whole = embedding,
+            View::Part(window) => parts.push((boxes::from_array(window), embedding)),
+            View::Stretched => {
+                for (sum, new) in whole.iter_mut().zip(&embedding) {
+                    *sum += STRETCHED_WEIGHT * (new - *sum);
+                }
+                normalise(whole, embedding.len())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Records the `embedding` of the first input, and schedules the next run.
+    pub(super) fn complete_run(mut self, mut embedding: Vec<f32>, now: Instant) {
+        let dimension = self
+            .inputs
+            .front()
+            .map_or(0, |input| self.context.models[input.model].setup.dimension);
+        match normalise(&mut embedding, dimension).and_then(|()| self.add(embedding)) {
+            Ok(()) => Self { queued_at: now, ..self }.schedule_next(),
+            Err(error) => {
+                self.context.respond(Err(ApiError::new(
+                    Reason::Internal,
+                    format!("the model's output {error}"),
+                )));
+            }
+        }
+    }
+
+    /// Queues the next run, or sends the result if no input remains.
+    pub(super) fn schedule_next(self) {
+        match self
+            .inputs
+            .front()
+            .map(|input| Arc::clone(&self.context.models[input.model]))
+        {
+            Some(model) => model.dispatch(self),
+            None => self.context.respond(Ok(self.encoded)),
+        }
+    }
+}
+
+impl RequestContext {
+    pub(super) fn respond(self, result: Result<Encoded, ApiError>) {
+        // Sending only fails if the caller no longer waits for the result.
+        let _ = self.sender.send(result);
+    }
+
+    /// Returns `None` if the caller has gone away, or if the deadline has passed, in which case the caller gets an
+    /// error.
+    pub(super) fn check_active(self) -> Option<Self> {
+        if self.sender.is_closed() {
+            None
+        } else if self.deadline.passed() {
+            self.respond(Err(deadline_exceeded()));
+            None
+        } else {
+            Some(self)
+        }
+    }
+}

@@ -1,0 +1,414 @@
+//! Decodes images in a sandboxed child process. Its responses are validated, because a malicious file may have
+//! compromised it.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use bytes::Bytes;
+use image::RgbImage;
+use omma_common::deadline::Deadline;
+use omma_common::error::{ApiError, Reason};
+use omma_common::file_attributes;
+use omma_common::limits::MAX_REGIONS;
+use omma_common::log_limit::{LogLimit, LogPermit};
+use omma_decode::{DecodeError, DecodeRequest, DecodedImage, FileMetadata, catch_panic, load_libheif};
+use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
+use omma_sandbox::{Failure, Sandbox, Task, Worker};
+use serde::{Deserialize, Serialize};
+
+use super::framing::{Framing, View, Window, is_blank, shorter_side};
+use super::preprocess::{Preprocessing, full_size};
+use super::{named_colors, thumbnail};
+use crate::error::{deadline_exceeded, from_decode_error};
+use crate::pipeline::Encoded;
+
+/// An upper bound on the size of a thumbnail file, even if it does not compress.
+const MAX_THUMBNAIL_BYTES: usize = 1 << 20;
+/// An upper bound on the size of a decoded thumbnail.
+const MAX_PIXEL_BYTES: usize = 4 << 20;
+/// The maximum number of pixels returned with [`Options::is_large`].
+const MAX_LARGE_PIXELS: usize = 4_000_000;
+/// The minimum shorter side requested from the decoder with [`Options::is_large`].
+const LARGE_SHORT_SIDE: f32 = 1500.0;
+
+/// A request to the child process.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Request {
+    pub(crate) max_pixels: u64,
+    /// The preprocessing and framing of each model.
+    pub(crate) models: Vec<(Preprocessing, Framing)>,
+    pub(crate) options: Options,
+}
+
+/// Decoding options that do not depend on the models.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(crate) struct Options {
+    /// Crops the image to this window before any other step.
+    pub(crate) crop: Option<Window>,
+    pub(crate) thumbnail: bool,
+    /// Whether to return the decoded pixels instead of a thumbnail. The file must be a thumbnail, unless `is_large` is
+    /// set.
+    pub(crate) pixels: bool,
+    /// Together with `pixels`, accepts any image, and returns up to [`MAX_LARGE_PIXELS`].
+    pub(crate) is_large: bool,
+}
+
+/// The input for one run of a model.
+pub(crate) struct Input {
+    /// The model's position in the request.
+    pub(crate) model: usize,
+    pub(crate) view: View,
+    /// See [`Preprocessing::pixels`].
+    pub(crate) pixels: Bytes,
+}
+
+/// The response of the child process. Its binary payload holds the pixels of each included view, followed by the
+/// thumbnail or the decoded image.
+#[derive(Serialize, Deserialize)]
+struct Reply {
+    /// The full width and height of the image, which determine its views.
+    size: (u32, u32),
+    /// The width and height at which the image was decoded, which may be smaller.
+    decoded_size: (u32, u32),
+    /// For each view of each model, whether it is in the payload. Blank views are omitted.
+    is_included: Vec<bool>,
+    colors: Vec<String>,
+    metadata: FileMetadata,
+}
+
+/// A handle to one child process. Only the thread that created it may use it.
+pub(crate) struct Decoder {
+    sandbox: Sandbox<DecodeWorker>,
+    time_limit: Duration,
+}
+
+impl Decoder {
+    pub(crate) fn new(time_limit: Duration) -> Self {
+        Self {
+            sandbox: Sandbox::new(),
+            time_limit,
+        }
+    }
+
+    /// Starts a test process, and logs a warning if the operating system cannot isolate it. Blocks.
+    pub(crate) fn check() -> Result<(), ApiError> {
+        match Sandbox::<DecodeWorker>::check_isolation()
+            .map_err(|error| sandbox_error(Failure::NotStarted(error), Duration::ZERO))?
+        {
+            Some(reason) => tracing::warn!("images are decoded in processes of their own, but {reason}"),
+            None => tracing::debug!("images are decoded in a sandbox"),
+        }
+        Ok(())
+    }
+
+    /// Decodes and preprocesses `file`. Returns the model inputs, and a result that has no embeddings yet. See
+    /// [`Task::reserve`] for `reserve`. Blocks.
+    pub(crate) fn prepare(
+        &mut self,
+        request: &Request,
+        file: &[u8],
+        deadline: Deadline,
+        reserve: &mut dyn FnMut(u64) -> Option<u64>,
+    ) -> Result<(VecDeque<Input>, Encoded), ApiError> {
+        let input_bytes: usize = request
+            .models
+            .iter()
+            .map(|(preprocessing, _)| MAX_REGIONS * preprocessing.bytes())
+            .sum();
+        let time_limit = self.time_limit;
+        let deadline = deadline.instant().into_std();
+        let max_extra_bytes = match request.options {
+            Options { is_large: true, .. } => 3 * MAX_LARGE_PIXELS,
+            Options { pixels: true, .. } => MAX_PIXEL_BYTES,
+            Options { thumbnail, .. } => usize::from(thumbnail) * MAX_THUMBNAIL_BYTES,
+        };
+        let max_payload_bytes = (input_bytes + max_extra_bytes) as u64;
+
+        let task = Task {
+            request,
+            file,
+            is_same_file: false,
+            time_limit,
+            deadline,
+            max_payload_bytes,
+            reserve,
+        };
+        let (reply, bytes) = self
+            .sandbox
+            .run(task)
+            .map_err(|failure| sandbox_error(failure, time_limit))?;
+        let Reply {
+            size,
+            decoded_size: (width, height),
+            is_included,
+            colors,
+            metadata,
+        } = reply.map_err(from_decode_error)?;
+
+        let mut rest = &bytes[..];
+        let invalid_response = || sandbox_error(Failure::Crashed("its response is invalid".to_owned()), time_limit);
+        let inputs = read_inputs(request, size, is_included, &mut rest)
+            .filter(|_| rest.len() <= max_extra_bytes)
+            .ok_or_else(invalid_response)?;
+
+        if request.options.pixels {
+            let pixels = RgbImage::from_raw(width, height, rest.to_vec()).filter(|_| width.min(height) > 0);
+            return Ok((
+                inputs,
+                Encoded {
+                    pixels: pixels.ok_or_else(invalid_response)?,
+                    ..Encoded::default()
+                },
+            ));
+        }
+
+        let colors = named_colors::filter_known(&colors);
+        let file_attributes = file_attributes::from_json(&metadata);
+        Ok((
+            inputs,
+            Encoded {
+                thumbnail: rest.to_vec().into(),
+                colors,
+                file_attributes,
+                ..Encoded::default()
+            },
+        ))
+    }
+}
+
+/// Reads the pixels of the included views from `bytes`. Returns `None` if `bytes` is too short, or if a model would get
+/// no view.
+fn read_inputs(
+    request: &Request,
+    size: (u32, u32),
+    is_included: Vec<bool>,
+    bytes: &mut &[u8],
+) -> Option<VecDeque<Input>> {
+    let mut inputs = VecDeque::new();
+    let mut is_included = is_included.into_iter();
+    for (model, (preprocessing, framing)) in request.models.iter().enumerate() {
+        for view in framing.views(preprocessing, size) {
+            if is_included.next()? || !matches!(view, View::Part(_)) {
+                inputs.push_back(Input {
+                    model,
+                    view,
+                    pixels: Bytes::copy_from_slice(bytes.split_off(..preprocessing.bytes())?),
+                });
+            }
+        }
+        if inputs.back().is_none_or(|last| last.model != model) {
+            return None;
+        }
+    }
+    Some(inputs)
+}
+
+fn sandbox_error(failure: Failure, time_limit: Duration) -> ApiError {
+    // Rate-limit the log, because a client can cause any number of these failures.
+    static FAILURES: LogLimit = LogLimit::new();
+    if !matches!(failure, Failure::Cancelled)
+        && let Some(LogPermit { skipped }) = FAILURES.try_acquire()
+    {
+        tracing::warn!(
+            skipped,
+            "a process that decodes images {failure}; the next image gets a new one"
+        );
+    }
+
+    match failure {
+        Failure::NotStarted(_) => ApiError::new(Reason::Internal, format!("a process for decoding images {failure}")),
+        Failure::Killed(_) | Failure::Stalled => {
+            ApiError::new(Reason::WorkerKilled, format!("a process for decoding images {failure}"))
+        }
+        Failure::Crashed(_) => ApiError::new(Reason::UnsupportedImage, format!("the decoder of this image {failure}")),
+        Failure::TooSlow => {
+            let seconds = time_limit.as_secs_f32();
+            let message = format!(
+                "decoding the image takes longer than {seconds} s of CPU time: send a smaller image, or raise --max-decode-seconds"
+            );
+            ApiError::new(Reason::ImageTooLarge, message).with_limit("max-decode-seconds", time_limit.as_secs())
+        }
+        Failure::Cancelled => deadline_exceeded(),
+    }
+}
+
+/// The worker that runs in the child process.
+struct DecodeWorker(Resizer);
+
+omma_sandbox::register!(DecodeWorker);
+
+impl Worker for DecodeWorker {
+    const NAME: &'static str = "omma-decoder";
+    type Request = Request;
+    type Response = Result<Reply, DecodeError>;
+
+    fn start() -> Self {
+        load_libheif();
+        Self(Resizer::new())
+    }
+
+    fn run(&mut self, request: Request, file: &[u8], reserve: &mut dyn FnMut(u64)) -> (Self::Response, Vec<u8>) {
+        let mut bytes = Vec::new();
+        let reply = catch_panic(|| self.prepare(&request, file, reserve, &mut bytes)).unwrap_or_else(|| {
+            // A panic may have left its buffers in any state.
+            self.0 = Resizer::new();
+            Err(resize_error("the resizer failed".to_owned()))
+        });
+        (reply, bytes)
+    }
+}
+
+impl DecodeWorker {
+    fn prepare(
+        &mut self,
+        request: &Request,
+        file: &[u8],
+        reserve: &mut dyn FnMut(u64),
+        bytes: &mut Vec<u8>,
+    ) -> Result<Reply, DecodeError> {
+        let Options {
+            crop,
+            thumbnail,
+            pixels: wants_pixels,
+            is_large,
+        } = request.options;
+        let side = |(preprocessing, framing): &(Preprocessing, Framing)| {
+            preprocessing.min_side() as f32 / framing.min_view_side()
+        };
+        // The thumbnail size counts even if no thumbnail is requested, so that a file always gets the same embedding.
+        let base_side = if is_large {
+            LARGE_SHORT_SIDE
+        } else {
+            thumbnail::SHORT_SIDE as f32
+        };
+        let min_side = request.models.iter().map(side).fold(base_side, f32::max);
+        let min_side = (min_side / crop.map_or(1.0, shorter_side)) as u32;
+        let reserve = &mut |bytes| {
+            reserve(bytes);
+            Ok(())
+        };
+        let decode = DecodeRequest {
+            max_pixels: request.max_pixels,
+            min_short_side: min_side,
+            page: 0,
+            reserve,
+        };
+        // The evidence is only used for duplicate detection, which requires a thumbnail.
+        let image = if thumbnail && crop.is_none() {
+            decode.run_with_evidence(file)
+        } else {
+            decode.run(file)
+        }?;
+        // After cropping, the original file cannot be reused as the thumbnail.
+        let (image, file) = match crop {
+            Some(window) => (crop_image(image, window), &[][..]),
+            None => (image, file),
+        };
+
+        let size = full_size(&image);
+        let mut is_included = Vec::new();
+        for (preprocessing, framing) in &request.models {
+            let views = framing.views(preprocessing, size);
+            let model_offset = bytes.len();
+            for (position, view) in views.iter().enumerate() {
+                let pixels = preprocessing.pixels(&image, *view, &mut self.0).map_err(resize_error)?;
+                // Keep at least one view. An image without any embedding would count as not yet processed.
+                let is_needed =
+                    !matches!(view, View::Part(_)) || (position + 1 == views.len() && bytes.len() == model_offset);
+                let include =
+                    is_needed || !is_blank(&pixels, preprocessing.output().map_or(1, |(width, _)| width as usize));
+                is_included.push(include);
+                if include {
+                    bytes.extend_from_slice(&pixels);
+                }
+            }
+        }
+
+        let image = if is_large {
+            downscale(image, &mut self.0)?
+        } else {
+            image
+        };
+        let pixels = &image.pixels;
+        let profile = image.color_conversion.as_ref();
+        if wants_pixels && !is_large && pixels.len() > MAX_PIXEL_BYTES {
+            return Err(DecodeError::Unsupported("it is too large for a thumbnail".to_owned()));
+        } else if wants_pixels {
+            bytes.extend_from_slice(pixels);
+        } else if thumbnail {
+            bytes.extend(thumbnail::thumbnail(file, pixels, profile, &mut self.0).map_err(resize_error)?);
+        }
+
+        let colors = named_colors::dominant_colors(pixels, profile)
+            .into_iter()
+            .map(str::to_owned)
+            .collect();
+        Ok(Reply {
+            size,
+            decoded_size: pixels.dimensions(),
+            is_included,
+            colors,
+            metadata: image.metadata,
+        })
+    }
+}
+
+/// Downscales an image to at most [`MAX_LARGE_PIXELS`].
+fn downscale(image: DecodedImage, resizer: &mut Resizer) -> Result<DecodedImage, DecodeError> {
+    let (width, height) = image.pixels.dimensions();
+    let scale = (MAX_LARGE_PIXELS as f64 / (f64::from(width) * f64::from(height))).sqrt();
+    if scale >= 1.0 {
+        return Ok(image);
+    }
+    let [new_width, new_height] = [width, height].map(|side| ((f64::from(side) * scale) as u32).max(1));
+    let source = Pixels {
+        width,
+        height,
+        bytes: &image.pixels,
+    };
+    let filter = Algorithm::Convolution(FilterType::CatmullRom);
+    let whole = CropBox {
+        left: 0.0,
+        top: 0.0,
+        width: width.into(),
+        height: height.into(),
+    };
+    let bytes = resizer
+        .resize(source, whole, (new_width, new_height), filter)
+        .map_err(resize_error)?;
+    Ok(DecodedImage {
+        pixels: RgbImage::from_raw(new_width, new_height, bytes).unwrap_or_default(),
+        extent: None,
+        ..image
+    })
+}
+
+/// Crops an image in place. The result has at least one pixel.
+fn crop_image(image: DecodedImage, [left, top, relative_width, relative_height]: Window) -> DecodedImage {
+    let span = |start: f32, length: f32, side: u32| {
+        let first = ((start * side as f32).round() as u32).min(side.saturating_sub(1));
+        (
+            first as usize,
+            ((length * side as f32).round() as u32).min(side - first).max(1),
+        )
+    };
+    let stride = 3 * image.pixels.width() as usize;
+    let (x, width) = span(left, relative_width, image.pixels.width());
+    let (y, height) = span(top, relative_height, image.pixels.height());
+    let mut bytes = image.pixels.into_raw();
+    let row_bytes = 3 * width as usize;
+    for row in 0..height as usize {
+        let from = (y + row) * stride + 3 * x;
+        bytes.copy_within(from..from + row_bytes, row * row_bytes);
+    }
+    bytes.truncate(row_bytes * height as usize);
+    DecodedImage {
+        pixels: RgbImage::from_raw(width, height, bytes).unwrap_or_default(),
+        extent: None,
+        ..image
+    }
+}
+
+fn resize_error(reason: String) -> DecodeError {
+    DecodeError::Unsupported(format!("the decoded image cannot be resized: {reason}"))
+}

@@ -1,0 +1,217 @@
+//! Chooses the views (crops) of an image that a model embeds. docs/guides/region-search.md has the measurements behind
+//! the constants.
+
+use omma_common::boxes;
+use omma_proto::v1::BoundingBox;
+use serde::{Deserialize, Serialize};
+
+use super::preprocess::Preprocessing;
+
+/// A rectangle as left, top, width and height, in fractions of the image size.
+pub(crate) type Window = [f32; 4];
+
+/// The weight of the stretched whole image when its embedding is blended with that of the center crop. The stretched
+/// image alone retrieves fewer similar images, because the subject is usually at the center.
+pub(crate) const STRETCHED_WEIGHT: f32 = 0.4;
+/// The aspect ratio from which an image counts as elongated. This includes phone screenshots, but not 16:9.
+const MIN_ELONGATED_RATIO: f32 = 1.9;
+/// The maximum number of views along an elongated image. If more would be needed, the views are no longer square.
+const MAX_VIEWS: f32 = 12.0;
+/// The side length of a grid region, as a fraction of the image's side.
+const REGION_SIDE: f32 = 0.4;
+/// The maximum aspect ratio of a grid region, unless that would require more than `MAX_COLUMNS` regions per row.
+const MAX_REGION_RATIO: f32 = 1.8;
+const MAX_COLUMNS: f32 = 8.0;
+/// Neighboring windows overlap by at least this much of their length.
+const OVERLAP: f32 = 0.25;
+
+/// Selects which parts of an image are embedded. All variants except `Regions` produce an embedding of the image as a
+/// whole.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub enum Framing {
+    /// Uses the model's standard preprocessing, which may crop the image to its center.
+    #[default]
+    // RENAME: Standard
+    Published,
+    /// Embeds the whole image, including the parts outside the center crop.
+    Whole,
+    /// Embeds the whole image. An elongated image also gets several views along its longer side.
+    Views,
+    /// Embeds only these regions, given as left, top, width and height from 0 to 1. An empty list selects a grid.
+    Regions(Vec<[f32; 4]>),
+}
+
+/// The part of an image that is the input of one inference run.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum View {
+    /// The result of the model's standard preprocessing.
+    Standard,
+    /// The whole image, stretched to the model's input size.
+    Stretched,
+    /// A region, stretched to the model's input size. It gets its own embedding.
+    Part(Window),
+}
+
+impl Framing {
+    /// Returns a framing that embeds the given regions.
+    pub fn regions(regions: &[BoundingBox]) -> Self {
+        Self::Regions(regions.iter().copied().map(boxes::to_array).collect())
+    }
+
+    /// Returns the 1 to 24 views of an image of `size`.
+    pub(crate) fn views(&self, preprocessing: &Preprocessing, size: (u32, u32)) -> Vec<View> {
+        let whole = if preprocessing.crop.is_some() {
+            vec![View::Standard, View::Stretched]
+        } else {
+            vec![View::Standard]
+        };
+        match self {
+            Self::Published => vec![View::Standard],
+            Self::Whole => whole,
+            Self::Views => whole
+                .into_iter()
+                .chain(sliding_windows(size).into_iter().map(View::Part))
+                .collect(),
+            Self::Regions(regions) if regions.is_empty() => grid(size).into_iter().map(View::Part).collect(),
+            Self::Regions(regions) => regions.iter().copied().map(View::Part).collect(),
+        }
+    }
+
+    /// Returns a lower bound on the side length of a view, as a fraction of the image's shorter side.
+    pub(crate) fn min_view_side(&self) -> f32 {
+        match self {
+            Self::Regions(regions) => regions
+                .iter()
+                .map(|window| shorter_side(*window))
+                .reduce(f32::min)
+                .unwrap_or(REGION_SIDE),
+            _ => 1.0,
+        }
+    }
+}
+
+pub(crate) fn shorter_side([_, _, width, height]: Window) -> f32 {
+    width.min(height)
+}
+
+/// Returns overlapping windows along an elongated image, and none for other images.
+fn sliding_windows(size: (u32, u32)) -> Vec<Window> {
+    if aspect_ratio(size) < MIN_ELONGATED_RATIO {
+        Vec::new()
+    } else {
+        windows(size, &spans(1.0 / aspect_ratio(size), MAX_VIEWS), &[(0.0, 1.0)])
+    }
+}
+
+/// Returns a 3 × 3 grid of overlapping regions. An elongated image gets more regions along its longer side.
+fn grid(size: (u32, u32)) -> Vec<Window> {
+    let length = REGION_SIDE * (MAX_REGION_RATIO / aspect_ratio(size)).min(1.0);
+    windows(size, &spans(length, MAX_COLUMNS), &spans(REGION_SIDE, MAX_COLUMNS))
+}
+
+fn aspect_ratio((width, height): (u32, u32)) -> f32 {
+    width.max(height) as f32 / width.min(height).max(1) as f32
+}
+
+/// Returns the start and length of 2 to `max_count` evenly spaced spans that cover the range from 0 to 1. `length` is
+/// increased if the spans could not cover the range otherwise.
+fn spans(length: f32, max_count: f32) -> Vec<(f32, f32)> {
+    let length = length.max(1.0 / (max_count - (max_count - 1.0) * OVERLAP));
+    // The subtraction keeps rounding from adding a step.
+    let step_count = ((1.0 - length) / (length * (1.0 - OVERLAP)) - 0.001).ceil().max(1.0);
+    (0..=step_count as usize)
+        .map(|step| (step as f32 * (1.0 - length) / step_count, length))
+        .collect()
+}
+
+/// Returns a window for each combination of a span `along` the longer side and a span `across` it.
+fn windows((width, height): (u32, u32), along: &[(f32, f32)], across: &[(f32, f32)]) -> Vec<Window> {
+    let (columns, rows) = if width >= height {
+        (along, across)
+    } else {
+        (across, along)
+    };
+    rows.iter()
+        .flat_map(|(top, height)| columns.iter().map(|(left, width)| [*left, *top, *width, *height]))
+        .collect()
+}
+
+/// Whether RGB pixels with rows of `width` have almost no edges, like a clear sky or an empty page.
+pub(crate) fn is_blank(pixels: &[u8], width: usize) -> bool {
+    /// Two pixels that are `PIXEL_DISTANCE` apart form an edge if a channel differs by more than this.
+    const EDGE_THRESHOLD: u8 = 12;
+    const PIXEL_DISTANCE: usize = 6;
+    const MAX_EDGES_PER_MILLE: usize = 1;
+
+    let pixels = pixels.as_chunks::<3>().0;
+    let mut edges = 0;
+    let mut samples = 0;
+    for index in (0..pixels.len())
+        .step_by(5)
+        .filter(|index| index % width + PIXEL_DISTANCE < width)
+    {
+        let differs = |other: &[u8; 3]| {
+            other
+                .iter()
+                .zip(pixels[index])
+                .any(|(a, b)| a.abs_diff(b) > EDGE_THRESHOLD)
+        };
+        edges += usize::from(
+            [PIXEL_DISTANCE, PIXEL_DISTANCE * width]
+                .iter()
+                .filter_map(|step| pixels.get(index + step))
+                .any(differs),
+        );
+        samples += 1;
+    }
+    edges * 1000 < samples * MAX_EDGES_PER_MILLE
+}
+
+#[cfg(test)]
+mod tests {
+    use omma_common::limits::MAX_REGIONS;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn parts_cover_the_image(width in prop_oneof![1u32..500, 1u32..100_000], height in 1u32..500, x in 0f32..1.0, y in 0f32..1.0) {
+            for size in [(width, height), (height, width)] {
+                for parts in [grid(size), sliding_windows(size)].into_iter().filter(|parts| !parts.is_empty()) {
+                    prop_assert!(parts.len() <= MAX_REGIONS);
+                    prop_assert!(parts.iter().all(|part| boxes::check(boxes::from_array(*part)).is_ok()), "{parts:?}");
+                    let contains_point = |[left, top, w, h]: &Window| (*left..left + w + 1e-5).contains(&x) && (*top..top + h + 1e-5).contains(&y);
+                    prop_assert!(parts.iter().any(contains_point), "{parts:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn only_long_images_have_views_and_more_regions() {
+        let sizes = [
+            (100, 100),
+            (4000, 3000),
+            (1920, 1080),
+            (390, 844),
+            (2000, 500),
+            (1, 20_000),
+        ];
+        let counts = sizes.map(|size| (sliding_windows(size).len(), grid(size).len()));
+        assert_eq!(counts, [(0, 9), (0, 9), (0, 9), (3, 12), (5, 24), (12, 24)]);
+    }
+
+    #[test]
+    fn a_gradient_is_blank_and_a_small_mark_is_not() {
+        let sky: Vec<u8> = (0..224 * 224)
+            .flat_map(|index| [90, 120, (index / 224) as u8])
+            .collect();
+        assert!(is_blank(&sky, 224));
+        let mut bird = sky;
+        for row in 100..112 {
+            bird[3 * (224 * row + 50)..][..3 * 12].fill(0);
+        }
+        assert!(!is_blank(&bird, 224));
+    }
+}

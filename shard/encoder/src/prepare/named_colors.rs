@@ -1,0 +1,283 @@
+//! Names the dominant colors of an image, and parses color names in queries. This is needed because embeddings barely
+//! distinguish colors.
+
+use image::RgbImage;
+use omma_decode::SrgbConversion;
+
+/// The eleven basic color terms of English (Berlin and Kay, 1969), each with sample colors that people call by this
+/// name. Each term is wrapped in a slice, so that [`basic_terms`] can return it.
+const BASIC_COLORS: [(&[&str], &[u32]); 11] = [
+    (&["black"], &[0x000000, 0x1d1d20, 0x2b2b2b]),
+    (&["white"], &[0xffffff, 0xf0f0ee, 0xe6e4de, 0xd8d8d8]),
+    (&["gray"], &[0x929591, 0x6b6b6b]),
+    (&["red"], &[0xe50000, 0xb00020, 0x650021, 0xcf524e, 0x8f1402]),
+    (&["orange"], &[0xf97306, 0xffa756, 0xff5b00, 0xe17701]),
+    (&["yellow"], &[0xffff14, 0xfffd78, 0xceb301, 0xf5bf03, 0xf4d054]),
+    (
+        &["green"],
+        &[
+            0x15b01a, 0x96f97b, 0x033500, 0x029386, 0x6e750e, 0x4b6113, 0x77ab56, 0xa2bfa0, 0x89fe05, 0x06c2ac,
+            0x4f6b58,
+        ],
+    ),
+    (
+        &["blue"],
+        &[
+            0x0343df, 0x95d0fc, 0x00035b, 0x01153e, 0x75bbfd, 0x3f6f9f, 0x5a7fa8, 0x107ab0, 0x0a2340, 0x8fa8c4,
+            0x00a0c0,
+        ],
+    ),
+    (
+        &["purple"],
+        &[0x7e1e9c, 0xbf77f6, 0x35063e, 0x9a0eea, 0xc79fef, 0x665fd1, 0x856798],
+    ),
+    (
+        &["pink"],
+        &[
+            0xff81c0, 0xffd1df, 0xc20078, 0xcb416b, 0xff796c, 0xae7181, 0xe0a0b0, 0xd5869d,
+        ],
+    ),
+    (
+        &["brown"],
+        &[
+            0x653700, 0xad8150, 0xd1b26f, 0x3d2210, 0x7f5e45, 0xa58a6f, 0xc7ac7d, 0x8b5a3c,
+        ],
+    ),
+];
+
+/// Other color words, and the basic terms that match them.
+const COLOR_SYNONYMS: [(&str, &[&str]); 20] = [
+    ("grey", &["gray"]),
+    ("violet", &["purple"]),
+    ("lilac", &["purple"]),
+    ("indigo", &["purple", "blue"]),
+    ("turquoise", &["blue", "green"]),
+    ("teal", &["blue", "green"]),
+    ("cyan", &["blue", "green"]),
+    ("aqua", &["blue", "green"]),
+    ("navy", &["blue"]),
+    ("beige", &["brown", "white"]),
+    ("tan", &["brown"]),
+    ("khaki", &["brown", "green"]),
+    ("maroon", &["red", "brown"]),
+    ("burgundy", &["red"]),
+    ("crimson", &["red"]),
+    ("scarlet", &["red"]),
+    ("magenta", &["pink", "purple"]),
+    ("gold", &["yellow", "brown"]),
+    ("golden", &["yellow", "brown"]),
+    ("silver", &["gray", "white"]),
+];
+
+/// Words that are colors only before a noun: "an orange" is a fruit, "an orange bag" is not.
+const AMBIGUOUS_WORDS: [&str; 4] = ["orange", "gold", "golden", "silver"];
+
+/// Sampling points per row and per column.
+const GRID_SIZE: u32 = 32;
+/// The radius of the sampled area, relative to half the image size. The subject is usually at the center.
+const CENTER_RADIUS: f32 = 0.5;
+/// The maximum factor by which a dark photo is brightened, so that white in a dim room does not count as gray.
+const MAX_GAIN: f32 = 1.6;
+/// The weight of lightness in color distances. It is reduced because shadows affect lightness more than hue.
+const LIGHTNESS_WEIGHT: f32 = 0.6;
+/// The standard deviation, in Oklab, of the Gaussian kernel that softly assigns a pixel to colors.
+const KERNEL_SIGMA: f32 = 0.025;
+/// The minimum fraction of the sampled pixels that a dominant color must cover.
+const MIN_SHARE: f32 = 0.12;
+/// The minimum share of a dominant color, relative to the most common color.
+const MIN_RELATIVE_SHARE: f32 = 0.5;
+
+/// Returns the `names` that are basic color terms. The result is capped at the number of basic terms.
+pub(crate) fn filter_known(names: &[String]) -> Vec<&'static str> {
+    let terms = || BASIC_COLORS.iter().flat_map(|(terms, _)| terms.iter().copied());
+    names
+        .iter()
+        .filter_map(|name| terms().find(|term| term == name))
+        .take(BASIC_COLORS.len())
+        .collect()
+}
+
+/// Names the colors at the center of `image`, the most common first. There is usually one, and at most four. `profile`
+/// converts the pixels to sRGB.
+pub(crate) fn dominant_colors(image: &RgbImage, profile: Option<&SrgbConversion>) -> Vec<&'static str> {
+    let cell_center = |i: u32, length: u32| ((2 * i + 1) * length / (2 * GRID_SIZE)).min(length - 1);
+    let points = (0..GRID_SIZE * GRID_SIZE).map(|i| (i % GRID_SIZE, i / GRID_SIZE));
+    let mut pixels: Vec<u8> = points
+        .clone()
+        .flat_map(|(x, y)| {
+            image
+                .get_pixel(cell_center(x, image.width()), cell_center(y, image.height()))
+                .0
+        })
+        .collect();
+    if let Some(profile) = profile {
+        profile.apply(&mut pixels);
+    }
+
+    let (pixels, _) = pixels.as_chunks::<3>();
+    let gain = gain(pixels);
+    let center_offset = |i: u32| (2 * i + 1) as f32 / GRID_SIZE as f32 - 1.0;
+    let is_central = |(x, y)| center_offset(x).hypot(center_offset(y)) <= CENTER_RADIUS;
+
+    let samples = samples();
+    let mut shares = [0.0_f32; BASIC_COLORS.len()];
+    let mut count = 0.0;
+    for (_, pixel) in points.zip(pixels).filter(|(point, _)| is_central(*point)) {
+        let color = oklab(pixel.map(|value| (f32::from(value) * gain).min(255.0)));
+        let distances = samples.each_ref().map(|samples| {
+            samples
+                .iter()
+                .map(|sample| distance_squared(*sample, color))
+                .fold(f32::INFINITY, f32::min)
+        });
+        let nearest = distances.into_iter().fold(f32::INFINITY, f32::min);
+        let weights = distances.map(|distance| ((nearest - distance) / (2.0 * KERNEL_SIGMA * KERNEL_SIGMA)).exp());
+        let sum: f32 = weights.iter().sum();
+        for (share, weight) in shares.iter_mut().zip(weights) {
+            *share += weight / sum;
+        }
+        count += 1.0;
+    }
+
+    let max_share = shares.into_iter().fold(0.0, f32::max);
+    let min_share = (MIN_SHARE * count).max(MIN_RELATIVE_SHARE * max_share);
+    let mut colors: Vec<_> = shares
+        .into_iter()
+        .zip(BASIC_COLORS)
+        .filter(|(share, _)| *share >= min_share)
+        .collect();
+    colors.sort_by(|(a, _), (b, _)| b.total_cmp(a));
+    colors.into_iter().map(|(_, (names, _))| names[0]).collect()
+}
+
+/// Returns the factor that brightens `pixels` to the full range, capped at [`MAX_GAIN`].
+fn gain(pixels: &[[u8; 3]]) -> f32 {
+    let mut brightness: Vec<u8> = pixels
+        .iter()
+        .map(|pixel| pixel.iter().copied().max().unwrap_or(0))
+        .collect();
+    let percentile = brightness.len() * 98 / 100;
+    let (_, bright, _) = brightness.select_nth_unstable(percentile);
+    (245.0 / f32::from(*bright).max(1.0)).clamp(1.0, MAX_GAIN)
+}
+
+fn samples() -> [Vec<[f32; 3]>; BASIC_COLORS.len()] {
+    let to_oklab = |rgb: &u32| oklab([rgb >> 16, rgb >> 8 & 255, rgb & 255].map(|value| value as f32));
+    BASIC_COLORS.map(|(_, samples)| samples.iter().map(to_oklab).collect())
+}
+
+fn distance_squared(a: [f32; 3], b: [f32; 3]) -> f32 {
+    (LIGHTNESS_WEIGHT * (a[0] - b[0])).powi(2) + (a[1] - b[1]).powi(2) + (a[2] - b[2]).powi(2)
+}
+
+/// Converts sRGB, 0 to 255, to Oklab, where distances match human perception (Ottosson, 2020).
+fn oklab(rgb: [f32; 3]) -> [f32; 3] {
+    let [r, g, b] = rgb.map(|value| {
+        let value = value / 255.0;
+        if value <= 0.04045 {
+            value / 12.92
+        } else {
+            ((value + 0.055) / 1.055).powf(2.4)
+        }
+    });
+    let l = (0.412_221_46 * r + 0.536_332_55 * g + 0.051_445_995 * b).cbrt();
+    let m = (0.211_903_5 * r + 0.680_699_5 * g + 0.107_396_96 * b).cbrt();
+    let s = (0.088_302_46 * r + 0.281_718_85 * g + 0.629_978_7 * b).cbrt();
+    [
+        0.210_454_26 * l + 0.793_617_8 * m - 0.004_072_047 * s,
+        1.977_998_5 * l - 2.428_592_2 * m + 0.450_593_7 * s,
+        0.025_904_037 * l + 0.782_771_77 * m - 0.808_675_77 * s,
+    ]
+}
+
+/// Parses a color at the start of `words`. Returns the basic terms that match it, and the number of words consumed.
+/// `is_object` tells whether a word names an object.
+pub(crate) fn parse_color(
+    words: &[String],
+    is_object: impl Fn(&str) -> bool,
+) -> Option<(&'static [&'static str], usize)> {
+    const SHADES: [&str; 5] = ["light", "dark", "bright", "pale", "deep"];
+    let (prefix_len, rest) = match words {
+        [first, rest @ ..] if SHADES.contains(&first.as_str()) => (1, rest),
+        _ => (0, words),
+    };
+    let (word, rest) = rest.split_first()?;
+    let names = basic_terms(word)?;
+    let suffix_len = usize::from(rest.first().is_some_and(|next| next == "coloured" || next == "colored"));
+    let precedes_object = rest.get(suffix_len).is_some_and(|next| is_object(next));
+    (precedes_object || !AMBIGUOUS_WORDS.contains(&word.as_str())).then_some((names, prefix_len + 1 + suffix_len))
+}
+
+fn basic_terms(word: &str) -> Option<&'static [&'static str]> {
+    let basic = BASIC_COLORS.into_iter().map(|(names, _)| (names[0], names));
+    basic
+        .chain(COLOR_SYNONYMS)
+        .find(|(known, _)| *known == word)
+        .map(|(_, names)| names)
+}
+
+#[cfg(test)]
+mod tests {
+    use image::Rgb;
+
+    use super::*;
+
+    fn colors_on_background(background: [u8; 3], object: [u8; 3]) -> Vec<&'static str> {
+        let is_object = |x: u32, y: u32| (60..140).contains(&x) && (30..170).contains(&y);
+        let image = RgbImage::from_fn(200, 200, |x, y| Rgb(if is_object(x, y) { object } else { background }));
+        dominant_colors(&image, None)
+    }
+
+    #[test]
+    fn the_middle_of_the_image_counts() {
+        const WHITE: [u8; 3] = [250; 3];
+        assert_eq!(colors_on_background(WHITE, [200, 20, 30])[0], "red");
+        assert_eq!(colors_on_background([200, 20, 30], [20, 20, 22])[0], "black");
+        assert_eq!(colors_on_background(WHITE, [40, 90, 200])[0], "blue");
+        assert_eq!(colors_on_background([120, 80, 50], [250, 220, 40])[0], "yellow");
+        assert_eq!(
+            colors_on_background([60, 60, 60], [170, 168, 165]),
+            ["white"],
+            "in a dim room"
+        );
+        assert_eq!(
+            dominant_colors(&RgbImage::from_pixel(1, 1, Rgb([0, 160, 0])), None),
+            ["green"]
+        );
+        let half = RgbImage::from_fn(100, 100, |x, _| Rgb(if x < 50 { [220, 10, 10] } else { WHITE }));
+        let mut both = dominant_colors(&half, None);
+        both.sort_unstable();
+        assert_eq!(both, ["red", "white"]);
+    }
+
+    #[test]
+    fn a_sample_has_its_own_name() {
+        for (names, samples) in BASIC_COLORS {
+            for rgb in samples {
+                let [_, r, g, b] = rgb.to_be_bytes();
+                // With some white, so that the image is not brightened.
+                let image = RgbImage::from_fn(90, 90, |_, y| Rgb(if y < 9 { [255; 3] } else { [r, g, b] }));
+                assert_eq!(dominant_colors(&image, None)[0], names[0], "{rgb:06x}");
+            }
+        }
+    }
+
+    #[test]
+    fn colors_are_distinguished_from_things() {
+        let parse_color = |text: &str| {
+            let words: Vec<String> = text.split(' ').map(str::to_owned).collect();
+            parse_color(&words, |word| ["bag", "orange"].contains(&word))
+        };
+        assert_eq!(parse_color("red bag"), Some((&["red"][..], 1)));
+        assert_eq!(parse_color("grey"), Some((&["gray"][..], 1)));
+        assert_eq!(parse_color("dark blue bag"), Some((&["blue"][..], 2)));
+        assert_eq!(
+            parse_color("light teal coloured bag"),
+            Some((&["blue", "green"][..], 3))
+        );
+        assert_eq!(parse_color("orange bag"), Some((&["orange"][..], 1)));
+        for object in ["orange", "orange and banana", "bag", "dark", "dark bag", "silver"] {
+            assert_eq!(parse_color(object), None, "{object}");
+        }
+    }
+}
