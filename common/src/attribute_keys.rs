@@ -1,10 +1,10 @@
-//! Says which values of attributes are equal, and orders those that are equally frequent.
+//! Equality keys for attribute values, and a tie-breaking order for facet counts.
 
 use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
 use prost::Message;
 
-/// The same bytes for equal values: 5 equals 5.0.
+/// Returns a key that is identical for equal values. The integer 5 equals the float 5.0.
 pub fn value_key(value: &AttributeValue) -> Vec<u8> {
     match value.kind {
         Some(Kind::FloatValue(x)) if is_integer(x) => AttributeValue {
@@ -16,40 +16,39 @@ pub fn value_key(value: &AttributeValue) -> Vec<u8> {
 }
 
 fn is_integer(x: f64) -> bool {
-    // Limit of a 64-bit integer.
-    const TOO_LARGE: f64 = (1u64 << 63) as f64;
-    x.fract() == 0.0 && (-TOO_LARGE..TOO_LARGE).contains(&x)
+    const I64_LIMIT: f64 = (1u64 << 63) as f64;
+    x.fract() == 0.0 && (-I64_LIMIT..I64_LIMIT).contains(&x)
 }
 
-/// Stands for a string where only equality matters.
+/// A digest that replaces a string where only equality matters.
 pub type StringDigest = [u8; 16];
 
-/// The digest of a string.
+/// Returns the first 16 bytes of the BLAKE3 digest of `text`.
 pub fn string_digest(text: &str) -> StringDigest {
-    let mut short = [0; 16];
-    short.copy_from_slice(&blake3::hash(text.as_bytes()).as_bytes()[..16]);
-    short
+    let mut digest = [0; 16];
+    digest.copy_from_slice(&blake3::hash(text.as_bytes()).as_bytes()[..16]);
+    digest
 }
 
-/// Decides among equally frequent values if not all of them fit into an answer: the least stay. Shard groups and
-/// coordinators must decide alike.
+/// Orders equally frequent values when a response cannot hold them all. The smallest are kept. Shard groups and
+/// coordinators must use the same order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TieBreak {
     /// A bool.
     Bool(bool),
     /// An integer, or a float that equals one.
     Integer(i64),
-    /// The bits of another float.
+    /// The bits of a float that is not an integer.
     Float(u64),
     /// Seconds and nanoseconds since 1970.
     Time(i64, i32),
-    /// A string. A shard group would have to read a record to compare more than its digest.
+    /// A string's digest. Comparing the strings themselves would force a shard group to read records.
     String(StringDigest),
     /// A list, whose strings are counted one by one, or no value.
     Other,
 }
 
-/// The place of a value among equally frequent ones.
+/// Returns the sort key of a value among equally frequent values.
 pub fn tie_break(value: &AttributeValue) -> TieBreak {
     match &value.kind {
         Some(Kind::BoolValue(value)) => TieBreak::Bool(*value),

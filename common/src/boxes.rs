@@ -1,22 +1,22 @@
-//! Rectangles in pictures: their check, and their form as a text.
+//! Validates, parses and formats bounding boxes. Coordinates are fractions of the image size.
 
 use omma_proto::v1::BoundingBox;
 
-/// All of a picture.
+/// The box that covers the whole image.
 pub const WHOLE: BoundingBox = BoundingBox {
     left: 0.0,
     top: 0.0,
     width: 1.0,
     height: 1.0,
 };
-/// The least width and height of a box.
+/// The minimum width and height of a box.
 const MIN_SIDE: f32 = 0.001;
-/// A box may stick out of its picture by this much: its numbers were rounded.
-const ROUNDING: f32 = 0.002;
+/// How far a box may extend past the image's edge, to allow for rounded coordinates.
+const ROUNDING_TOLERANCE: f32 = 0.002;
 
-/// Left, top, width and height.
-pub fn to_array(of: BoundingBox) -> [f32; 4] {
-    [of.left, of.top, of.width, of.height]
+/// Returns `[left, top, width, height]`.
+pub fn to_array(bounds: BoundingBox) -> [f32; 4] {
+    [bounds.left, bounds.top, bounds.width, bounds.height]
 }
 
 /// The inverse of [`to_array`].
@@ -29,31 +29,39 @@ pub fn from_array([left, top, width, height]: [f32; 4]) -> BoundingBox {
     }
 }
 
-/// Checks that a box has an area and lies in its picture. An error continues the sentence "the box …".
-pub fn check(given: BoundingBox) -> Result<BoundingBox, String> {
-    let fits =
-        |start: f32, side: f32| (0.0..1.0).contains(&start) && side >= MIN_SIDE && start + side <= 1.0 + ROUNDING;
-    match fits(given.left, given.width) && fits(given.top, given.height) {
-        true => Ok(given),
-        false => Err(format!(
-            "is {:.80}, but must lie in the picture: left, top, width and height are fractions from 0 to 1, not pixels, and a \
+/// Validates a box, and returns it unchanged.
+///
+/// # Errors
+/// Fails if the box is too small or lies outside the image. The message is meant to follow the name of the box.
+pub fn check(bounds: BoundingBox) -> Result<BoundingBox, String> {
+    let fits = |start: f32, side: f32| {
+        (0.0..1.0).contains(&start) && side >= MIN_SIDE && start + side <= 1.0 + ROUNDING_TOLERANCE
+    };
+    if fits(bounds.left, bounds.width) && fits(bounds.top, bounds.height) {
+        Ok(bounds)
+    } else {
+        Err(format!(
+            "is {:.80}, but must lie in the image: left, top, width and height are fractions from 0 to 1, not pixels, and a \
              side is at least {MIN_SIDE}",
-            to_text(given)
-        )),
+            to_text(bounds)
+        ))
     }
 }
 
-/// `LEFT,TOP,WIDTH,HEIGHT`
-pub fn to_text(of: BoundingBox) -> String {
-    to_array(of).map(|number| format!("{number:?}")).join(",")
+/// Formats a box as `LEFT,TOP,WIDTH,HEIGHT`.
+pub fn to_text(bounds: BoundingBox) -> String {
+    to_array(bounds).map(|number| format!("{number:?}")).join(",")
 }
 
-/// The inverse of [`to_text`], followed by [`check`].
+/// Parses and validates a box in the form `LEFT,TOP,WIDTH,HEIGHT`.
+///
+/// # Errors
+/// Fails if the text is malformed, or if [`check`] fails.
 pub fn parse(text: &str) -> Result<BoundingBox, String> {
     let numbers: Option<Vec<f32>> = text.splitn(5, ',').map(|number| number.trim().parse().ok()).collect();
     let numbers = numbers.and_then(|numbers| numbers.try_into().ok());
     check(from_array(numbers.ok_or(
-        "must be LEFT,TOP,WIDTH,HEIGHT in fractions of the picture, such as 0.1,0.2,0.5,0.4",
+        "must be LEFT,TOP,WIDTH,HEIGHT in fractions of the image, such as 0.1,0.2,0.5,0.4",
     )?))
 }
 
@@ -65,14 +73,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_text_keeps_every_bit(left in 0f32..0.5, top in 0f32..0.5, width in MIN_SIDE..0.5, height in MIN_SIDE..0.5) {
-            let given = BoundingBox { left, top, width, height };
-            prop_assert_eq!(parse(&to_text(given)), Ok(given));
+        fn boxes_round_trip_as_text(left in 0f32..0.5, top in 0f32..0.5, width in MIN_SIDE..0.5, height in MIN_SIDE..0.5) {
+            let bounds = BoundingBox { left, top, width, height };
+            prop_assert_eq!(parse(&to_text(bounds)), Ok(bounds));
         }
     }
 
     #[test]
-    fn only_boxes_in_the_picture_pass() {
+    fn only_boxes_in_the_image_pass() {
         assert_eq!(parse("0, 0, 1, 1"), Ok(WHOLE));
         assert!(parse("0.334,0,0.667,1").is_ok(), "rounded");
         for bad in [

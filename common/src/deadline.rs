@@ -23,6 +23,7 @@ impl Deadline {
 
     /// Reads the caller's deadline from `grpc-timeout`. If the header is missing or invalid, the deadline is
     /// [`DEFAULT_DEADLINE_SECONDS`] from now.
+    // RENAME: from_metadata
     pub fn of(metadata: &MetadataMap) -> Self {
         let requested = metadata
             .get(TIMEOUT_HEADER)
@@ -38,11 +39,13 @@ impl Deadline {
     }
 
     /// Returns the remaining time, or zero if the deadline has passed.
+    // RENAME: remaining
     pub fn left(self) -> Duration {
         self.0.saturating_duration_since(Instant::now())
     }
 
     /// Returns whether the deadline has passed.
+    // RENAME: has_passed
     pub fn passed(self) -> bool {
         self.left().is_zero()
     }

@@ -7,16 +7,16 @@ use prost::Message;
 use crate::limits::MAX_REGIONS;
 use crate::vector::{self, InvalidVector};
 
-/// Shorter embeddings are stored as floats: the rest of their images is not much smaller.
-const MIN_ROUNDED_DIMENSION: usize = 256;
-const STEPS: f32 = i16::MAX as f32;
+/// Embeddings with fewer dimensions are stored as floats, because quantizing them would barely shrink a record.
+const MIN_QUANTIZED_DIMENSION: usize = 256;
+const QUANTIZATION_SCALE: f32 = i16::MAX as f32;
 
-/// Embeddings of unit length and of one dimension.
+/// The embeddings of one image. All are normalized, and have the same dimension.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Embeddings {
-    /// That of the whole image; empty if there are only parts.
+    /// The embedding of the whole image, or empty if there are only parts.
     pub whole: Vec<f32>,
-    /// Those of regions, or of the views of a long picture.
+    /// The embeddings of regions, or of the views along an elongated image.
     pub parts: Vec<(BoundingBox, Vec<f32>)>,
 }
 
@@ -30,64 +30,71 @@ impl From<Vec<f32>> for Embeddings {
 }
 
 impl Embeddings {
-    /// Each embedding with its box; that of the whole image comes first, and has none.
+    /// Iterates over the embeddings and their boxes. The whole image comes first, and has no box.
     pub fn iter(&self) -> impl Iterator<Item = (Option<BoundingBox>, &[f32])> {
         let whole = Some((None, &self.whole[..])).filter(|_| !self.whole.is_empty());
         whole
             .into_iter()
-            .chain(self.parts.iter().map(|(place, numbers)| (Some(*place), &numbers[..])))
+            .chain(self.parts.iter().map(|(bounds, values)| (Some(*bounds), &values[..])))
     }
 
-    /// Size of all numbers in memory, in bytes.
+    /// Returns the size of all vectors in memory, in bytes.
     pub fn memory_bytes(&self) -> usize {
-        self.iter().map(|(_, numbers)| size_of_val(numbers)).sum()
+        self.iter().map(|(_, values)| size_of_val(values)).sum()
     }
 
-    /// The value of a field. Long embeddings are rounded to 16 bits, which changes a score by 0.00001 (standard deviation).
+    /// Encodes the embeddings as a field value. High-dimensional embeddings are quantized to 16 bits, which changes
+    /// scores with a standard deviation of 0.00001.
     pub fn to_value(&self) -> Bytes {
-        let is_long = self.iter().any(|(_, numbers)| numbers.len() >= MIN_ROUNDED_DIMENSION);
-        self.to_message(is_long).encode_to_vec().into()
+        let is_quantized = self.iter().any(|(_, values)| values.len() >= MIN_QUANTIZED_DIMENSION);
+        self.to_message(is_quantized).encode_to_vec().into()
     }
 
-    /// The same as a message, and rounded only on request.
-    pub fn to_message(&self, is_rounded: bool) -> EmbeddingsValue {
-        let step =
-            |number: &f32| ((number * STEPS + 0.5f32.copysign(*number)).clamp(-STEPS, STEPS) as i16).to_le_bytes();
-        let pack = |numbers: &[f32]| match is_rounded {
-            true => numbers.iter().map(step).collect::<Vec<_>>().into_flattened().into(),
-            false => vector::to_bytes(numbers),
+    /// Converts the embeddings to a message, with 16-bit integers if `is_quantized` is set.
+    pub fn to_message(&self, is_quantized: bool) -> EmbeddingsValue {
+        let quantize = |value: &f32| {
+            ((value * QUANTIZATION_SCALE + 0.5f32.copysign(*value)).clamp(-QUANTIZATION_SCALE, QUANTIZATION_SCALE)
+                as i16)
+                .to_le_bytes()
         };
-        let part = |(place, numbers): &(_, Vec<_>)| PartEmbedding {
-            r#box: Some(*place),
-            values: pack(numbers),
+        let pack = |values: &[f32]| {
+            if is_quantized {
+                values.iter().map(quantize).collect::<Vec<_>>().into_flattened().into()
+            } else {
+                vector::to_bytes(values)
+            }
+        };
+        let part = |(bounds, values): &(_, Vec<_>)| PartEmbedding {
+            r#box: Some(*bounds),
+            values: pack(values),
         };
         EmbeddingsValue {
             whole: pack(&self.whole),
             parts: self.parts.iter().map(part).collect(),
-            is_quantized: is_rounded,
+            is_quantized,
         }
     }
 
     /// The inverse of [`Embeddings::to_value`].
     ///
     /// # Errors
-    /// If `value` is no such message.
+    /// Fails if `value` is not a valid `EmbeddingsValue`.
     pub fn from_value(value: &Bytes) -> Result<Self, InvalidVector> {
-        Self::from_message(&message(value)?)
+        Self::from_message(&decode_message(value)?)
     }
 
     /// The inverse of [`Embeddings::to_message`].
     ///
     /// # Errors
-    /// If an embedding ends within a number.
+    /// Fails if the byte length of an embedding is not a multiple of its element size.
     pub fn from_message(value: &EmbeddingsValue) -> Result<Self, InvalidVector> {
         let unpack = |bytes: &[u8]| match bytes.as_chunks() {
             _ if !value.is_quantized => vector::from_bytes(bytes),
-            (steps, []) => Ok(steps
+            (chunks, []) => Ok(chunks
                 .iter()
-                .map(|step| f32::from(i16::from_le_bytes(*step)) / STEPS)
+                .map(|chunk| f32::from(i16::from_le_bytes(*chunk)) / QUANTIZATION_SCALE)
                 .collect()),
-            _ => Err(InvalidVector("ends within a number".to_owned())),
+            _ => Err(InvalidVector("has an odd number of bytes".to_owned())),
         };
         let part = |part: &PartEmbedding| Ok((part.r#box.unwrap_or_default(), unpack(&part.values)?));
         Ok(Self {
@@ -96,25 +103,30 @@ impl Embeddings {
         })
     }
 
-    /// Whether `value` has 1 to [`MAX_REGIONS`] + 1 embeddings of this `dimension`. It does not read their numbers.
+    /// Whether `value` holds 1 to [`MAX_REGIONS`] + 1 embeddings of `dimension`. The vectors themselves are not
+    /// decoded.
     pub fn has_dimension(value: &Bytes, dimension: usize) -> bool {
-        message(value).is_ok_and(
-            |EmbeddingsValue {
-                 whole,
-                 parts,
-                 is_quantized: is_rounded,
-             }| {
-                let bytes = dimension * if is_rounded { size_of::<i16>() } else { size_of::<f32>() };
-                let has_whole = whole.len() == bytes;
-                (has_whole || (whole.is_empty() && !parts.is_empty()))
-                    && parts.len() <= MAX_REGIONS
-                    && parts.iter().all(|part| part.values.len() == bytes)
-            },
-        )
+        let Ok(EmbeddingsValue {
+            whole,
+            parts,
+            is_quantized,
+        }) = decode_message(value)
+        else {
+            return false;
+        };
+
+        let bytes = dimension
+            * if is_quantized {
+                size_of::<i16>()
+            } else {
+                size_of::<f32>()
+            };
+        let is_whole_valid = whole.len() == bytes || (whole.is_empty() && !parts.is_empty());
+        is_whole_valid && parts.len() <= MAX_REGIONS && parts.iter().all(|part| part.values.len() == bytes)
     }
 }
 
-fn message(value: &Bytes) -> Result<EmbeddingsValue, InvalidVector> {
+fn decode_message(value: &Bytes) -> Result<EmbeddingsValue, InvalidVector> {
     EmbeddingsValue::decode(value.clone()).map_err(|error| InvalidVector(format!("cannot be read: {error}")))
 }
 
@@ -126,34 +138,35 @@ mod tests {
     use crate::boxes;
 
     fn embeddings(dimension: usize) -> impl Strategy<Value = Embeddings> {
-        let one = move || prop::collection::vec(-1.0f32..=1.0, dimension);
-        let part = (prop::array::uniform4(0.0f32..1.0).prop_map(boxes::from_array), one());
-        let all = (prop::option::of(one()), prop::collection::vec(part, 0..4));
-        all.prop_map(|(whole, parts)| Embeddings {
-            whole: whole.unwrap_or_default(),
-            parts,
-        })
-        .prop_filter("no embedding", |all| all.iter().next().is_some())
+        let vector = move || prop::collection::vec(-1.0f32..=1.0, dimension);
+        let part = (prop::array::uniform4(0.0f32..1.0).prop_map(boxes::from_array), vector());
+        let original = (prop::option::of(vector()), prop::collection::vec(part, 0..4));
+        original
+            .prop_map(|(whole, parts)| Embeddings {
+                whole: whole.unwrap_or_default(),
+                parts,
+            })
+            .prop_filter("no embedding", |original| original.iter().next().is_some())
     }
 
     proptest! {
         #[test]
-        fn short_embeddings_are_stored_exactly(all in embeddings(5)) {
-            let value = all.to_value();
+        fn short_embeddings_are_stored_exactly(original in embeddings(5)) {
+            let value = original.to_value();
             prop_assert_eq!([4, 5, 6, 10].map(|dimension| Embeddings::has_dimension(&value, dimension)), [false, true, false, false]);
-            prop_assert_eq!(Embeddings::from_value(&value)?, all);
+            prop_assert_eq!(Embeddings::from_value(&value)?, original);
         }
 
         #[test]
-        fn long_ones_are_rounded_once_and_keep_their_boxes(all in embeddings(MIN_ROUNDED_DIMENSION)) {
-            let value = all.to_value();
-            let read = Embeddings::from_value(&value)?;
-            prop_assert!(value.len() < all.memory_bytes() * 6 / 10 && Embeddings::has_dimension(&value, MIN_ROUNDED_DIMENSION));
-            for ((place, numbers), (read_place, read)) in all.iter().zip(read.iter()) {
-                prop_assert_eq!(place, read_place);
-                prop_assert!(numbers.iter().zip(read).all(|(a, b)| (a - b).abs() <= 0.51 / STEPS));
+        fn quantization_is_idempotent_and_keeps_the_boxes(original in embeddings(MIN_QUANTIZED_DIMENSION)) {
+            let value = original.to_value();
+            let decoded = Embeddings::from_value(&value)?;
+            prop_assert!(value.len() < original.memory_bytes() * 6 / 10 && Embeddings::has_dimension(&value, MIN_QUANTIZED_DIMENSION));
+            for ((bounds, values), (decoded_bounds, decoded)) in original.iter().zip(decoded.iter()) {
+                prop_assert_eq!(bounds, decoded_bounds);
+                prop_assert!(values.iter().zip(decoded).original(|(a, b)| (a - b).abs() <= 0.51 / QUANTIZATION_SCALE));
             }
-            prop_assert_eq!(read.to_value(), value);
+            prop_assert_eq!(decoded.to_value(), value);
         }
     }
 }

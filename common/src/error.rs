@@ -1,8 +1,8 @@
-//! Errors of the public API: one table from reason to gRPC code and details.
+//! The errors of the public API. A single table maps each reason to its gRPC code and retry delay.
 //!
-//! A crate fails with [`ApiError`], or converts its own errors to it in one place. This file converts that to
-//! `tonic::Status` with `google.rpc.ErrorInfo` (reason, domain, metadata), `BadRequest` for fields, and `RetryInfo` if a
-//! retry may help. That is so for exactly the codes `UNAVAILABLE`, `RESOURCE_EXHAUSTED` and `ABORTED`.
+//! Each crate returns [`ApiError`], or converts its own errors to it in one place. This module converts it to a
+//! `tonic::Status` with `google.rpc.ErrorInfo` (reason, domain, metadata), `BadRequest` for invalid fields, and
+//! `RetryInfo` if a retry may help. The retryable codes are exactly `UNAVAILABLE`, `RESOURCE_EXHAUSTED` and `ABORTED`.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -17,17 +17,17 @@ pub const DOMAIN: &str = "omma";
 /// The trailer that tells the retry policy of any gRPC library how long to wait, in milliseconds.
 const RETRY_PUSHBACK: &str = "grpc-retry-pushback-ms";
 
-/// Longest message of an error, in bytes. Errors travel in headers, of which many clients accept 8 KiB, and headers that
-/// wait for a slow client count towards no limit. Only messages that quote the caller are long.
-const MAX_MESSAGE: usize = 1 << 10;
-/// Longest path of a field, description of its problem, and value of metadata, in bytes.
-const MAX_PART: usize = 256;
-/// Most bytes for all fields together. Further ones are left out.
-const MAX_FIELDS: usize = 2 << 10;
+/// The maximum length of an error message. Errors are sent in headers, which many clients limit to 8 KiB, and which
+/// count toward no memory limit while they wait for a slow client. Only messages that quote the request get this long.
+const MAX_MESSAGE_BYTES: usize = 1 << 10;
+/// The maximum length of a field path, a violation's description, or a metadata value.
+const MAX_DETAIL_BYTES: usize = 256;
+/// The maximum total size of the field violations. Any further violations are omitted.
+const MAX_VIOLATIONS_BYTES: usize = 2 << 10;
 
-/// The beginning of `text`, of at most `most` bytes.
-fn cut(text: &str, most: usize) -> &str {
-    &text[..text.floor_char_boundary(most)]
+/// Truncates `text` to at most `max_bytes`, at a character boundary.
+fn truncate(text: &str, max_bytes: usize) -> &str {
+    &text[..text.floor_char_boundary(max_bytes)]
 }
 
 macro_rules! reasons {
@@ -51,47 +51,47 @@ macro_rules! reasons {
 
 // After a change, run `python3 scripts/manual/reasons.py` and `client/go/generate`.
 reasons! {
-    /// A field of the request is wrong; `BadRequest` says which.
+    /// A field of the request is invalid. The `BadRequest` detail says which.
     InvalidArgument = "INVALID_ARGUMENT", InvalidArgument, None;
-    /// An embedding has the wrong dimension, or no direction.
+    /// An embedding has the wrong dimension, is not finite, or has a length of zero.
     InvalidEmbedding = "INVALID_EMBEDDING", InvalidArgument, None;
-    /// The bytes are not a picture in a known format, or the picture is damaged.
+    /// The file is not an image in a known format, or it is corrupt.
     InvalidImage = "INVALID_IMAGE", InvalidArgument, None;
-    /// The bytes are a picture in a format that is not supported.
+    /// The file is an image in an unsupported format.
     UnsupportedImage = "UNSUPPORTED_IMAGE", InvalidArgument, None;
-    /// The picture has more bytes or pixels than allowed.
+    /// The image has more bytes or pixels than allowed.
     ImageTooLarge = "IMAGE_TOO_LARGE", InvalidArgument, None;
     /// The collection does not exist.
     CollectionNotFound = "COLLECTION_NOT_FOUND", NotFound, None;
-    /// A collection with this name exists.
+    /// A collection with this name already exists.
     CollectionExists = "COLLECTION_EXISTS", AlreadyExists, None;
     /// The name belongs to a collection that is still being deleted.
     CollectionDeleting = "COLLECTION_DELETING", Aborted, Some(200);
-    /// The tenant, the collection or the cluster has as much of something as it may. Metadata: `limit_name`, `limit`.
+    /// The tenant, the collection or the cluster has reached a quota. Metadata: `limit_name`, `limit`.
     QuotaExceeded = "QUOTA_EXCEEDED", FailedPrecondition, None;
-    /// The collection has an alias, which must be switched to another one or deleted first. Metadata: `alias`.
+    /// An alias points to the collection. Switch or delete the alias first. Metadata: `alias`.
     CollectionInUse = "COLLECTION_IN_USE", FailedPrecondition, None;
     /// The alias does not exist.
     AliasNotFound = "ALIAS_NOT_FOUND", NotFound, None;
     /// The image does not exist.
     ImageNotFound = "IMAGE_NOT_FOUND", NotFound, None;
-    /// The stored image is not the one that the put's `if_match` or `if_absent` expects.
+    /// The stored image does not satisfy the upsert's `if_match` or `if_absent`.
     ImageChanged = "IMAGE_CHANGED", FailedPrecondition, None;
     /// The stored image does not satisfy the update's `condition`.
     ConditionNotMet = "CONDITION_NOT_MET", FailedPrecondition, None;
-    /// Embeddings would replace an image that was stored as a picture, and the put lacks `drop_content`.
+    /// Embeddings would replace an image that was stored from a file, and the upsert does not set `drop_content`.
     ImageHasContent = "IMAGE_HAS_CONTENT", FailedPrecondition, None;
-    /// The collection has no field of this name.
+    /// The collection has no field with this name.
     FieldNotFound = "FIELD_NOT_FOUND", NotFound, None;
-    /// The collection has another field of this name, or of this model.
+    /// The collection already has a field with this name or this model.
     FieldExists = "FIELD_EXISTS", AlreadyExists, None;
-    /// A projection or a subscription needs the field, or it is the default and no other one can take its place.
+    /// A projection or a subscription uses the field, or it is the default field and no other field can replace it.
     FieldInUse = "FIELD_IN_USE", FailedPrecondition, None;
-    /// The collection has got another field or subscription since the write was prepared.
+    /// A field or a subscription was added to the collection while the write was being prepared.
     SchemaChanged = "SCHEMA_CHANGED", Unavailable, Some(20);
-    /// The cluster has no model of this name.
+    /// The cluster has no model with this name.
     ModelNotFound = "MODEL_NOT_FOUND", NotFound, None;
-    /// The cluster has another model of this name.
+    /// The cluster already has a different model with this name.
     ModelExists = "MODEL_EXISTS", AlreadyExists, None;
     /// A collection uses the model, or it is the cluster's default.
     ModelInUse = "MODEL_IN_USE", FailedPrecondition, None;
@@ -99,17 +99,17 @@ reasons! {
     ModelNotReady = "MODEL_NOT_READY", Unavailable, Some(500);
     /// A shard node cannot run the model, or has too little memory for it.
     UnusableModel = "UNUSABLE_MODEL", FailedPrecondition, None;
-    /// The collection has no subscription of this name, or not the one that the cursor is of.
+    /// The collection has no subscription with this name, or the cursor belongs to a different subscription.
     SubscriptionNotFound = "SUBSCRIPTION_NOT_FOUND", NotFound, None;
-    /// The collection has a subscription of this name.
+    /// The collection already has a subscription with this name.
     SubscriptionExists = "SUBSCRIPTION_EXISTS", AlreadyExists, None;
     /// The job does not exist, or ended long ago.
     JobNotFound = "JOB_NOT_FOUND", NotFound, None;
     /// The job is done or cancelled.
     JobEnded = "JOB_ENDED", FailedPrecondition, None;
-    /// The field has no model that could encode a picture or words, or a node was started with the wrong model.
+    /// The field has no model that can embed the image or text, or a node was started with the wrong model.
     VectorSpaceMismatch = "VECTOR_SPACE_MISMATCH", FailedPrecondition, None;
-    /// A query asks for relevance, but it is not known what the scores of the collection's model mean.
+    /// The query uses relevance, but the scores of the collection's model are not calibrated.
     NotCalibrated = "NOT_CALIBRATED", FailedPrecondition, None;
     /// The node has no encoder.
     NoEncoder = "NO_ENCODER", FailedPrecondition, None;
@@ -117,25 +117,26 @@ reasons! {
     NotLeader = "NOT_LEADER", Unavailable, Some(20);
     /// The node has no replica of the group.
     UnknownGroup = "UNKNOWN_GROUP", Unavailable, Some(50);
-    /// The group does not serve the slots of the request, or holds their writes while they move.
+    /// The group does not own the slots of the request, or has paused writes to them while they move.
     SlotsMoved = "SLOTS_MOVED", Unavailable, Some(20);
     /// A group has no leader, or its leader has no majority.
     GroupUnavailable = "GROUP_UNAVAILABLE", Unavailable, Some(100);
-    /// Some groups did not answer, and the caller does not accept a partial answer.
+    /// Some groups did not respond, and the request does not allow partial results.
     PartialResult = "PARTIAL_RESULT", Unavailable, Some(100);
     /// A node could not be reached.
     NodeUnreachable = "NODE_UNREACHABLE", Unavailable, Some(100);
     /// The cluster is not formed yet.
     ClusterForming = "CLUSTER_FORMING", Unavailable, Some(500);
-    /// The child process that worked on an image was killed, for example because memory was short or it made no progress.
+    /// The child process that worked on an image was killed, for example because memory was short or it made no
+    /// progress.
     WorkerKilled = "WORKER_KILLED", Unavailable, Some(200);
     /// The process is shutting down.
     ShuttingDown = "SHUTTING_DOWN", Unavailable, Some(200);
     /// The credentials are missing, unknown or expired.
     Unauthenticated = "UNAUTHENTICATED", Unauthenticated, None;
-    /// The caller may not do this, or not in this collection.
+    /// The caller lacks permission for this operation or this collection.
     PermissionDenied = "PERMISSION_DENIED", PermissionDenied, None;
-    /// The server has too many requests, or this client has its share of them.
+    /// The server has too many requests, or this client has used up its share.
     Overloaded = "OVERLOADED", ResourceExhausted, Some(100);
     /// Too many images are waiting to enter the HNSW graph.
     IndexBehind = "INDEX_BEHIND", ResourceExhausted, Some(250);
@@ -147,7 +148,7 @@ reasons! {
     MessageTooLarge = "MESSAGE_TOO_LARGE", InvalidArgument, None;
     /// The snapshot of a group that a backup reads has expired. The backup of the group must start again.
     BackupExpired = "BACKUP_EXPIRED", FailedPrecondition, None;
-    /// The write may or may not have taken effect; retry with the same request id.
+    /// The write may or may not have taken effect; retry with the same request ID.
     OutcomeUnknown = "OUTCOME_UNKNOWN", Unavailable, Some(100);
     /// The deadline passed. A write may still take effect.
     DeadlineExceeded = "DEADLINE_EXCEEDED", DeadlineExceeded, None;
@@ -155,15 +156,15 @@ reasons! {
     WrongCluster = "WRONG_CLUSTER", FailedPrecondition, None;
     /// The shard node does not exist.
     NodeNotFound = "NODE_NOT_FOUND", NotFound, None;
-    /// Too few other nodes for the replicas. Metadata: `needed`, `left`.
+    /// Too few other nodes remain to hold the replicas. Metadata: `needed`, `left`.
     TooFewNodes = "TOO_FEW_NODES", FailedPrecondition, None;
     /// The node holds replicas or may receive some. It must be drained first.
     NodeInUse = "NODE_IN_USE", FailedPrecondition, None;
     /// The node was removed from the cluster. It can only return as a new node.
     NodeRemoved = "NODE_REMOVED", FailedPrecondition, None;
-    /// Another node answers at the address.
+    /// Another node is using the address.
     AddressInUse = "ADDRESS_IN_USE", FailedPrecondition, None;
-    /// The members of a group are not those that a change was planned for, or do not permit the change.
+    /// The membership of a group has changed since the operation was planned, or does not permit the operation.
     MembersChanged = "MEMBERS_CHANGED", Aborted, Some(200);
     /// Stored data is damaged.
     DataLoss = "DATA_LOSS", DataLoss, None;
@@ -171,7 +172,7 @@ reasons! {
     Internal = "INTERNAL", Internal, None;
 }
 
-/// An error for a client.
+/// An error that is returned to a client.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{message}")]
 pub struct ApiError {
@@ -179,14 +180,14 @@ pub struct ApiError {
     pub reason: Reason,
     /// What happened and what to do, for developers.
     pub message: String,
-    /// Paths of wrong fields, each with its problem.
+    /// The path of each invalid field, with a description of the problem.
     pub fields: Vec<(String, String)>,
     /// `ErrorInfo.metadata`.
     pub metadata: Vec<(&'static str, String)>,
 }
 
 impl ApiError {
-    /// An error without fields or metadata.
+    /// Creates an error without field violations or metadata.
     pub fn new(reason: Reason, message: impl Into<String>) -> Self {
         Self {
             reason,
@@ -196,7 +197,7 @@ impl ApiError {
         }
     }
 
-    /// One field is wrong. The message is "`field` `problem`".
+    /// Creates an `INVALID_ARGUMENT` error for one field. The message is `field` followed by `problem`.
     pub fn field(field: impl Into<String>, problem: impl std::fmt::Display) -> Self {
         Self::bad_field(Reason::InvalidArgument, field, problem)
     }
@@ -210,7 +211,8 @@ impl ApiError {
         error
     }
 
-    /// For a part of a batch that had no effect: if its time ran out, it may be sent again.
+    /// Converts a deadline error to the retryable `OVERLOADED`. Only use it for batch items that had no effect.
+    // RENAME: retryable_if_timed_out
     pub fn unfinished_if_late(self) -> Self {
         if self.reason != Reason::DeadlineExceeded {
             return self;
@@ -219,8 +221,7 @@ impl ApiError {
         Self::new(Reason::Overloaded, format!("{}: {advice}", self.message))
     }
 
-    /// Adds the name and value of the limit that was exceeded to `ErrorInfo.metadata`. The name is that of the flag, if
-    /// there is one.
+    /// Adds the name and value of the exceeded limit to `ErrorInfo.metadata`. A limit with a flag is named after it.
     pub fn with_limit(self, name: &'static str, limit: impl ToString) -> Self {
         self.with("limit_name", name).with("limit", limit)
     }
@@ -231,7 +232,7 @@ impl ApiError {
         self
     }
 
-    /// Converts it to the outcome of one image or query within a larger answer.
+    /// Converts the error to the status of one item in a batch response.
     pub fn to_rpc_status(&self) -> omma_proto::RpcStatus {
         use prost::Message;
         let status = self.to_status();
@@ -243,34 +244,41 @@ impl ApiError {
         })
     }
 
-    /// Converts it to the outcome of a whole call, cut to a size that fits into headers. Within a trace,
-    /// `ErrorInfo.metadata` has its id as `trace_id`.
+    /// Converts the error to the status of an RPC, truncated to fit into headers. If the request is traced,
+    /// `ErrorInfo.metadata` includes the `trace_id`.
     pub fn to_status(&self) -> Status {
         #[cfg_attr(not(feature = "trace"), allow(unused_mut))]
         let mut metadata: HashMap<String, String> = self
             .metadata
             .iter()
-            .map(|(k, v)| ((*k).to_owned(), cut(v, MAX_PART).to_owned()))
+            .map(|(key, value)| ((*key).to_owned(), truncate(value, MAX_DETAIL_BYTES).to_owned()))
             .collect();
         #[cfg(feature = "trace")]
         metadata.extend(crate::telemetry::trace_id().map(|id| ("trace_id".to_owned(), id)));
         let mut details = ErrorDetails::with_error_info(self.reason.name(), DOMAIN, metadata);
-        let mut left = MAX_FIELDS;
+
+        let mut remaining = MAX_VIOLATIONS_BYTES;
         for (field, problem) in &self.fields {
-            let field = cut(field, MAX_PART);
-            let problem = cut(problem, MAX_PART);
-            let Some(rest) = left.checked_sub(field.len() + problem.len()) else {
+            let field = truncate(field, MAX_DETAIL_BYTES);
+            let problem = truncate(problem, MAX_DETAIL_BYTES);
+            let Some(rest) = remaining.checked_sub(field.len() + problem.len()) else {
                 break;
             };
             details.add_bad_request_violation(field, problem);
-            left = rest;
+            remaining = rest;
         }
+
         let mut trailers = MetadataMap::new();
         if let Some(millis) = self.reason.retry_millis() {
             details.set_retry_info(Some(Duration::from_millis(millis)));
             trailers.insert(RETRY_PUSHBACK, millis.into());
         }
-        Status::with_error_details_and_metadata(self.reason.code(), cut(&self.message, MAX_MESSAGE), details, trailers)
+        Status::with_error_details_and_metadata(
+            self.reason.code(),
+            truncate(&self.message, MAX_MESSAGE_BYTES),
+            details,
+            trailers,
+        )
     }
 }
 
@@ -280,16 +288,16 @@ impl From<ApiError> for Status {
     }
 }
 
-/// The reason in a status from another Omma process; `None` for other statuses, such as transport errors.
+/// Returns the reason of a status from another Omma process, or `None` for other statuses, such as transport errors.
 pub fn reason_of(status: &Status) -> Option<Reason> {
     let info = status.get_details_error_info()?;
     if info.domain != DOMAIN {
         return None;
     }
-    Reason::ALL.iter().copied().find(|r| r.name() == info.reason)
+    Reason::ALL.iter().copied().find(|reason| reason.name() == info.reason)
 }
 
-/// An entry of a status's `ErrorInfo.metadata`.
+/// Returns an entry of a status's `ErrorInfo.metadata`.
 pub fn metadata_of(status: &Status, key: &str) -> Option<String> {
     status.get_details_error_info()?.metadata.get(key).cloned()
 }
@@ -328,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn the_code_says_whether_to_try_again_and_the_error_says_when() {
+    fn exactly_the_retryable_codes_carry_a_retry_delay() {
         for reason in Reason::ALL {
             let status = ApiError::new(*reason, "x").to_status();
             let millis = reason.retry_millis();

@@ -1,5 +1,5 @@
-//! What an image's file knows: the attributes of the built-in field `omma.file`. Filters see each one that the caller's
-//! attributes do not have.
+//! File metadata, stored as the attributes of the built-in field `omma.file`. Filters can use them like any other
+//! attribute. A user's attribute with the same name takes precedence.
 
 mod dates;
 
@@ -17,31 +17,32 @@ pub use self::dates::{CREATED, GUESSED, SOURCE, UTC};
 use crate::boxes;
 use crate::limits::{MAX_BOXES, MAX_EXTRACTED_TEXT_BYTES};
 
-/// Values by their names.
+/// Attribute values by name.
 pub type Attributes = BTreeMap<String, AttributeValue>;
 
-/// All that pass [`check`] have fewer bytes together.
+/// An upper bound on the total size of file attributes that pass [`check`].
 pub const MAX_BYTES: usize = 32 << 10;
-/// When the picture was taken.
+/// The capture time.
 pub const TAKEN: &str = "taken";
-/// What a PDF or an SVG has as text rather than as pixels.
+/// The text layer of a PDF page or an SVG.
 pub const TEXT: &str = "page_text";
 const YEAR: &str = "year";
-/// The things in the picture, of which its regions are made.
+/// The bounding boxes of objects in the image, which define its regions.
 pub const BOXES: &str = "boxes";
 const PLACE: &str = "place.";
-/// Begins the names of what only serves to tell an original from its copies. Answers and filters lack these.
+/// The prefix of internal attributes that only serve to tell an original from its copies. They are hidden from
+/// responses and filters.
 const EVIDENCE: &str = "evidence.";
-/// The same for two names of one file.
+/// Identifies the underlying file. Two paths of the same file have the same value.
 pub const IDENTITY: &str = "evidence.identity";
 /// The digests of the metadata that is embedded in the file. Each item has the form `NAME=DIGEST`.
 pub const NOTES: &str = "evidence.notes";
 /// The digests of the metadata in the file's sidecars, in the same form as [`NOTES`].
 pub const SIDECAR_NOTES: &str = "evidence.sidecar_notes";
-/// Marks the file attributes of a write as read from the file system and sidecars by `omma index`, which reads them again
-/// when it renames or re-encodes the image. The marker itself is not stored.
+/// Marks the file attributes of a write as read from the file system and sidecars by `omma index`, which reads them
+/// again when it renames or re-encodes the image. The marker itself is not stored.
 pub const FROM_INDEXER: &str = "evidence.from_indexer";
-/// The BLAKE3 digest of the whole file, in hex, if the image's picture is a smaller copy or a part of it.
+/// The BLAKE3 digest of the original file in hex, if the uploaded content is a downscaled copy or a part of it.
 pub const FILE_DIGEST: &str = "file_digest";
 /// The file was not there when its folder was last indexed.
 pub const MISSING: &str = "missing";
@@ -52,55 +53,55 @@ pub const LINK: &str = "link";
 enum Type {
     /// True, or absent.
     Flag,
-    Text,
-    LongText,
-    /// What a page says.
-    Page,
-    Texts,
+    String,
+    LongString,
+    /// The text of a document page.
+    PageText,
+    StringList,
     Integer,
     Float,
     Time,
     Boxes,
 }
 
-const KNOWN: [(&str, Type); 39] = [
-    ("body_part", Type::Text),
+const ATTRIBUTE_TYPES: [(&str, Type); 39] = [
+    ("body_part", Type::String),
     (BOXES, Type::Boxes),
     ("bytes", Type::Integer),
-    ("camera", Type::Text),
-    ("caption", Type::LongText),
+    ("camera", Type::String),
+    ("caption", Type::LongString),
     (FROM_INDEXER, Type::Flag),
     (IDENTITY, Type::Integer),
     ("evidence.native", Type::Integer),
-    (NOTES, Type::Texts),
+    (NOTES, Type::StringList),
     ("evidence.pixels", Type::Integer),
-    (SIDECAR_NOTES, Type::Texts),
-    ("evidence.spectrum", Type::Text),
+    (SIDECAR_NOTES, Type::StringList),
+    ("evidence.spectrum", Type::String),
     ("evidence.tint", Type::Integer),
     ("evidence.upright", Type::Integer),
-    ("exposure", Type::Text),
-    (FILE_DIGEST, Type::Text),
-    ("folder", Type::Text),
-    ("format", Type::Text),
+    ("exposure", Type::String),
+    (FILE_DIGEST, Type::String),
+    ("folder", Type::String),
+    ("format", Type::String),
     ("has_place", Type::Flag),
     ("height", Type::Integer),
-    ("keywords", Type::Texts),
+    ("keywords", Type::StringList),
     (LINK, Type::Flag),
     (MISSING, Type::Flag),
-    ("modality", Type::Text),
+    ("modality", Type::String),
     ("page", Type::Integer),
-    (TEXT, Type::Page),
+    (TEXT, Type::PageText),
     ("pages", Type::Integer),
     ("place.latitude", Type::Float),
     ("place.longitude", Type::Float),
     ("quality", Type::Integer),
     ("rating", Type::Integer),
-    ("series", Type::Text),
-    ("software", Type::Text),
+    ("series", Type::String),
+    ("software", Type::String),
     (TAKEN, Type::Time),
-    (SOURCE, Type::Text),
-    ("title", Type::Text),
-    ("traits", Type::Texts),
+    (SOURCE, Type::String),
+    ("title", Type::String),
+    ("traits", Type::StringList),
     ("width", Type::Integer),
     (YEAR, Type::Integer),
 ];
@@ -109,75 +110,90 @@ const MAX_LONG_TEXT_BYTES: usize = 1024;
 const MAX_BOX_BYTES: usize = 64;
 const MAX_KEYWORDS: usize = 64;
 const MAX_KEYWORD_BYTES: usize = 2048;
-/// The years 1 to 9999.
-const SECONDS: std::ops::RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;
+/// The Unix timestamps of the years 1 to 9999.
+const VALID_SECONDS: std::ops::RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;
 
 fn type_of(name: &str) -> Option<Type> {
-    KNOWN.iter().find(|(known, _)| *known == name).map(|(_, kind)| *kind)
+    ATTRIBUTE_TYPES
+        .iter()
+        .find(|(known, _)| *known == name)
+        .map(|(_, kind)| *kind)
 }
 
-/// Whether files may have an attribute of this name.
+/// Whether `name` is a file attribute.
 pub fn is_known(name: &str) -> bool {
     type_of(name).is_some()
 }
 
-/// Whether an attribute is only for the search for duplicates.
+/// Whether an attribute is only used internally, for duplicate detection.
 pub fn is_evidence(name: &str) -> bool {
     name.starts_with(EVIDENCE)
 }
 
-/// Checks name, type and size. An error continues the sentence "the attribute …".
+/// Validates a file attribute.
+///
+/// # Errors
+/// Fails if the name is unknown, or the value has the wrong type or size. The message is meant to follow the
+/// attribute's name.
 pub fn check(name: &str, value: &AttributeValue) -> Result<(), String> {
-    let public = || Vec::from_iter(KNOWN.iter().map(|(name, _)| *name).filter(|name| !is_evidence(name)));
-    let unknown = || format!("is none of those that a file has: {}", public().join(", "));
-    let (fits, expected) = match (type_of(name).ok_or_else(unknown)?, &value.kind) {
-        (Type::Text, kind) => (
+    let public_names = || {
+        ATTRIBUTE_TYPES
+            .iter()
+            .map(|(name, _)| *name)
+            .filter(|name| !is_evidence(name))
+            .collect::<Vec<_>>()
+    };
+    let unknown = || format!("is not a file attribute; use one of: {}", public_names().join(", "));
+
+    let (is_valid, expected) = match (type_of(name).ok_or_else(unknown)?, &value.kind) {
+        (Type::String, kind) => (
             matches!(kind, Some(Kind::StringValue(text)) if text.len() <= MAX_TEXT_BYTES),
-            "a text of at most 256 bytes",
+            "a string of at most 256 bytes",
         ),
-        (Type::LongText, kind) => (
+        (Type::LongString, kind) => (
             matches!(kind, Some(Kind::StringValue(text)) if text.len() <= MAX_LONG_TEXT_BYTES),
-            "a text of at most 1,024 bytes",
+            "a string of at most 1,024 bytes",
         ),
-        (Type::Page, kind) => (
+        (Type::PageText, kind) => (
             matches!(kind, Some(Kind::StringValue(text)) if text.len() <= MAX_EXTRACTED_TEXT_BYTES),
-            "a text of at most 8 KiB",
+            "a string of at most 8 KiB",
         ),
         (Type::Flag, kind) => (matches!(kind, Some(Kind::BoolValue(_))), "true or false"),
-        (Type::Texts, kind) => (
+        (Type::StringList, kind) => (
             matches!(kind, Some(Kind::StringListValue(list))
                 if list.values.len() <= MAX_KEYWORDS && list.encoded_len() <= MAX_KEYWORD_BYTES),
-            "a list of at most 64 texts and 2 KiB",
+            "a list of at most 64 strings and 2 KiB",
         ),
         (Type::Integer, kind) => (matches!(kind, Some(Kind::IntegerValue(_))), "an integer"),
         (Type::Float, kind) => (
             matches!(kind, Some(Kind::FloatValue(x)) if x.abs() <= 180.0),
-            "a float of degrees",
+            "a float in degrees",
         ),
         (Type::Time, kind) => (
             matches!(kind, Some(Kind::TimestampValue(time))
-                if SECONDS.contains(&time.seconds) && (0..1_000_000_000).contains(&time.nanos)),
+                if VALID_SECONDS.contains(&time.seconds) && (0..1_000_000_000).contains(&time.nanos)),
             "a time",
         ),
         (Type::Boxes, kind) => (
             matches!(kind, Some(Kind::StringListValue(list)) if list.values.len() <= MAX_BOXES
                 && list.values.iter().all(|text| text.len() <= MAX_BOX_BYTES && boxes::parse(text).is_ok())),
-            "a list of at most 16 texts LEFT,TOP,WIDTH,HEIGHT",
+            "a list of at most 16 strings of the form LEFT,TOP,WIDTH,HEIGHT",
         ),
     };
-    if fits {
+    if is_valid {
         Ok(())
     } else {
         Err(format!("must be {expected}"))
     }
 }
 
-/// Those values that pass [`check`], and as many keywords as do. A time is a text of RFC 3339, or seconds since 1970.
+/// Converts JSON to file attributes. Captions and lists are truncated to their limits, and other invalid values are
+/// dropped. A time is either an RFC 3339 string or a Unix timestamp in seconds.
 pub fn from_json(values: &Map<String, Value>) -> Attributes {
     let convert = |kind, value: &Value| match kind {
         Type::Flag => value.as_bool().map(boolean),
-        Type::Text | Type::Page => value.as_str().map(string),
-        Type::LongText => value
+        Type::String | Type::PageText => value.as_str().map(string),
+        Type::LongString => value
             .as_str()
             .map(|text| string(&text[..text.floor_char_boundary(MAX_LONG_TEXT_BYTES)])),
         Type::Integer => value.as_i64().map(integer),
@@ -187,16 +203,17 @@ pub fn from_json(values: &Map<String, Value>) -> Attributes {
             seconds: value.as_i64()?,
             nanos: 0,
         })),
-        Type::Texts | Type::Boxes => {
+        Type::StringList | Type::Boxes => {
             let texts = value.as_array()?.iter().filter_map(Value::as_str).take(MAX_KEYWORDS);
             let mut bytes = 0;
             Some(strings(texts.take_while(|text| {
-                // With its tag and its length.
+                // Include the protobuf tag and length prefix.
                 bytes += text.len() + 3;
                 bytes <= MAX_KEYWORD_BYTES
             })))
         }
     };
+
     let converted = values
         .iter()
         .filter_map(|(name, value)| Some((name.clone(), convert(type_of(name)?, value)?)));
@@ -207,42 +224,49 @@ pub fn from_json(values: &Map<String, Value>) -> Attributes {
     file
 }
 
-/// Adds what a sender knows to the attributes of a `file`. A time only replaces one that is no better, and a flag that is false goes.
-pub fn add(file: &mut Attributes, mut sent: Attributes) {
-    // The sender has made the picture of another file, so the marks of its own compression say nothing.
-    if sent.contains_key("format") {
+/// Merges the `incoming` attributes of a client into those of a `file`. The more reliable capture time is kept, and
+/// flags that are false are removed.
+// RENAME: merge
+pub fn add(file: &mut Attributes, mut incoming: Attributes) {
+    // The client converted the image from another file, so the compression evidence of the upload is meaningless.
+    if incoming.contains_key("format") {
         file.retain(|name, _| !is_evidence(name) && name != "quality");
     }
-    let loser = if dates::replaces(&sent, file) {
+
+    let less_reliable = if dates::replaces(&incoming, file) {
         &mut *file
     } else {
-        &mut sent
+        &mut incoming
     };
-    loser.retain(|name, _| name != TAKEN && name != SOURCE);
-    file.extend(sent);
+    less_reliable.retain(|name, _| name != TAKEN && name != SOURCE);
+
+    file.extend(incoming);
     file.retain(|_, value| *value != boolean(false));
     if let Some(taken) = file.get(TAKEN).cloned() {
         set_year(file, &taken);
     }
 }
 
-/// Whether [`add`] would leave the attributes of a `file` as callers see them.
-pub fn is_known_to(file: &Attributes, sent: &Attributes) -> bool {
-    let [mut before, mut after] = [file.clone(), file.clone()];
+/// Whether merging `incoming` would leave the visible attributes of a `file` unchanged.
+// RENAME: is_up_to_date
+pub fn is_known_to(file: &Attributes, incoming: &Attributes) -> bool {
+    let mut before = file.clone();
+    let mut after = file.clone();
     add(&mut before, Attributes::new());
-    add(&mut after, sent.clone());
+    add(&mut after, incoming.clone());
     after.retain(|name, _| !is_evidence(name));
     before == after
 }
 
 /// Removes the location and its digests, unless the collection keeps locations.
+// RENAME: apply_gps_setting
 pub fn retain_kept(file: &mut Attributes, keep_gps: bool) {
     if keep_gps {
         return;
     }
     file.retain(|name, _| !name.starts_with(PLACE));
 
-    // Trying the coordinates of a region would reveal the location from its digest.
+    // A location could be recovered from its digest by brute force.
     for name in [NOTES, SIDECAR_NOTES] {
         if let Some(Kind::StringListValue(digests)) = file.get_mut(name).and_then(|value| value.kind.as_mut()) {
             digests.values.retain(|digest| !digest.starts_with("place="));
@@ -250,7 +274,7 @@ pub fn retain_kept(file: &mut Attributes, keep_gps: bool) {
     }
 }
 
-/// The boxes that the sender of a `file` has named.
+/// Returns the bounding boxes that the client provided for a `file`.
 pub fn boxes(file: &Attributes) -> Vec<BoundingBox> {
     let Some(Kind::StringListValue(list)) = file.get(BOXES).and_then(|list| list.kind.as_ref()) else {
         return Vec::new();
@@ -258,17 +282,18 @@ pub fn boxes(file: &Attributes) -> Vec<BoundingBox> {
     list.values.iter().filter_map(|text| boxes::parse(text).ok()).collect()
 }
 
-/// The attribute that [`boxes()`] reads; none without boxes.
-pub fn of_boxes(named: &[BoundingBox]) -> Option<(String, AttributeValue)> {
-    (!named.is_empty()).then(|| (BOXES.to_owned(), strings(named.iter().copied().map(boxes::to_text))))
+/// Builds the attribute that [`boxes()`] reads. Returns `None` if there are no boxes.
+// RENAME: boxes_attribute
+pub fn of_boxes(regions: &[BoundingBox]) -> Option<(String, AttributeValue)> {
+    (!regions.is_empty()).then(|| (BOXES.to_owned(), strings(regions.iter().copied().map(boxes::to_text))))
 }
 
-/// Whether files may have a time of this name. No image may expire by it.
+/// Whether `name` is a timestamp attribute of files. Such an attribute cannot be used as an expiration time.
 pub fn is_time(name: &str) -> bool {
     type_of(name) == Some(Type::Time)
 }
 
-/// Gives the attributes of a `file` the year in which its picture was `taken`. An image without a file has none.
+/// Sets the attribute `year` from the capture time `taken`. Does nothing for an image without file attributes.
 pub fn set_year(file: &mut Attributes, taken: &AttributeValue) {
     if !file.is_empty() {
         file.remove(YEAR);

@@ -11,7 +11,7 @@ pub type GroupId = u32;
 /// ID of a field within its collection. Never reused.
 pub type FieldId = u32;
 
-/// The group that owns collections, nodes and the cluster map. Shard groups have ids from 1.
+/// The group that owns collections, nodes and the cluster map. Shard groups have IDs from 1.
 pub const METADATA_GROUP: GroupId = 0;
 
 /// Why a name is invalid. The text says what is allowed.
@@ -59,8 +59,8 @@ fn check_characters(
     }
 }
 
-/// Checks an image id: 1 to 256 bytes of UTF-8 without control characters. Ids are compared byte by byte, without Unicode
-/// normalization.
+/// Checks an image ID: 1 to 256 bytes of UTF-8 without control characters. Ids are compared byte by byte, without
+/// Unicode normalization.
 ///
 /// # Errors
 /// Fails if the ID is empty, is too long or contains a control character.
@@ -90,11 +90,12 @@ pub fn check_collection_name(name: &str) -> Result<(), InvalidName> {
 }
 
 /// Truncates an unvalidated collection name to the maximum valid length, for use in logs and error messages.
+// RENAME: truncate_collection_name
 pub fn shown_collection_name(name: &str) -> &str {
     &name[..name.floor_char_boundary(MAX_COLLECTION_NAME_BYTES)]
 }
 
-/// Checks a request id: empty (none), or up to 64 visible ASCII characters, such as a UUID.
+/// Checks a request ID: empty (none), or up to 64 visible ASCII characters, such as a UUID.
 ///
 /// # Errors
 /// Fails if the ID is too long or contains any other character.

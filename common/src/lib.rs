@@ -1,9 +1,25 @@
 //! Code that all Omma processes share.
 //!
-//! Pure: [`ids`], [`schema`], [`plan`], [`filter`], [`slot`], [`vector`], [`embeddings`], [`boxes`], [`topk`], [`session`], [`cache`], [`models`].
-//! With side effects: [`error`],
-//! [`deadline`], [`retry`], [`shutdown`], [`log_limit`], [`rpc_span`]. The feature `tls` adds `tls`, `trace` adds `telemetry`, `fetch` adds `fetch`, and
-//! `server` also adds `serve`, `metrics`, `rpc` and `admin`.
+//! | Purpose | Modules |
+//! |---|---|
+//! | Data model | [`ids`], [`schema`], [`file_attributes`], [`embeddings`], [`vector`], [`boxes`], [`duplicates`] |
+//! | Search | [`plan`], [`filter`], [`words`], [`topk`] |
+//! | Cluster | [`slot`], [`session`], [`tenant`], [`models`] |
+//! | Requests | [`error`], [`limits`], [`deadline`], [`retry`], [`rpc_span`] |
+//! | Process | [`shutdown`], [`log_limit`], [`panics`], [`cache`] |
+//!
+//! The features `tls` and `fetch` enable the modules of the same name, and `trace` enables `telemetry`. The feature
+//! `server` adds `serve`, `metrics`, `rpc`, `admin` and `fair`.
+//!
+//! # Example
+//!
+//! ```
+//! use omma_common::{IDs, slot};
+//!
+//! let ID = "photos/2024/beach.jpg";
+//! assert!(IDs::check_image_id(ID).is_ok());
+//! assert!(slot::slot_of(ID) < slot::SLOTS);
+//! ```
 
 #![forbid(unsafe_code)]
 

@@ -1,123 +1,127 @@
-//! Limits that all processes agree on. Limits that a deployment may change are flags of the process that enforces them.
+//! Fixed limits that all processes share. Configurable limits are flags of the process that enforces them.
 
-/// Longest image id, in bytes.
+/// The maximum length of an image ID.
 pub const MAX_ID_BYTES: usize = 256;
-/// Longest collection name, in bytes.
+/// The maximum length of a collection name.
 pub const MAX_COLLECTION_NAME_BYTES: usize = 64;
-/// Longest request id, in bytes. A UUID has 36.
+/// The maximum length of a request ID. A UUID has 36 bytes.
 pub const MAX_REQUEST_ID_BYTES: usize = 64;
-/// Largest dimension of a vector space.
+/// The maximum dimension of a vector space.
 pub const MAX_DIMENSION: u32 = 8192;
-/// Most fields of a collection, without the built-in ones.
+/// The maximum number of fields per collection, excluding the built-in ones.
 pub const MAX_FIELDS: usize = 16;
-/// Most of them that have embeddings.
+/// The maximum number of fields with embeddings per collection.
 pub const MAX_VECTOR_FIELDS: usize = 8;
-/// Largest dimension of the input of a projection.
+/// The maximum input dimension of a projection.
 pub const MAX_PROJECTED_DIMENSION: usize = 2048;
 /// Maximum size of the weights of all projections in a cluster, in bytes. Each shard node keeps them in memory.
 pub const MAX_PROJECTION_BYTES: u64 = 128 << 20;
-/// Most bytes of the weights of one collection. With its subscriptions, they fit into the message that restores it.
+/// The maximum size of the weights of one collection. Together with its subscriptions, they must fit into the message
+/// that restores the collection.
 pub const MAX_PROJECTION_BYTES_OF_COLLECTION: u64 = 24 << 20;
 /// Most words of a field, and the most bytes of each. Each request to a shard group has them.
 pub const MAX_FIELD_WORDS: (usize, usize) = (256, 64);
-/// Rows of the projection of a map.
+/// The number of rows in the projection matrix of an embedding map.
 pub const MAP_ROWS: usize = 64;
-/// Most labels of one request.
+/// The maximum number of labels per request.
 pub const MAX_LABELS: usize = 50_000;
-/// Most subscriptions of a collection.
+/// The maximum number of subscriptions per collection.
 pub const MAX_SUBSCRIPTIONS: usize = 1000;
-/// Most bytes of the subscriptions of a collection, encoded. A cluster may have twice as many.
+/// The maximum encoded size of a collection's subscriptions. The limit for the whole cluster is twice as high.
 pub const MAX_SUBSCRIPTION_BYTES: usize = 6 << 20;
-/// Most boxes that a caller may send with a picture.
+/// The maximum number of bounding boxes that a client may send with an image.
 pub const MAX_BOXES: usize = 16;
-/// Most regions or views of one image in one field.
+/// The maximum number of regions or views per image and field.
 pub const MAX_REGIONS: usize = 24;
-/// Most models of a cluster.
+/// The maximum number of models in a cluster.
 pub const MAX_MODELS: usize = 32;
-/// Most subscriptions of a cluster.
+/// The maximum number of subscriptions in a cluster.
 pub const MAX_CLUSTER_SUBSCRIPTIONS: usize = 10_000;
-/// Most fields of a cluster that follow writes in the background. The job of each never ends.
+/// The maximum number of fields in a cluster that are computed in the background. Each has a permanent job.
 pub const MAX_BACKGROUND_FIELDS: usize = 512;
-/// Most other jobs of a cluster that have not ended.
+/// The maximum number of unfinished jobs in a cluster, excluding the jobs of background fields.
 pub const MAX_JOBS: usize = 256;
-/// Most of them that update or delete by filter. Each keeps its filter in the metadata.
+/// The maximum number of unfinished jobs that update or delete by filter. Each stores its filter in the cluster
+/// metadata.
 pub const MAX_FILTER_JOBS: usize = 64;
-/// Most files of a model.
+/// The maximum number of files per model.
 pub const MAX_MODEL_FILES: usize = 64;
-/// Longest path of a file within a model's folder, in bytes.
+/// The maximum length of a file path within a model's folder.
 pub const MAX_MODEL_PATH_BYTES: usize = 256;
-/// Largest file of a model, in bytes.
+/// The maximum size of a model file.
 pub const MAX_MODEL_FILE_BYTES: u64 = 16 << 30;
-/// Most bytes of a model's file in one message.
+/// The maximum size of the chunk of a model file that one message carries.
 pub const MAX_MODEL_PART_BYTES: usize = 4 << 20;
-/// Most attributes of one image.
+/// The maximum number of attributes per image.
 pub const MAX_ATTRIBUTES: usize = 64;
-/// Longest name of an attribute, in bytes.
+/// The maximum length of an attribute name.
 pub const MAX_ATTRIBUTE_NAME_BYTES: usize = 256;
-/// Most bytes of one image's attributes, encoded.
+/// The maximum encoded size of an image's attributes.
 pub const MAX_ATTRIBUTE_BYTES: usize = 64 << 10;
-/// Most strings in the lists of one image's attributes, all lists together. In memory each takes many times its size in a
-/// message.
+/// The maximum total number of strings in an image's list attributes. A string takes many times more space in memory
+/// than in a message.
 pub const MAX_LIST_STRINGS: usize = 256;
-/// Most hits of one query.
+/// The maximum number of hits per query.
 pub const MAX_K: u32 = 1000;
-/// Hits of a query that does not set a number.
+/// The default number of hits per query.
 pub const DEFAULT_K: u32 = 10;
-/// Most images of one UpsertImages request.
+/// The maximum number of images per `UpsertImages` request.
 pub const MAX_UPSERT_IMAGES: usize = 256;
-/// Most ids of one request that gets, updates or deletes images.
+/// The maximum number of IDs in a request that gets, updates or deletes images.
 pub const MAX_IDS: usize = 1000;
-/// Most copies that are returned or stored for one picture.
+/// The maximum number of duplicates that are returned or stored for one image.
 pub const MAX_COPIES: usize = 16;
-/// Most images of a group of duplicates. Further ones form another group.
+/// The maximum size of a duplicate group. Additional images form another group.
 pub const MAX_GROUP_IMAGES: usize = 1000;
-/// Most decisions that one image is no duplicate of others.
+/// The maximum number of "not a duplicate" decisions per image.
 pub const MAX_SEPARATIONS: usize = 256;
-/// Most queries of one batch.
+/// The maximum number of queries per batch.
 pub const MAX_QUERIES: usize = 64;
-/// Most terms of one query.
+/// The maximum number of weighted targets per query.
 pub const MAX_TERMS: usize = 16;
-/// Most words of a query that are looked for in texts, and most of a condition.
+/// The maximum number of keywords in a query or a filter condition.
 pub const MAX_WORDS: usize = 32;
 /// Maximum size of the text that is kept from a document page or from OCR, in bytes.
 pub const MAX_EXTRACTED_TEXT_BYTES: usize = 8 << 10;
-/// Most lines of text that are kept of a picture.
+/// The maximum number of OCR lines that are stored per image.
 pub const MAX_TEXT_LINES: usize = 512;
-/// Longest text that a filter can compare with the beginning of an attribute, in bytes.
+/// The maximum length of the prefix in a `begins with` condition.
 pub const MAX_PREFIX_BYTES: usize = 128;
-/// Most further attributes in which the searches of a collection look for words, and the most bytes of each name.
+/// The maximum number of additional attributes that keyword search covers, and the maximum length of each name in
+/// bytes.
 pub const MAX_TEXT_ATTRIBUTES: (usize, usize) = (8, 64);
-/// The recalls that a collection may ask for.
+/// The valid range of a collection's target recall.
 pub const TARGET_RECALLS: std::ops::RangeInclusive<f64> = 0.5..=0.999;
-/// The recall of a collection that asks for none.
+/// The default target recall of a collection.
 pub const DEFAULT_TARGET_RECALL: f64 = 0.97;
-/// The highest accuracy of a search, with which that compares all images.
+/// The highest search accuracy, which selects an exact search.
 pub const EXACT_ACCURACY: f32 = 100.0;
-/// Deepest nesting of a filter.
+/// The maximum nesting depth of a filter.
 pub const MAX_FILTER_DEPTH: usize = 8;
-/// Most conditions of a filter, including those that join others.
+/// The maximum number of conditions in a filter, including logical operators.
 pub const MAX_FILTER_CONDITIONS: usize = 64;
-/// Most values and ids in all lists of a filter.
+/// The maximum total number of values and IDs in the lists of a filter.
 pub const MAX_FILTER_VALUES: usize = 10_000;
-/// Most bytes of a filter, encoded: as it is sent, and with its texts parsed and their parameters filled in.
+/// The maximum encoded size of a filter, both as sent and after parsing expressions and substituting parameters.
 pub const MAX_FILTER_BYTES: usize = 512 << 10;
-/// Most bytes of the filter of a job, which the metadata keep.
+/// The maximum size of a job's filter, which is stored in the cluster metadata.
 pub const MAX_JOB_FILTER_BYTES: usize = 64 << 10;
-/// Most collections of a cluster.
+/// The maximum number of collections in a cluster.
 pub const MAX_COLLECTIONS: usize = 1000;
-/// Most aliases of a cluster.
+/// The maximum number of aliases in a cluster.
 pub const MAX_ALIASES: usize = 1000;
-/// Longest URL of a collection's pictures, in bytes.
+/// The maximum length of a collection's image URL.
 pub const MAX_IMAGE_URL_BYTES: usize = 1024;
-/// Most changes of collections, aliases and nodes that are remembered for retries.
+/// The number of recent changes to collections, aliases and nodes that are remembered to make retries idempotent.
 pub const MAX_REMEMBERED_REQUESTS: usize = 1000;
-/// Largest accepted picture, unless a flag changes it: 16 MiB.
+/// The default of `--max-image-bytes`.
 pub const DEFAULT_MAX_IMAGE_BYTES: usize = 16 << 20;
-/// Most pixels of an accepted picture, unless a flag changes it.
+/// The default of `--max-image-pixels`.
 pub const DEFAULT_MAX_IMAGE_PIXELS: u64 = 64_000_000;
-/// Largest gRPC message between any two processes. A UpsertImages request with pictures fits.
+/// The maximum size of a gRPC message between any two processes. It leaves room for image files in `UpsertImages`.
 pub const MAX_MESSAGE_BYTES: usize = 32 << 20;
-/// Most bytes of the entries of one answer. With its token and the like, that stays below the 4 MiB that gRPC clients usually accept.
+/// The maximum size of the entries in one response page. Together with the page token and other fields, it stays below
+/// the 4 MiB that gRPC clients accept by default.
 pub const MAX_PAGE_BYTES: usize = 7 << 19;
-/// Deadline of a request without its own, in seconds.
+/// The timeout of a request that does not set one.
 pub const DEFAULT_DEADLINE_SECONDS: u64 = 30;

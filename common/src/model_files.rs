@@ -1,4 +1,4 @@
-//! Checks what clients say about the files of a model. Coordinators and shard nodes both do. Pure.
+//! Validates the model files that clients declare and upload. Both coordinators and shard nodes run these checks.
 
 use omma_proto::v1::{ModelFile, UploadModelFileRequest};
 
@@ -6,13 +6,13 @@ use crate::error::ApiError;
 use crate::limits::{MAX_MODEL_FILE_BYTES, MAX_MODEL_FILES, MAX_MODEL_PART_BYTES, MAX_MODEL_PATH_BYTES};
 use crate::models::is_plain;
 
-/// The BLAKE3-256 of a file.
+/// The BLAKE3-256 digest of a file.
 pub type Digest = [u8; 32];
 
-/// The digest in `field`.
+/// Converts `bytes` to a digest. `field` is the request field to name in the error.
 ///
 /// # Errors
-/// If it does not have 32 bytes.
+/// Fails if it does not have 32 bytes.
 pub fn digest(field: &str, bytes: &[u8]) -> Result<Digest, ApiError> {
     let problem = || format!("has {} bytes; a BLAKE3-256 has 32", bytes.len());
     bytes
@@ -20,29 +20,29 @@ pub fn digest(field: &str, bytes: &[u8]) -> Result<Digest, ApiError> {
         .map_err(|_| ApiError::field(field, problem()).with_limit("digest bytes", size_of::<Digest>()))
 }
 
-/// Checks a part of an upload, and returns the digest of its file.
+/// Validates one chunk of an upload, and returns the digest of its file.
 ///
 /// # Errors
-/// If a field is beyond its limit, or the part ends after the file.
+/// Fails if a field exceeds its limit, or the chunk extends past the end of the file.
 pub fn check_part(part: &UploadModelFileRequest) -> Result<Digest, ApiError> {
     let length = part.data.len() as u64;
-    at_most("data", length, "model part bytes", MAX_MODEL_PART_BYTES as u64)?;
-    at_most("size_bytes", part.size_bytes, "model file bytes", MAX_MODEL_FILE_BYTES)?;
+    check_limit("data", length, "model part bytes", MAX_MODEL_PART_BYTES as u64)?;
+    check_limit("size_bytes", part.size_bytes, "model file bytes", MAX_MODEL_FILE_BYTES)?;
     if part.offset.saturating_add(length) > part.size_bytes {
         return Err(ApiError::field("offset", "and the data reach beyond size_bytes"));
     }
     digest("digest", &part.digest)
 }
 
-/// Checks the files of a model. They can then be created in an empty folder, and none is outside it.
+/// Validates the file list of a model. On success, all files can be created in an empty folder without escaping it.
 ///
 /// # Errors
-/// If there are too many, a field is beyond its limit, or a path is not plain or collides with another.
+/// Fails if there are too many files, a field exceeds its limit, or a path is unsafe or collides with another.
 pub fn check_files(files: &[ModelFile]) -> Result<(), ApiError> {
-    at_most("files", files.len() as u64, "model files", MAX_MODEL_FILES as u64)?;
+    check_limit("files", files.len() as u64, "model files", MAX_MODEL_FILES as u64)?;
     for (i, file) in files.iter().enumerate() {
         let field = |name: &str| format!("files[{i}].{name}");
-        at_most(
+        check_limit(
             &field("path"),
             file.path.len() as u64,
             "model path bytes",
@@ -53,6 +53,7 @@ pub fn check_files(files: &[ModelFile]) -> Result<(), ApiError> {
                            digit, and has only these and '-', '_', '.'";
             return Err(ApiError::field(field("path"), problem));
         }
+
         let is_within = |a: &str, b: &str| {
             a.strip_prefix(b)
                 .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
@@ -64,7 +65,8 @@ pub fn check_files(files: &[ModelFile]) -> Result<(), ApiError> {
                 format!("collides with the file {}", other.path),
             ));
         }
-        at_most(
+
+        check_limit(
             &field("size_bytes"),
             file.size_bytes,
             "model file bytes",
@@ -75,13 +77,14 @@ pub fn check_files(files: &[ModelFile]) -> Result<(), ApiError> {
     Ok(())
 }
 
-fn at_most(field: &str, actual: u64, limit: &'static str, most: u64) -> Result<(), ApiError> {
-    match actual <= most {
-        true => Ok(()),
-        false => Err(
-            ApiError::field(field, format!("is too large: {actual}; at most {most} are allowed"))
-                .with_limit(limit, most),
-        ),
+fn check_limit(field: &str, actual: u64, limit_name: &'static str, max: u64) -> Result<(), ApiError> {
+    if actual <= max {
+        Ok(())
+    } else {
+        Err(
+            ApiError::field(field, format!("is too large: {actual}; at most {max} are allowed"))
+                .with_limit(limit_name, max),
+        )
     }
 }
 
@@ -99,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_stay_in_the_folder_and_apart() {
+    fn paths_must_stay_in_the_folder_and_not_collide() {
         assert!(
             check(&[
                 "config.json",

@@ -1,5 +1,7 @@
-//! The names of models, as `omma model get` and `--model` accept them: a recommended model's name, or `OWNER/NAME` of a
-//! repository on the hub.
+//! Model names and vector space IDs.
+//!
+//! `omma model get` and `--model` accept the name of a recommended model, or the `OWNER/NAME` of a repository on the
+//! Hugging Face Hub.
 
 use std::path::PathBuf;
 
@@ -8,12 +10,13 @@ use omma_proto::v1::{Model, VectorSpace};
 use crate::cache;
 use crate::limits::MAX_COLLECTION_NAME_BYTES;
 
-/// Advice for those whose words the built-in model does not know, without a full stop.
+/// The hint that is shown if the built-in model does not know the words of a query. It has no final period.
 pub const SENTENCES_ADVICE: &str =
     "`omma collection add-model COLLECTION siglip2` adds a model that understands whole sentences, in many languages";
 
-/// A model with a short name, in its publisher's repository.
+/// A recommended model, which can be downloaded by a short name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+// RENAME: RecommendedModel
 pub struct Recommended {
     /// Name on the command line.
     pub name: &'static str,
@@ -21,15 +24,16 @@ pub struct Recommended {
     pub repository: &'static str,
     /// The commit that is fetched, so that all nodes of a cluster get the same weights.
     pub commit: &'static str,
-    /// Licence of the weights.
+    /// The license of the weights.
+    // RENAME: license
     pub licence: &'static str,
-    /// What it is good for.
+    /// What the model is suitable for.
     pub purpose: &'static str,
     /// Approximate size of all files.
     pub megabytes: u32,
     /// Whether Omma's results with these weights have been measured.
     pub is_measured: bool,
-    /// The side of its pictures in pixels, if that is not the publisher's. It is a vector space of its own then.
+    /// Overrides the model's input resolution, in pixels per side. This results in a separate vector space.
     pub side: Option<u32>,
 }
 
@@ -44,7 +48,7 @@ const SIGLIP2: Recommended = Recommended {
     side: None,
 };
 
-/// Models with a text tower come first, best first.
+/// The recommended models. Those with a text encoder come first, in order of quality.
 pub const RECOMMENDED: [Recommended; 4] = [
     SIGLIP2,
     Recommended {
@@ -69,21 +73,21 @@ pub const RECOMMENDED: [Recommended; 4] = [
         repository: "facebook/dinov2-small",
         commit: "ed25f3a31f01632728cabb09d1542f84ab7b0056",
         licence: "Apache-2.0",
-        purpose: "pictures only, no words",
+        purpose: "images only, no words",
         megabytes: 88,
         is_measured: true,
         side: None,
     },
 ];
 
-/// The recommended model with this name or repository.
+/// Returns the recommended model with this name or repository.
 pub fn recommended(name: &str) -> Option<&'static Recommended> {
     RECOMMENDED
         .iter()
         .find(|model| model.name == name || model.repository == name)
 }
 
-/// The repository that `name` stands for. `None` if it is neither a recommended model nor of the form `OWNER/NAME`.
+/// Resolves `name` to a repository. Returns `None` if it is neither a recommended model nor of the form `OWNER/NAME`.
 pub fn repository(name: &str) -> Option<&str> {
     let is_repository = || {
         name.split_once('/')
@@ -94,83 +98,90 @@ pub fn repository(name: &str) -> Option<&str> {
         .or_else(|| is_repository().then_some(name))
 }
 
-/// The folder into which `omma model get NAME` fetches; it may not exist yet. `None` if `name` stands for no
-/// repository, or if there is no cache folder.
+/// Returns the folder into which `omma model get NAME` downloads, which may not exist yet. Returns `None` if `name`
+/// does not resolve to a repository, or if there is no cache folder.
 pub fn folder(name: &str) -> Option<PathBuf> {
-    let own = cache::folder()?.join("models").join(repository(name)?);
-    Some(
-        recommended(name)
-            .filter(|model| model.side.is_some())
-            .map_or(own.clone(), |model| own.with_file_name(model.name)),
-    )
+    let folder = cache::folder()?.join("models").join(repository(name)?);
+    match recommended(name) {
+        Some(model) if model.side.is_some() => Some(folder.with_file_name(model.name)),
+        _ => Some(folder),
+    }
 }
 
-/// The name by which a cluster knows a model, from that of its folder or repository. It is a valid name of a collection.
+/// Derives a model's name in a cluster from its folder or repository. The result follows the rules for collection
+/// names.
 pub fn name_in_cluster(name: &str) -> String {
-    let last = |name| str::rsplit(name, '/').find(|part| !part.is_empty()).unwrap_or_default();
-    if let Some(model) = RECOMMENDED.iter().find(|model| last(model.repository) == last(name)) {
+    let last_segment = |name| str::rsplit(name, '/').find(|part| !part.is_empty()).unwrap_or_default();
+    if let Some(model) = RECOMMENDED
+        .iter()
+        .find(|model| last_segment(model.repository) == last_segment(name))
+    {
         return model.name.to_owned();
     }
-    let allowed = |c: char| {
+
+    let sanitize = |c: char| {
         if c.is_ascii_alphanumeric() || c == '_' {
             c.to_ascii_lowercase()
         } else {
             '-'
         }
     };
-    let name = last(name)
+    let name = last_segment(name)
         .chars()
         .skip_while(|c| !c.is_ascii_alphanumeric())
-        .map(allowed);
-    Some(name.take(MAX_COLLECTION_NAME_BYTES).collect::<String>())
-        .filter(|name| !name.is_empty())
-        .unwrap_or("model".into())
+        .map(sanitize);
+    let name: String = name.take(MAX_COLLECTION_NAME_BYTES).collect();
+    if name.is_empty() { "model".into() } else { name }
 }
 
-/// Whether `name` can be one part of a path or URL as it is.
+/// Whether `name` can be used as a path or URL segment without escaping.
+// RENAME: is_safe_segment
 pub fn is_plain(name: &str) -> bool {
-    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    name.starts_with(|c: char| c.is_ascii_alphanumeric()) && name.chars().all(plain)
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+    name.starts_with(|c: char| c.is_ascii_alphanumeric()) && name.chars().all(is_allowed)
 }
 
-/// Follows the id of a model's vector space in that of the space in which the model sees all of each picture.
+/// The suffix that turns the ID of a model's base vector space into the ID of its [`whole_space`].
 const WHOLE_SUFFIX: &str = "-whole";
 
-/// The vector space in which a model sees all of each picture, from its own one, in which its publisher may crop them.
-pub fn whole_space(own: &VectorSpace) -> VectorSpace {
+/// Returns the vector space in which a model embeds whole images. In its `base` space, images may be center-cropped.
+pub fn whole_space(base: &VectorSpace) -> VectorSpace {
     VectorSpace {
-        id: format!("{}{WHOLE_SUFFIX}", own.id),
-        dimension: own.dimension,
+        id: format!("{}{WHOLE_SUFFIX}", base.id),
+        dimension: base.dimension,
     }
 }
 
-/// The id of a model's own vector space, from that or from the id of its [`whole_space`].
+/// Returns the ID of a model's base vector space, given either that ID or the ID of its [`whole_space`].
+// RENAME: base_space_id
 pub fn own_space_id(id: &str) -> &str {
     id.strip_suffix(WHOLE_SUFFIX).unwrap_or(id)
 }
 
-/// Whether this is the id of a [`whole_space`], in which long pictures have views along their length.
+/// Whether `id` identifies a [`whole_space`], in which elongated images get additional views.
 pub fn has_views(id: &str) -> bool {
     id.starts_with("omma-enc-") && id.ends_with(WHOLE_SUFFIX)
 }
 
-/// Begins the id that a model which reads text has in place of a vector space.
-const READER_PREFIX: &str = "omma-text-";
+/// The ID prefix of the placeholder vector spaces of OCR models.
+const OCR_PREFIX: &str = "omma-text-";
 
-/// What stands for the vector space of a model that reads text, from the digest of its files.
+/// Returns the placeholder vector space of an OCR model, given the digest of its files.
+// RENAME: ocr_space
 pub fn reader_space(digest: &str) -> VectorSpace {
     VectorSpace {
-        id: format!("{READER_PREFIX}{digest:.16}"),
+        id: format!("{OCR_PREFIX}{digest:.16}"),
         dimension: 1,
     }
 }
 
-/// Whether a model reads the text in pictures, and makes no embeddings.
+/// Whether `model` is an OCR model rather than an embedding model.
+// RENAME: is_ocr_model
 pub fn reads_text(model: &Model) -> bool {
     model
         .vector_space
         .as_ref()
-        .is_some_and(|space| space.id.starts_with(READER_PREFIX))
+        .is_some_and(|space| space.id.starts_with(OCR_PREFIX))
 }
 
 /// Whether `model` computes the embeddings of `space`.
@@ -178,7 +189,7 @@ pub fn computes(model: &Model, space: &VectorSpace) -> bool {
     model
         .vector_space
         .as_ref()
-        .is_some_and(|own| own.id == own_space_id(&space.id) && own.dimension == space.dimension)
+        .is_some_and(|base| base.id == own_space_id(&space.id) && base.dimension == space.dimension)
 }
 
 #[cfg(test)]
@@ -203,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn other_paths_are_no_repositories() {
+    fn other_paths_are_not_repositories() {
         for path in [
             "",
             "..",

@@ -1,4 +1,4 @@
-//! Slots: the unit of placement. Each image id hashes to a slot, and each slot belongs to a shard group.
+//! Slots: the unit of placement. Each image ID hashes to a slot, and each slot belongs to a shard group.
 
 use std::ops::RangeInclusive;
 
@@ -15,6 +15,7 @@ pub fn slot_of(id: &str) -> u16 {
 
 /// Returns the sort key of an image ID for listing in pseudorandom order. It uses a different seed than [`slot_of`], so
 /// the order is independent of placement.
+// RENAME: shuffle_key
 pub fn shuffled(id: &[u8]) -> [u8; 8] {
     xxh3_64_with_seed(id, 1).to_be_bytes()
 }
@@ -155,7 +156,8 @@ mod tests {
 
     #[test]
     fn the_hash_never_changes() {
-        // The placement of stored data depends on these values: if this fails, existing clusters would lose their images.
+        // The placement of stored data depends on these values: if this fails, existing clusters would lose their
+        // images.
         assert_eq!(slot_of(""), 0x2d0);
         assert_eq!(slot_of("a"), slot_of("a"));
     }

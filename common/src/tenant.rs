@@ -1,8 +1,10 @@
-//! Tenants: those who share a cluster, and must not harm each other. Pure.
+//! Identifies tenants, the accounts among which a cluster's resources are shared fairly.
 
 use omma_proto::internal::v1::CollectionEntry;
 
-/// The tenant for which work on a collection waits in queues. A collection without one counts as a tenant of its own there.
+/// Returns the tenant that work on a collection is queued under. A collection without a tenant is queued under its own
+/// name.
+// RENAME: for_collection
 pub fn of(entry: &CollectionEntry) -> &str {
     let Some(collection) = &entry.collection else { return "" };
     if collection.tenant.is_empty() {
@@ -12,7 +14,7 @@ pub fn of(entry: &CollectionEntry) -> &str {
     }
 }
 
-/// The number by which queues know a tenant. It is the same in all processes.
+/// Returns the numeric ID of a tenant in fair queues. It is the same in all processes.
 pub fn id(tenant: &str) -> u64 {
     blake3::hash(tenant.as_bytes())
         .as_bytes()

@@ -17,7 +17,8 @@ const UNCOMPARED_CONTENT: [&str; 6] = [
 /// Coordinates are equal if they differ by at most this many degrees, which is about ten meters.
 const COORDINATE_TOLERANCE: f64 = 1e-4;
 
-/// Returns the names of everything that would be lost by removing `copy` and keeping `kept`, sorted and without repetitions.
+/// Returns the names of everything that would be lost by removing `copy` and keeping `kept`, sorted and without
+/// repetitions.
 ///
 /// `is_identical` says that both files have the same bytes. Their sidecar files may still differ.
 pub fn extras<'a>(copy: File<'a>, kept: File<'_>, is_identical: bool) -> Vec<&'a str> {
@@ -77,7 +78,7 @@ fn loses_location(copy: File<'_>, kept: File<'_>) -> bool {
     let loses_coordinate = |name| match (copy.float(name), kept.float(name)) {
         (None, _) => false,
         (Some(_), None) => true,
-        (Some(of_copy), Some(of_kept)) => (of_copy - of_kept).abs() > COORDINATE_TOLERANCE,
+        (Some(copy_degrees), Some(kept_degrees)) => (copy_degrees - kept_degrees).abs() > COORDINATE_TOLERANCE,
     };
 
     (copy.flag("has_place") && !kept.flag("has_place"))
@@ -141,7 +142,7 @@ mod tests {
             ),
             (
                 json!({ "keywords": ["c"], "rating": 5, "caption": "x", "traits": ["video"] }),
-                &["caption", "video", "keywords", "rating"],
+                &["caption", "keywords", "rating", "video"],
             ),
         ] {
             assert_eq!(extras(File(&attributes(copy)), File(&kept), false), expected);

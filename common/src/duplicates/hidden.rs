@@ -1,8 +1,8 @@
 //! Decides whether an image that is marked as hidden is actually hidden.
 //!
-//! A marked image stores the content key of its *kept copy*, the duplicate that is shown in its place. It is hidden from a read only
-//! if that read can return the kept copy. The two images are usually in different shard groups, so the reader collects the
-//! referenced keys and the kept keys of all groups, and computes the difference: the [`Orphans`].
+//! A marked image stores the content key of its *kept copy*, the duplicate that is shown in its place. It is hidden
+//! from a read only if that read can return the kept copy. The two images are usually in different shard groups, so the
+//! reader collects the referenced keys and the kept keys of all groups, and computes the difference: the [`Orphans`].
 
 use std::collections::BTreeSet;
 
@@ -14,14 +14,14 @@ use omma_proto::v1::{AttributeValue, EqualsCondition, ExistsCondition, Filter, I
 use super::state::{HIDDEN, STAND_IN};
 use crate::filter::{all_of, exists, is_in, not};
 
-/// The content keys that marked images refer to, and for which a read finds no kept copy. Images that refer to one of these keys
-/// are not hidden from that read.
+/// The content keys that marked images refer to, and for which a read finds no kept copy. Images that refer to one of
+/// these keys are not hidden from that read.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Orphans(BTreeSet<i64>);
 
 impl Orphans {
-    /// Joins the responses of the shard groups to one request. A key is an orphan if, in any selection, some group refers to it
-    /// and no group has a kept copy with it. A group without a response therefore hides nothing.
+    /// Joins the responses of the shard groups to one request. A key is an orphan if, in any selection, some group
+    /// refers to it and no group has a kept copy with it. A group without a response therefore hides nothing.
     pub fn from_responses(responses: &[GetKeptCopiesResponse]) -> Self {
         let is_kept = |selection: usize, key: i64| {
             responses
@@ -44,7 +44,8 @@ impl Orphans {
         self.0.contains(&key)
     }
 
-    /// The memory, in bytes, that [`Orphans::restrict`] adds to a filter, including its copies on the way to a shard group.
+    /// The memory, in bytes, that [`Orphans::restrict`] adds to a filter, including its copies on the way to a shard
+    /// group.
     pub fn filter_bytes(&self) -> usize {
         4 * size_of::<AttributeValue>() * self.0.len()
     }
@@ -73,26 +74,26 @@ pub struct HiddenCondition<'a> {
     pub condition: &'a mut Filter,
     /// Whether the condition is inside an odd number of negations, so that it excludes hidden images.
     pub is_negated: bool,
-    /// For `not hidden and x and y`, the filter `x and y`: a list that leaves out hidden images must contain their kept copies.
-    /// `None` if any kept copy counts.
+    /// For `not hidden and x and y`, the filter `x and y`: a list that leaves out hidden images must contain their kept
+    /// copies. `None` if any kept copy counts.
     pub scope: Option<Filter>,
 }
 
 /// Returns all conditions on the hidden mark in a parsed filter.
 pub fn hidden_conditions(filter: &mut Filter) -> Vec<HiddenCondition<'_>> {
-    let mut found = Vec::new();
-    collect_conditions(filter, false, None, &mut found);
-    found
+    let mut conditions = Vec::new();
+    collect_conditions(filter, false, None, &mut conditions);
+    conditions
 }
 
 fn collect_conditions<'a>(
     filter: &'a mut Filter,
     is_negated: bool,
     scope: Option<Filter>,
-    found: &mut Vec<HiddenCondition<'a>>,
+    conditions: &mut Vec<HiddenCondition<'a>>,
 ) {
     if is_hidden_condition(filter) {
-        found.push(HiddenCondition {
+        conditions.push(HiddenCondition {
             condition: filter,
             is_negated,
             scope,
@@ -101,7 +102,7 @@ fn collect_conditions<'a>(
     }
 
     match &mut filter.condition {
-        Some(Condition::Not(inner)) => collect_conditions(inner, !is_negated, scope, found),
+        Some(Condition::Not(inner)) => collect_conditions(inner, !is_negated, scope, conditions),
         Some(Condition::AllOf(list)) => {
             let mut scope = None;
             if !is_negated && list.filters.iter().any(excludes_hidden) {
@@ -109,12 +110,12 @@ fn collect_conditions<'a>(
             }
             for part in &mut list.filters {
                 let scope = if excludes_hidden(part) { scope.clone() } else { None };
-                collect_conditions(part, is_negated, scope, found);
+                collect_conditions(part, is_negated, scope, conditions);
             }
         }
         Some(Condition::AnyOf(list)) => {
             for part in &mut list.filters {
-                collect_conditions(part, is_negated, None, found);
+                collect_conditions(part, is_negated, None, conditions);
             }
         }
         _ => {}
@@ -209,9 +210,9 @@ mod tests {
     #[test]
     fn a_restricted_condition_leaves_out_the_orphans() {
         let mut restricted = filter("a = 1 or not (HIDDEN)");
-        for found in hidden_conditions(&mut restricted) {
-            Orphans::default().restrict(found.condition);
-            Orphans([2, 4].into()).restrict(found.condition);
+        for hidden in hidden_conditions(&mut restricted) {
+            Orphans::default().restrict(hidden.condition);
+            Orphans([2, 4].into()).restrict(hidden.condition);
         }
 
         let expected = "a = 1 or not (HIDDEN and not (omma.duplicates.stand_in in (2, 4)))";
@@ -236,10 +237,10 @@ mod tests {
             assert_eq!(count_hidden_conditions(&parsed), 1, "{text}");
             assert_eq!(negates_hidden(&parsed), text.contains("not"), "{text}");
 
-            let found = hidden_conditions(&mut parsed);
-            assert_eq!(found.len(), 1, "{text}");
-            assert_eq!(found[0].is_negated, is_negated, "{text}");
-            assert_eq!(found[0].scope, scope.map(filter), "{text}");
+            let conditions = hidden_conditions(&mut parsed);
+            assert_eq!(conditions.len(), 1, "{text}");
+            assert_eq!(conditions[0].is_negated, is_negated, "{text}");
+            assert_eq!(conditions[0].scope, scope.map(filter), "{text}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What coordinators and shard nodes share about duplicates. Pure.
+//! Duplicate detection logic that coordinators and shard nodes share. It performs no I/O.
 
 mod extras;
 mod file;

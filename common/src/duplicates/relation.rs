@@ -1,8 +1,8 @@
-//! Relations between two pictures.
+//! Classifies and reverses the geometric relations between two images.
 
 use omma_proto::v1::{Difference, DuplicateKind, Relation};
 
-/// The relation of two pictures with the same bytes.
+/// Returns the relation between two identical files.
 pub fn identical() -> Relation {
     Relation {
         kind: DuplicateKind::Identical.into(),
@@ -11,7 +11,7 @@ pub fn identical() -> Relation {
     }
 }
 
-/// Whether one of two pictures of this kind could do for both.
+/// Whether this kind of duplicate is a copy or a crop, as opposed to a similar shot.
 pub fn is_copy(kind: DuplicateKind) -> bool {
     matches!(
         kind,
@@ -19,36 +19,38 @@ pub fn is_copy(kind: DuplicateKind) -> bool {
     )
 }
 
-/// Whether two pictures differ in nothing but size and compression.
+/// Whether two images differ only in size and compression.
+// RENAME: is_plain_copy
 pub fn is_plain(relation: &Relation) -> bool {
-    // As a share of the sides; thumbnails are aligned no better.
-    const SLACK: f32 = 0.015;
-    let is_in_place = relation
+    // The precision of thumbnail alignment, as a fraction of the image size.
+    const TOLERANCE: f32 = 0.015;
+    let is_aligned = relation
         .transform
         .iter()
         .zip(identical().transform)
-        .all(|(own, plain)| (own - plain).abs() <= SLACK);
+        .all(|(actual, identity)| (actual - identity).abs() <= TOLERANCE);
     let is_unchanged = relation
         .differences()
         .all(|difference| difference == Difference::Sharpness);
     matches!(relation.kind(), DuplicateKind::Identical | DuplicateKind::SameImage)
-        && is_in_place
+        && is_aligned
         && is_unchanged
         && !(relation.is_edited || relation.other_is_edited)
 }
 
-/// Whether two pictures may be in one group. Other shots must show about the same view, as those of a burst do: two products
-/// that only share a logo are none.
+/// Whether two images may be in the same duplicate group. Similar shots must show about the same view, as in a burst.
+/// This excludes, for example, two products that only share a logo.
+// RENAME: can_share_group
 pub fn is_close(relation: &Relation) -> bool {
     let &[a, b, c, d, e, f] = &relation.transform[..] else {
         return false;
     };
-    let moved = ((a + c) / 2.0 + e - 0.5).hypot((b + d) / 2.0 + f - 0.5);
-    let is_same_view = (0.5..=2.0).contains(&(a * d - b * c)) && moved < 0.25;
+    let center_shift = ((a + c) / 2.0 + e - 0.5).hypot((b + d) / 2.0 + f - 0.5);
+    let is_same_view = (0.5..=2.0).contains(&(a * d - b * c)) && center_shift < 0.25;
     is_copy(relation.kind()) || (relation.kind() == DuplicateKind::SimilarShot && is_same_view)
 }
 
-/// The same relation, seen from the other picture.
+/// Returns the relation with the two images swapped.
 pub fn reversed(relation: &Relation) -> Relation {
     let is_whole = relation.kind() == DuplicateKind::PartOf && !relation.is_whole;
     let transform = relation.transform[..]
@@ -68,7 +70,7 @@ pub fn reversed(relation: &Relation) -> Relation {
     }
 }
 
-/// The inverse of a [`Relation::transform`]; `None` if it has none.
+/// Inverts a [`Relation::transform`]. Returns `None` if it is singular.
 pub fn inverse([a, b, c, d, e, f]: [f32; 6]) -> Option<[f32; 6]> {
     let inverse = [d, -b, -c, a, c * f - d * e, b * e - a * f].map(|x| x / (a * d - b * c));
     inverse.iter().all(|x| x.is_finite()).then_some(inverse)
@@ -79,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_turned_part_is_reversed() {
+    fn the_relation_of_a_rotated_crop_can_be_reversed() {
         let kind = DuplicateKind::PartOf.into();
         let transform = vec![0.0, 0.5, -0.25, 0.0, 0.75, 0.125];
         let part = Relation {

@@ -1,5 +1,5 @@
-//! What is known and decided about an image's duplicates: the built-in fields `omma.duplicates` and `omma.matches`, and the
-//! attributes by which filters find them.
+//! The duplicate state of an image, which is stored in the built-in fields `omma.duplicates` and `omma.matches`, and
+//! the attributes that expose it to filters.
 
 use bytes::Bytes;
 use omma_proto::attributes::{boolean, integer, string, strings};
@@ -12,81 +12,91 @@ use crate::limits::MAX_SEPARATIONS;
 use crate::schema::built_in::{DUPLICATES, MATCHES};
 use crate::schema::values::{self, Values};
 
-/// The id of the image's group.
+/// The ID of the image's duplicate group.
 pub const GROUP: &str = "omma.duplicates.group";
-/// How an image relates to its representative: see [`name_of`].
+/// How the image relates to its group's representative. See [`kind_name`].
 pub const KIND: &str = "omma.duplicates.kind";
-/// Of a representative: the kinds of the other images of its group.
+/// Set on a representative: the kinds of the other images in its group.
 pub const KINDS: &str = "omma.duplicates.kinds";
 /// The image is marked as hidden. [`super::hidden`] decides whether it actually is.
 pub const HIDDEN: &str = "omma.duplicates.hidden";
-/// Of a hidden image: the [`PICTURE`] that it refers to.
+/// Set on a hidden image: the [`CONTENT_KEY`] of its kept copy.
+// RENAME: KEPT_COPY
 pub const STAND_IN: &str = "omma.duplicates.stand_in";
-/// Of an image in a group that is not hidden: see `Membership.picture`.
+/// Set on a visible group member: the key by which hidden images refer to its content.
+// RENAME: CONTENT_KEY
 pub const PICTURE: &str = "omma.duplicates.picture";
 /// A job has found copies of the image.
 pub const MATCHED: &str = "omma.duplicates.matched";
-/// The number of the [`SkipReason`] for which the next job looks at the image again.
+/// The numeric [`SkipReason`] for which a job skipped the image. The next job processes it again.
 pub const SKIPPED: &str = "omma.duplicates.skipped";
 
-/// Most of `Membership.plain_copies`.
+/// The maximum length of `Membership.plain_copies`.
 pub const MAX_PLAIN_COPIES: usize = 8;
 
-/// Whether an attribute says what the last job has found. That may be of images that are gone.
+/// Whether an attribute holds a result of the last duplicates job. Such results may refer to deleted images.
+// RENAME: is_job_result
 pub fn is_finding(attribute: &str) -> bool {
     attribute.starts_with("omma.duplicates.") && attribute != HIDDEN
 }
 
-/// A kind as an attribute has it, such as `same_image`.
+/// Returns the attribute value for a kind of duplicate, such as `same_image`.
+// RENAME: kind_name
 pub fn name_of(kind: DuplicateKind) -> String {
     kind.as_str_name().trim_start_matches("DUPLICATE_KIND_").to_lowercase()
 }
 
-/// The state among the values of an image. One that cannot be read counts as absent.
+/// Reads the duplicate state from an image's field values. An undecodable state is treated as absent.
 pub fn read(values: &Values) -> DuplicateState {
     DuplicateState::decode(values::attributes_value(values, DUPLICATES).payload).unwrap_or_default()
 }
 
-/// The inverse of [`read`].
+/// Encodes the state as a field value, together with its filterable attributes.
 pub fn to_value(state: &DuplicateState) -> Bytes {
     let mut attributes = Attributes::new();
+    let mut add = |name: &str, value| {
+        attributes.insert(name.to_owned(), value);
+    };
+
     let is_hidden = state.decision() == Decision::Hidden;
-    let mut add = |name: &str, value: Option<_>| attributes.extend(value.map(|value| (name.to_owned(), value)));
-    add(HIDDEN, is_hidden.then(|| boolean(true)));
-    add(STAND_IN, is_hidden.then(|| integer(state.kept_copy)));
-    if let Some(membership) = &state.membership {
-        let kind = membership.relation.as_ref().map(|own| {
-            if membership.is_twin {
-                DuplicateKind::Identical
-            } else {
-                own.kind()
-            }
-        });
-        add(KIND, kind.map(|kind| string(name_of(kind))));
-        add(KINDS, kind.is_none().then(|| strings(membership.kinds().map(name_of))));
-        add(GROUP, Some(string(&membership.group_id)));
-        add(PICTURE, (!is_hidden).then(|| integer(membership.picture)));
+    if is_hidden {
+        add(HIDDEN, boolean(true));
+        add(STAND_IN, integer(state.kept_copy));
     }
+    if let Some(membership) = &state.membership {
+        match &membership.relation {
+            Some(_) if membership.is_twin => add(KIND, string(name_of(DuplicateKind::Identical))),
+            Some(relation) => add(KIND, string(name_of(relation.kind()))),
+            None => add(KINDS, strings(membership.kinds().map(name_of))),
+        }
+        add(GROUP, string(&membership.group_id));
+        if !is_hidden {
+            add(PICTURE, integer(membership.picture));
+        }
+    }
+
     values::of_attributes(attributes, state.encode_to_vec().into())
 }
 
-/// The matches among the values of an image.
+/// Reads the matches from an image's field values.
 pub fn read_matches(values: &Values) -> Matches {
     Matches::decode(values::attributes_value(values, MATCHES).payload).unwrap_or_default()
 }
 
-/// The inverse of [`read_matches`].
+/// Encodes the matches as a field value, together with their filterable attributes.
 pub fn matches_value(matches: &Matches) -> Bytes {
-    let matched = (!matches.matches.is_empty()).then(|| (MATCHED.to_owned(), boolean(true)));
-    let is_skipped = matches.skip_reason() != SkipReason::Unspecified;
-    let skipped = is_skipped.then(|| (SKIPPED.to_owned(), integer(i64::from(matches.skip_reason))));
-    values::of_attributes(
-        matched.into_iter().chain(skipped).collect(),
-        matches.encode_to_vec().into(),
-    )
+    let mut attributes = Attributes::new();
+    if !matches.matches.is_empty() {
+        attributes.insert(MATCHED.to_owned(), boolean(true));
+    }
+    if matches.skip_reason() != SkipReason::Unspecified {
+        attributes.insert(SKIPPED.to_owned(), integer(i64::from(matches.skip_reason)));
+    }
+    values::of_attributes(attributes, matches.encode_to_vec().into())
 }
 
-/// The state after a change.
+/// Applies `change` to `state`, and returns the new state.
+// RENAME: apply_change
 pub fn changed(mut state: DuplicateState, change: &DuplicateChange) -> DuplicateState {
     if change.reset {
         state = DuplicateState {
@@ -97,12 +107,14 @@ pub fn changed(mut state: DuplicateState, change: &DuplicateChange) -> Duplicate
     if let Some(membership) = &change.membership {
         state.membership = Some(membership.clone()).filter(|membership| !membership.group_id.is_empty());
     }
-    if let Some(decision) = change
-        .decision
-        .filter(|_| state.membership.is_some() || change.decision() == Decision::Unspecified)
+
+    if let Some(decision) = change.decision
+        && (state.membership.is_some() || change.decision() == Decision::Unspecified)
     {
-        (state.decision, state.kept_copy) = (decision, change.kept_copy);
+        state.decision = decision;
+        state.kept_copy = change.kept_copy;
     }
+
     if !change.separation.is_empty() {
         state.membership.take_if(|membership| membership.relation.is_some());
         if state.membership.is_none() || state.decision() == Decision::Hidden {
@@ -112,7 +124,8 @@ pub fn changed(mut state: DuplicateState, change: &DuplicateChange) -> Duplicate
             state.separations.push(change.separation.clone());
         }
     }
-    // It may have been hidden after a job had read it.
+
+    // An image without a group must not stay hidden. It may have been hidden after the job read its state.
     if state.membership.is_none() && state.decision() == Decision::Hidden {
         state.set_decision(Decision::Unspecified);
     }
@@ -161,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_image_in_a_group_is_hidden_and_then_stands_in_for_none() {
+    fn only_group_members_can_be_hidden_and_hidden_images_are_not_kept_copies() {
         assert!(attributes(&[hide()]).is_empty());
         assert_eq!(attributes(&[member()]), [GROUP, KIND, PICTURE]);
         assert_eq!(attributes(&[member(), hide()]), [GROUP, HIDDEN, KIND, STAND_IN]);
@@ -190,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_about_which_nothing_is_known_has_no_value() {
+    fn the_default_state_encodes_to_an_empty_value() {
         assert!(to_value(&DuplicateState::default()).is_empty());
     }
 }

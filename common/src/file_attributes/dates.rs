@@ -1,48 +1,56 @@
-//! Which of two times says better when a picture was taken.
+//! Decides which of two capture times is more reliable.
 
 use omma_proto::v1::attribute_value::Kind;
 
 use super::{Attributes, TAKEN};
 
-/// Where `taken` is from, if it is not the time of taking on the photographer's clock: one of the three below.
+/// The attribute that says where `taken` comes from: [`UTC`], [`CREATED`] or [`GUESSED`]. It is absent if `taken` is
+/// the capture time on the camera's local clock.
 pub const SOURCE: &str = "taken_source";
-/// The time of taking, but in UTC, as videos and Google Takeout have it.
+/// The capture time in UTC, as recorded in videos and by Google Takeout.
 pub const UTC: &str = "utc";
 /// The time at which the file was created, or the photo was scanned.
 pub const CREATED: &str = "created";
 /// A date in the file's name.
 pub const GUESSED: &str = "guessed";
 
-/// Time zones are whole quarters of an hour, and at most 14 hours, from UTC. In seconds.
-const ZONES: (u64, u64) = (15 * 60, 14 * 3600);
-/// Seconds by which the times that one device notes for one picture may differ.
-const SLACK: u64 = 3;
+/// Time zone offsets are multiples of 15 minutes.
+const ZONE_STEP_SECONDS: u64 = 15 * 60;
+const MAX_ZONE_OFFSET_SECONDS: u64 = 14 * 3600;
+/// How much the timestamps that one device records for the same image may differ.
+const TOLERANCE_SECONDS: u64 = 3;
 
-/// Whether the time that is `sent` replaces the one that is `known`. Of equally good ones it does: sidecars have corrections.
-pub(super) fn replaces(sent: &Attributes, known: &Attributes) -> bool {
-    let Some((new, new_source)) = time(sent) else {
+/// Whether the `incoming` capture time should replace the `existing` one. It does if both are equally reliable, because
+/// sidecar files contain corrections.
+pub(super) fn replaces(incoming: &Attributes, existing: &Attributes) -> bool {
+    let Some((new, new_source)) = capture_time(incoming) else {
         return false;
     };
-    let Some((old, old_source)) = time(known) else {
+    let Some((old, old_source)) = capture_time(existing) else {
         return true;
     };
-    let [new_is_utc, old_is_utc] = [new_source, old_source].map(|source| source == UTC);
-    // They are the same moment, and the local clock has the photographer's day.
+
+    let new_is_utc = new_source == UTC;
+    let old_is_utc = old_source == UTC;
+    // If both are the same moment, prefer the local time, which has the photographer's date.
     if new_is_utc != old_is_utc && differ_by_zone(new, old) {
         return old_is_utc;
     }
-    let weakness = |source| [CREATED, GUESSED].iter().position(|weak| *weak == source);
-    weakness(new_source) <= weakness(old_source)
+
+    // A lower rank is more reliable. Real capture times have the lowest rank, `None`.
+    let rank = |source| [CREATED, GUESSED].iter().position(|candidate| *candidate == source);
+    rank(new_source) <= rank(old_source)
 }
 
-/// Whether two times in seconds may be one moment in two time zones.
-pub(crate) fn differ_by_zone(one: i64, other: i64) -> bool {
-    let apart = one.abs_diff(other);
-    apart <= ZONES.1 + SLACK && (apart + SLACK) % ZONES.0 <= 2 * SLACK
+/// Whether two timestamps, in seconds, could be the same moment in different time zones.
+pub(crate) fn differ_by_zone(first: i64, second: i64) -> bool {
+    let difference = first.abs_diff(second);
+    difference <= MAX_ZONE_OFFSET_SECONDS + TOLERANCE_SECONDS
+        && (difference + TOLERANCE_SECONDS) % ZONE_STEP_SECONDS <= 2 * TOLERANCE_SECONDS
 }
 
-/// In seconds, with its source.
-fn time(file: &Attributes) -> Option<(i64, &str)> {
+/// Returns the capture time in Unix seconds, and its source.
+fn capture_time(file: &Attributes) -> Option<(i64, &str)> {
     let Some(Kind::TimestampValue(time)) = file.get(TAKEN)?.kind else {
         return None;
     };

@@ -5,94 +5,97 @@ use omma_proto::v1::{AttributeValue, Filter};
 use prost::Message;
 use prost_types::Timestamp;
 
-use super::parse::Problem;
+use super::parse::SyntaxError;
 use crate::limits::{MAX_FILTER_BYTES, MAX_FILTER_VALUES};
 use omma_proto::attributes;
 
-/// A token.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Token {
     /// A name or a keyword.
     Word(String),
     /// A name in back-quotes, which is never a keyword.
     Name(String),
-    /// A text, number or time.
+    /// A string, number or timestamp.
     Value(AttributeValue),
     /// The values of a parameter that is a list.
     List(Vec<AttributeValue>),
-    /// A whole day in UTC, as its first moment.
+    /// A whole day in UTC, represented by its start.
     Day(Timestamp),
     /// `=`, `!=`, `<`, `<=`, `>`, `>=`, `(`, `)`, `,`.
-    Sign(&'static str),
+    Symbol(&'static str),
     /// The end of the text.
     End,
 }
 
-/// Longer signs come first.
-const SIGNS: [&str; 11] = ["!=", "<>", "<=", ">=", "==", "=", "<", ">", "(", ")", ","];
+/// Longer symbols come first, so that `<=` is not read as `<`.
+const SYMBOLS: [&str; 11] = ["!=", "<>", "<=", ">=", "==", "=", "<", ">", "(", ")", ","];
 
-/// More tokens than a filter within the limits needs. Each value of a list counts as one.
+/// An upper bound on the tokens of a filter that is within the limits. Each value of a list counts as one token.
 const MAX_TOKENS: usize = 3 * MAX_FILTER_VALUES;
 
-/// Returns all tokens, including the end, with their positions in bytes. Each `$name` becomes one token with its value in `given`.
-pub(super) fn tokens(text: &str, given: &Filter) -> Result<Vec<(usize, Token)>, Problem> {
-    let mut found = Vec::new();
-    let mut listed = 0;
+/// Returns all tokens with their byte offsets, ending with [`Token::End`]. Each `$name` becomes one token, whose value
+/// is taken from the parameters of `bindings`.
+pub(super) fn tokenize(text: &str, bindings: &Filter) -> Result<Vec<(usize, Token)>, SyntaxError> {
+    let mut tokens = Vec::new();
+    let mut list_values = 0;
     let mut bytes = 0;
-    let mut at = 0;
-    while let Some(first) = text[at..].chars().next() {
-        let rest = &text[at..];
+    let mut offset = 0;
+    while let Some(first) = text[offset..].chars().next() {
+        let rest = &text[offset..];
         let (token, len) = match first {
             c if c.is_whitespace() => {
-                at += c.len_utf8();
+                offset += c.len_utf8();
                 continue;
             }
-            '"' | '\'' => quoted(rest, first, at).map(|(text, len)| (Token::Value(attributes::string(text)), len))?,
-            '$' => parameter(rest, at, given)?,
-            '`' => quoted(rest, first, at).map(|(name, len)| (Token::Name(name), len))?,
-            c if c.is_ascii_digit() || c == '-' || c == '+' || c == '.' => number_or_time(rest, at)?,
+            '"' | '\'' => {
+                read_quoted(rest, first, offset).map(|(text, len)| (Token::Value(attributes::string(text)), len))?
+            }
+            '$' => read_parameter(rest, offset, bindings)?,
+            '`' => read_quoted(rest, first, offset).map(|(name, len)| (Token::Name(name), len))?,
+            c if c.is_ascii_digit() || c == '-' || c == '+' || c == '.' => read_number_or_time(rest, offset)?,
             c if c.is_alphabetic() || c == '_' => {
                 let len = rest.find(|c: char| !c.is_alphanumeric() && !matches!(c, '_' | '-' | '.' | ':'));
                 let word = &rest[..len.unwrap_or(rest.len())];
                 (Token::Word(word.to_owned()), word.len())
             }
-            c => match SIGNS.into_iter().find(|sign| rest.starts_with(sign)) {
-                Some("<>") => (Token::Sign("!="), 2),
-                Some("==") => (Token::Sign("="), 2),
-                Some(sign) => (Token::Sign(sign), sign.len()),
-                None => return Err(Problem::at(at, format!("unexpected {c:?}"))),
+            c => match SYMBOLS.into_iter().find(|symbol| rest.starts_with(symbol)) {
+                Some("<>") => (Token::Symbol("!="), 2),
+                Some("==") => (Token::Symbol("="), 2),
+                Some(symbol) => (Token::Symbol(symbol), symbol.len()),
+                None => return Err(SyntaxError::new(offset, format!("unexpected {c:?}"))),
             },
         };
+
         match &token {
             Token::Value(value) => bytes += value.encoded_len(),
             Token::List(values) => {
-                listed += values.len();
+                list_values += values.len();
                 bytes += values.iter().map(Message::encoded_len).sum::<usize>();
             }
             _ => {}
         }
-        // A short text can name a large parameter thousands of times.
-        if found.len() + listed > MAX_TOKENS || bytes > MAX_FILTER_BYTES {
+        // Check the expanded size, because a short text can refer to a large parameter thousands of times.
+        if tokens.len() + list_values > MAX_TOKENS || bytes > MAX_FILTER_BYTES {
             let limits = format!("{MAX_FILTER_VALUES} values and {MAX_FILTER_BYTES} bytes are allowed");
-            return Err(Problem::at(
-                at,
+            return Err(SyntaxError::new(
+                offset,
                 format!("the filter is too large: {limits}, and a parameter counts for each use"),
             ));
         }
-        found.push((at, token));
-        at += len;
+        tokens.push((offset, token));
+        offset += len;
     }
-    found.push((text.len(), Token::End));
-    Ok(found)
+    tokens.push((text.len(), Token::End));
+    Ok(tokens)
 }
 
-/// The value of the `$name` at the beginning of `rest`, and the length of that.
-fn parameter(rest: &str, at: usize, given: &Filter) -> Result<(Token, usize), Problem> {
+/// Reads the `$name` at the start of `rest`. Returns its value and its length.
+fn read_parameter(rest: &str, offset: usize, bindings: &Filter) -> Result<(Token, usize), SyntaxError> {
     let name = rest[1..]
         .split(|c: char| !c.is_ascii_alphanumeric() && c != '_')
         .next()
         .unwrap_or_default();
-    let token = match (given.parameters.get(name), given.list_parameters.get(name)) {
+    let token = match (bindings.parameters.get(name), bindings.list_parameters.get(name)) {
         (
             Some(AttributeValue {
                 kind: Some(Kind::StringListValue(list)),
@@ -101,19 +104,29 @@ fn parameter(rest: &str, at: usize, given: &Filter) -> Result<(Token, usize), Pr
         ) => Token::List(list.values.iter().map(attributes::string).collect()),
         (Some(value), None) => Token::Value(value.clone()),
         (None, Some(list)) => Token::List(list.values.clone()),
-        (None, None) => return Err(Problem::at(at, format!("the parameter ${name:.40} has no value"))),
-        (Some(_), Some(_)) => return Err(Problem::at(at, format!("the parameter ${name:.40} has two values"))),
+        (None, None) => {
+            return Err(SyntaxError::new(
+                offset,
+                format!("the parameter ${name:.40} has no value"),
+            ));
+        }
+        (Some(_), Some(_)) => {
+            return Err(SyntaxError::new(
+                offset,
+                format!("the parameter ${name:.40} has two values"),
+            ));
+        }
     };
     Ok((token, 1 + name.len()))
 }
 
-/// Reads a quoted text. A backslash escapes the next character.
-fn quoted(rest: &str, quote: char, at: usize) -> Result<(String, usize), Problem> {
+/// Reads a quoted string. A backslash escapes the next character.
+fn read_quoted(rest: &str, quote: char, offset: usize) -> Result<(String, usize), SyntaxError> {
     let mut text = String::new();
     let mut chars = rest.char_indices().skip(1);
-    while let Some((place, c)) = chars.next() {
+    while let Some((index, c)) = chars.next() {
         match c {
-            c if c == quote => return Ok((text, place + c.len_utf8())),
+            c if c == quote => return Ok((text, index + c.len_utf8())),
             '\\' => match chars.next() {
                 Some((_, escaped)) => text.push(escaped),
                 None => break,
@@ -121,11 +134,14 @@ fn quoted(rest: &str, quote: char, at: usize) -> Result<(String, usize), Problem
             c => text.push(c),
         }
     }
-    Err(Problem::at(at, format!("the {quote} that begins here never ends")))
+    Err(SyntaxError::new(
+        offset,
+        format!("the {quote} that begins here never ends"),
+    ))
 }
 
-/// The number or time at the beginning of `rest`, and its length. `at` is its place in the filter.
-pub(super) fn number_or_time(rest: &str, at: usize) -> Result<(Token, usize), Problem> {
+/// Reads the number or timestamp at the start of `rest`. Returns the token and its length. `offset` is for errors.
+pub(super) fn read_number_or_time(rest: &str, offset: usize) -> Result<(Token, usize), SyntaxError> {
     let len = rest
         .find(|c: char| c.is_whitespace() || "(),=<>!\"'`".contains(c))
         .unwrap_or(rest.len());
@@ -134,19 +150,19 @@ pub(super) fn number_or_time(rest: &str, at: usize) -> Result<(Token, usize), Pr
         attributes::integer(n)
     } else if let Some(x) = word.parse::<f64>().ok().filter(|x| x.is_finite()) {
         attributes::float(x)
-    } else if let Some(moment) = attributes::parse_timestamp(word) {
+    } else if let Some(timestamp) = attributes::parse_timestamp(word) {
         if len == "2024-05-01".len() {
-            return Ok((Token::Day(moment), len));
+            return Ok((Token::Day(timestamp), len));
         }
-        attributes::timestamp(moment)
+        attributes::timestamp(timestamp)
     } else {
-        return Err(no_order(word, at));
+        return Err(not_ordered_error(word, offset));
     };
     Ok((Token::Value(value), len))
 }
 
-/// The problem with a value at `at` that should be a number or a time.
-pub(super) fn no_order(word: &str, at: usize) -> Problem {
+/// Returns the error for a value that should be a number or a timestamp.
+pub(super) fn not_ordered_error(word: &str, offset: usize) -> SyntaxError {
     let hint = "write 3, -2.5, 1e9, 2024-05-01 or 2024-05-01T12:00:00Z";
-    Problem::at(at, format!("{word:?} is neither a number nor a time: {hint}"))
+    SyntaxError::new(offset, format!("{word:?} is neither a number nor a time: {hint}"))
 }

@@ -1,4 +1,4 @@
-//! Filters: which images a query may return, by their attributes and ids.
+//! Builds and parses filters, which select images by their attributes and IDs.
 //!
 //! ```
 //! use omma_common::filter;
@@ -9,7 +9,7 @@
 //! assert_eq!(filter::parse("color = 'red' and price < 10").unwrap(), wanted);
 //! ```
 //!
-//! [`Filter`] says which values compare with each other.
+//! The documentation of [`Filter`] says which types of values can be compared.
 
 mod lex;
 mod parse;
@@ -22,41 +22,38 @@ use omma_proto::v1::{
 };
 pub use parse::{GRAMMAR, NO_SUBSTRING_OPERATOR, ParseError, parse, parse_with};
 
-fn of(condition: Condition) -> Filter {
-    Filter::from(condition)
-}
-
-/// Reads a filter that the metadata keep encoded; `None` if there is none, or it is unreadable.
+/// Decodes a filter that is stored in the cluster metadata. Returns `None` if it is empty or invalid.
 pub fn decode(encoded: &[u8]) -> Option<Filter> {
     <Filter as prost::Message>::decode(encoded)
         .ok()
         .filter(|filter| filter.condition.is_some())
 }
 
-/// The attribute has this value, or is a list of strings that contains it.
+/// Matches if the attribute equals `value`, or is a list of strings that contains it.
 pub fn equals(attribute: impl Into<String>, value: AttributeValue) -> Filter {
-    of(Condition::Equals(EqualsCondition {
+    Filter::from(Condition::Equals(EqualsCondition {
         attribute: attribute.into(),
         value: Some(value),
     }))
 }
 
-/// The attribute equals one of the values.
+/// Matches if the attribute equals one of `values`.
 pub fn is_in(attribute: impl Into<String>, values: impl IntoIterator<Item = AttributeValue>) -> Filter {
-    of(Condition::In(InCondition {
+    Filter::from(Condition::In(InCondition {
         attribute: attribute.into(),
         values: values.into_iter().collect(),
     }))
 }
 
-/// The image has one of the ids.
+/// Matches the images with these IDs.
 pub fn ids(ids: impl IntoIterator<Item = impl Into<String>>) -> Filter {
-    of(Condition::Ids(IdCondition {
+    Filter::from(Condition::Ids(IdCondition {
         ids: ids.into_iter().map(Into::into).collect(),
     }))
 }
 
-/// A text in the [`GRAMMAR`] with the value of each `$name`, which the server parses. It may be a part of another filter.
+/// Wraps an expression in the [`GRAMMAR`], with a value for each `$name`, for the server to parse. The result can be
+/// nested in other filters.
 pub fn text<'a>(text: impl Into<String>, parameters: impl IntoIterator<Item = (&'a str, AttributeValue)>) -> Filter {
     let parameters = parameters
         .into_iter()
@@ -64,53 +61,53 @@ pub fn text<'a>(text: impl Into<String>, parameters: impl IntoIterator<Item = (&
         .collect();
     Filter {
         parameters,
-        ..of(Condition::Text(text.into()))
+        ..Filter::from(Condition::Text(text.into()))
     }
 }
 
 fn range(attribute: impl Into<String>, lower: Option<Lower>, upper: Option<Upper>) -> Filter {
-    of(Condition::Range(RangeCondition {
+    Filter::from(Condition::Range(RangeCondition {
         attribute: attribute.into(),
         lower,
         upper,
     }))
 }
 
-/// The attribute is greater than a number or timestamp.
+/// Matches if the attribute is greater than `value`, a number or timestamp.
 pub fn greater_than(attribute: impl Into<String>, value: AttributeValue) -> Filter {
     range(attribute, Some(Lower::GreaterThan(value)), None)
 }
 
-/// The attribute is a number or timestamp, or greater.
+/// Matches if the attribute is greater than or equal to `value`, a number or timestamp.
 pub fn at_least(attribute: impl Into<String>, value: AttributeValue) -> Filter {
     range(attribute, Some(Lower::AtLeast(value)), None)
 }
 
-/// The attribute is less than a number or timestamp.
+/// Matches if the attribute is less than `value`, a number or timestamp.
 pub fn less_than(attribute: impl Into<String>, value: AttributeValue) -> Filter {
     range(attribute, None, Some(Upper::LessThan(value)))
 }
 
-/// The attribute is a number or timestamp, or less.
+/// Matches if the attribute is less than or equal to `value`, a number or timestamp.
 pub fn at_most(attribute: impl Into<String>, value: AttributeValue) -> Filter {
     range(attribute, None, Some(Upper::AtMost(value)))
 }
 
-/// The attribute is a number or timestamp from `least` to `most`, both included.
-pub fn between(attribute: impl Into<String>, least: AttributeValue, most: AttributeValue) -> Filter {
-    range(attribute, Some(Lower::AtLeast(least)), Some(Upper::AtMost(most)))
+/// Matches if the attribute is a number or timestamp from `min` to `max`, inclusive.
+pub fn between(attribute: impl Into<String>, min: AttributeValue, max: AttributeValue) -> Filter {
+    range(attribute, Some(Lower::AtLeast(min)), Some(Upper::AtMost(max)))
 }
 
-/// The image has the attribute.
+/// Matches if the image has the attribute.
 pub fn exists(attribute: impl Into<String>) -> Filter {
-    of(Condition::Exists(ExistsCondition {
+    Filter::from(Condition::Exists(ExistsCondition {
         attribute: attribute.into(),
     }))
 }
 
-/// Matches if the attribute's strings have all words of `text`, in any order. An empty name means the image's id.
+/// Matches if the attribute's strings have all words of `text`, in any order. An empty name means the image's ID.
 pub fn has_words(attribute: impl Into<String>, text: impl Into<String>) -> Filter {
-    of(Condition::HasWords(TextCondition {
+    Filter::from(Condition::HasWords(TextCondition {
         attribute: attribute.into(),
         text: text.into(),
     }))
@@ -121,17 +118,18 @@ pub fn any_has_words(attributes: &[String], words: &str) -> Filter {
     any_of(attributes.iter().map(|name| has_words(name, words)))
 }
 
-/// A string of the attribute begins with the text. An empty name means the image's id.
+/// Matches if one of the attribute's strings begins with `text`. An empty name means the image's ID.
 pub fn begins_with(attribute: impl Into<String>, text: impl Into<String>) -> Filter {
-    of(Condition::BeginsWith(TextCondition {
+    Filter::from(Condition::BeginsWith(TextCondition {
         attribute: attribute.into(),
         text: text.into(),
     }))
 }
 
-/// The place in the attributes `NAME.latitude` and `NAME.longitude` is at most so many `meters` away from a point, in degrees.
+/// Matches if the location in the attributes `NAME.latitude` and `NAME.longitude` is within `meters` of a point, which
+/// is given in degrees.
 pub fn within(attribute: impl Into<String>, meters: f64, (latitude, longitude): (f64, f64)) -> Filter {
-    of(Condition::Within(WithinCondition {
+    Filter::from(Condition::Within(WithinCondition {
         attribute: attribute.into(),
         latitude,
         longitude,
@@ -139,21 +137,21 @@ pub fn within(attribute: impl Into<String>, meters: f64, (latitude, longitude): 
     }))
 }
 
-/// All of the filters hold.
+/// Matches if all of the filters match.
 pub fn all_of(filters: impl IntoIterator<Item = Filter>) -> Filter {
-    of(Condition::AllOf(FilterList {
+    Filter::from(Condition::AllOf(FilterList {
         filters: filters.into_iter().collect(),
     }))
 }
 
-/// At least one of the filters holds.
+/// Matches if at least one of the filters matches.
 pub fn any_of(filters: impl IntoIterator<Item = Filter>) -> Filter {
-    of(Condition::AnyOf(FilterList {
+    Filter::from(Condition::AnyOf(FilterList {
         filters: filters.into_iter().collect(),
     }))
 }
 
-/// The filter does not hold.
+/// Matches if `filter` does not match.
 pub fn not(filter: Filter) -> Filter {
-    of(Condition::Not(Box::new(filter)))
+    Filter::from(Condition::Not(Box::new(filter)))
 }

@@ -1,11 +1,11 @@
-//! Parses filters that people type.
+//! A recursive descent parser for filter expressions.
 
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, Filter};
 use prost_types::Timestamp;
 
-use super::lex::{Token, no_order, number_or_time, tokens};
+use super::lex::{Token, not_ordered_error, read_number_or_time, tokenize};
 use super::{
     all_of, any_of, at_least, at_most, begins_with, between, equals, exists, greater_than, has_words, ids, is_in,
     less_than, not,
@@ -22,75 +22,87 @@ condition  = not condition | ( filter ) | exists( name ) | name = value | name !
            | name < value | name <= value | name > value | name >= value | name between value and value
            | name [not] in list | name within number km|m|mi of ( latitude , longitude )
            | name has words 'words in any order' | name begins with 'text'
-           | id with =, !=, [not] in, has words or begins with (the image's id; an attribute of that name is `id`)
+           | id with =, !=, [not] in, has words or begins with (the image'actual id; an attribute of that name equals_value `id`)
 list       = ( value { , value } )
 name       = letters, digits and _ - . : after a letter or _; anything else in `back-quotes`
-value      = 'Levi\\'s' | \"text\" | 3 | -2.5 | true | false | 2024-05-01 (the whole day, UTC) | 2024-05-01T12:00:00Z";
+value      = 'Levi\\'actual' | \"text\" | 3 | -2.5 | true | false | 2024-05-01 (the whole day, UTC) | 2024-05-01T12:00:00Z";
 
 /// The error message for `contains` and similar operators, which suggest a substring match that Omma does not have.
 pub const NO_SUBSTRING_OPERATOR: &str = "filters cannot match substrings: use `has words` to match whole words in any \
     order, ignoring case and punctuation; `begins with` to match an exact prefix; or `=` to match a whole string or list item";
 
-/// Deepest nesting of parentheses. The server allows less nesting of conditions.
-const DEEPEST: usize = 32;
-/// Most characters that an error shows on each side of its position.
-const SHOWN: usize = 60;
+/// The parser's recursion limit. The server enforces a lower limit on the nesting of conditions.
+const MAX_DEPTH: usize = 32;
+/// The number of characters that an error shows on each side of its position.
+const CONTEXT_CHARS: usize = 60;
 
-/// What is wrong, and where. The message shows the text around the position, with a mark below it.
+/// An error in a filter expression. Its message shows the surrounding text, with a caret below the position.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{problem}\n  {text}\n  {:>width$}", "^", width = .before + 1)]
+#[error("{problem}\n  {text}\n  {:>width$}", "^", width = .column + 1)]
 pub struct ParseError {
     problem: String,
     text: String,
-    /// Characters before the position.
-    before: usize,
+    /// The number of characters in `text` before the error.
+    column: usize,
 }
 
-/// A problem at a position (in bytes).
+/// An error message with a byte offset.
 #[derive(Debug)]
-pub(super) struct Problem {
-    at: usize,
-    what: String,
+pub(super) struct SyntaxError {
+    offset: usize,
+    message: String,
 }
 
-impl Problem {
-    pub(super) fn at(at: usize, what: impl Into<String>) -> Self {
-        Self { at, what: what.into() }
+impl SyntaxError {
+    pub(super) fn new(offset: usize, message: impl Into<String>) -> Self {
+        Self {
+            offset,
+            message: message.into(),
+        }
     }
 }
 
-/// Parses a filter in the [`GRAMMAR`]. Keywords may be in capitals.
+/// Parses a filter in the [`GRAMMAR`]. Keywords are case-insensitive.
+///
+/// # Errors
+/// Fails if the text is not a valid filter, or is too large or too deeply nested.
 pub fn parse(text: &str) -> Result<Filter, ParseError> {
     parse_with(text, &Filter::default())
 }
 
-/// As [`parse`], where `$name` may stand for a value or a list among the parameters of `given`.
-pub fn parse_with(text: &str, given: &Filter) -> Result<Filter, ParseError> {
-    read(text, given).map_err(|problem| {
-        let skipped = text[..problem.at].chars().count().saturating_sub(SHOWN);
-        // Kept on one line, so that the mark is below its position.
+/// Like [`parse`], but replaces each `$name` with a value or a list from the parameters of `bindings`.
+///
+/// # Errors
+/// Fails like [`parse`], or if a parameter is missing or defined twice.
+pub fn parse_with(text: &str, bindings: &Filter) -> Result<Filter, ParseError> {
+    parse_tokens(text, bindings).map_err(|problem| {
+        let skipped = text[..problem.offset].chars().count().saturating_sub(CONTEXT_CHARS);
+        // Replace line breaks, so that the caret lines up.
         let mut rest = text.chars().skip(skipped).map(|c| if c.is_control() { ' ' } else { c });
-        let mut shown: String = rest.by_ref().take(2 * SHOWN).collect();
-        shown.extend(rest.next().map(|_| '…'));
-        let before = text[..problem.at].chars().count() - skipped;
+        let mut excerpt: String = rest.by_ref().take(2 * CONTEXT_CHARS).collect();
+        if rest.next().is_some() {
+            excerpt.push('…');
+        }
+
+        let column = text[..problem.offset].chars().count() - skipped;
         match skipped {
             0 => ParseError {
-                problem: problem.what,
-                text: shown,
-                before,
+                problem: problem.message,
+                text: excerpt,
+                column,
             },
             _ => ParseError {
-                problem: format!("at character {}: {}", skipped + before + 1, problem.what),
-                text: format!("…{shown}"),
-                before: before + 1,
+                problem: format!("at character {}: {}", skipped + column + 1, problem.message),
+                text: format!("…{excerpt}"),
+                column: column + 1,
             },
         }
     })
 }
 
-fn read(text: &str, given: &Filter) -> Result<Filter, Problem> {
+fn parse_tokens(text: &str, bindings: &Filter) -> Result<Filter, SyntaxError> {
     let mut parser = Parser {
-        tokens: tokens(text, given)?,
+        tokens: tokenize(text, bindings)?,
         next: 0,
         depth: 0,
     };
@@ -101,17 +113,17 @@ fn read(text: &str, given: &Filter) -> Result<Filter, Problem> {
     }
 }
 
-/// A value. For a day, also the first moment of the next day.
+/// A literal value. A date is represented by its start and the start of the next day.
 type Value = (AttributeValue, Option<AttributeValue>);
 
-/// Values from `first` on, but before `next`.
-fn within(name: String, first: AttributeValue, next: AttributeValue) -> Filter {
-    all_of([at_least(name.clone(), first), less_than(name, next)])
+/// Matches values from `start` (inclusive) to `end` (exclusive).
+fn half_open_range(name: String, start: AttributeValue, end: AttributeValue) -> Filter {
+    all_of([at_least(name.clone(), start), less_than(name, end)])
 }
 
-fn is(name: String, value: AttributeValue, next: Option<AttributeValue>) -> Filter {
-    match next {
-        Some(next) => within(name, value, next),
+fn equals_value(name: String, value: AttributeValue, day_end: Option<AttributeValue>) -> Filter {
+    match day_end {
+        Some(day_end) => half_open_range(name, value, day_end),
         None => equals(name, value),
     }
 }
@@ -121,14 +133,19 @@ fn is_time(value: &AttributeValue) -> bool {
 }
 
 fn any_value(name: String, values: Vec<Value>) -> Filter {
-    match values.iter().any(|(_, next)| next.is_some()) {
-        true => any_of(values.into_iter().map(|(value, next)| is(name.clone(), value, next))),
-        false => is_in(name, values.into_iter().map(|(value, _)| value)),
+    if values.iter().any(|(_, day_end)| day_end.is_some()) {
+        any_of(
+            values
+                .into_iter()
+                .map(|(value, day_end)| equals_value(name.clone(), value, day_end)),
+        )
+    } else {
+        is_in(name, values.into_iter().map(|(value, _)| value))
     }
 }
 
-/// The same comparison for the id instead of an attribute, if there is one.
-fn on_ids(filter: Filter) -> Option<Filter> {
+/// Converts a comparison of an attribute to the same comparison of the image ID, if IDs support it.
+fn to_id_filter(filter: Filter) -> Option<Filter> {
     let id = |value: AttributeValue| {
         if let Some(Kind::StringValue(id)) = value.kind {
             Some(id)
@@ -137,11 +154,11 @@ fn on_ids(filter: Filter) -> Option<Filter> {
         }
     };
     match filter.condition? {
-        Condition::Equals(one) => Some(ids([id(one.value?)?])),
+        Condition::Equals(condition) => Some(ids([id(condition.value?)?])),
         Condition::In(list) => list.values.into_iter().map(id).collect::<Option<Vec<_>>>().map(ids),
         Condition::HasWords(condition) => Some(has_words(words::ID, condition.text)),
         Condition::BeginsWith(condition) => Some(begins_with(words::ID, condition.text)),
-        Condition::Not(part) => on_ids(*part).map(not),
+        Condition::Not(part) => to_id_filter(*part).map(not),
         _ => None,
     }
 }
@@ -158,7 +175,7 @@ impl Parser {
     }
 
     fn is_word(&self, word: &str) -> bool {
-        matches!(self.peek(), Token::Word(w) if w.eq_ignore_ascii_case(word))
+        matches!(self.peek(), Token::Word(keyword) if keyword.eq_ignore_ascii_case(word))
     }
 
     /// Whether the next token is an operator that other query languages use to match substrings.
@@ -166,154 +183,160 @@ impl Parser {
         ["contains", "like", "ilike"].iter().any(|word| self.is_word(word))
     }
 
-    fn took_word(&mut self, word: &str) -> bool {
-        let there = self.is_word(word);
-        self.next += usize::from(there);
-        there
+    fn consume_word(&mut self, word: &str) -> bool {
+        let is_match = self.is_word(word);
+        self.next += usize::from(is_match);
+        is_match
     }
 
-    fn took_sign(&mut self, sign: &str) -> bool {
-        let there = matches!(self.peek(), Token::Sign(s) if *s == sign);
-        self.next += usize::from(there);
-        there
+    fn consume_symbol(&mut self, symbol: &str) -> bool {
+        let is_match = matches!(self.peek(), Token::Symbol(actual) if *actual == symbol);
+        self.next += usize::from(is_match);
+        is_match
     }
 
-    fn expected(&self, what: &str) -> Problem {
+    fn expected(&self, expectation: &str) -> SyntaxError {
         let found = match self.peek() {
             Token::Word(word) | Token::Name(word) => format!("{word:?}"),
             Token::Value(_) | Token::Day(_) => "a value".to_owned(),
             Token::List(_) => "a list".to_owned(),
-            Token::Sign(sign) => format!("{sign:?}"),
+            Token::Symbol(symbol) => format!("{symbol:?}"),
             Token::End => "the end".to_owned(),
         };
-        Problem::at(self.tokens[self.next].0, format!("expected {what}, found {found}"))
+        SyntaxError::new(
+            self.tokens[self.next].0,
+            format!("expected {expectation}, found {found}"),
+        )
     }
 
-    fn sign(&mut self, sign: &str) -> Result<(), Problem> {
-        if self.took_sign(sign) {
+    fn expect_symbol(&mut self, symbol: &str) -> Result<(), SyntaxError> {
+        if self.consume_symbol(symbol) {
             Ok(())
         } else {
-            Err(self.expected(&format!("{sign:?}")))
+            Err(self.expected(&format!("{symbol:?}")))
         }
     }
 
-    fn filter(&mut self) -> Result<Filter, Problem> {
-        let mut parts = vec![self.part()?];
-        while self.took_word("or") {
-            parts.push(self.part()?);
+    fn filter(&mut self) -> Result<Filter, SyntaxError> {
+        let mut parts = vec![self.conjunction()?];
+        while self.consume_word("or") {
+            parts.push(self.conjunction()?);
         }
-        Ok(joined(parts, any_of))
+        Ok(combine(parts, any_of))
     }
 
-    fn part(&mut self) -> Result<Filter, Problem> {
+    fn conjunction(&mut self) -> Result<Filter, SyntaxError> {
         let mut conditions = vec![self.condition()?];
-        while self.took_word("and") {
+        while self.consume_word("and") {
             conditions.push(self.condition()?);
         }
-        Ok(joined(conditions, all_of))
+        Ok(combine(conditions, all_of))
     }
 
-    fn condition(&mut self) -> Result<Filter, Problem> {
-        if self.depth == DEEPEST {
-            return Err(Problem::at(
+    fn condition(&mut self) -> Result<Filter, SyntaxError> {
+        if self.depth == MAX_DEPTH {
+            return Err(SyntaxError::new(
                 self.tokens[self.next].0,
-                format!("more than {DEEPEST} levels"),
+                format!("more than {MAX_DEPTH} levels"),
             ));
         }
         self.depth += 1;
-        let found = self.condition_within();
+        let result = self.condition_body();
         self.depth -= 1;
-        found
+        result
     }
 
-    fn condition_within(&mut self) -> Result<Filter, Problem> {
-        if self.took_word("not") {
+    fn condition_body(&mut self) -> Result<Filter, SyntaxError> {
+        if self.consume_word("not") {
             return self.condition().map(not);
         }
-        if self.took_sign("(") {
+        if self.consume_symbol("(") {
             let filter = self.filter()?;
-            self.sign(")")?;
+            self.expect_symbol(")")?;
             return Ok(filter);
         }
-        if self.is_word("exists") && matches!(self.tokens.get(self.next + 1), Some((_, Token::Sign("(")))) {
+        if self.is_word("exists") && matches!(self.tokens.get(self.next + 1), Some((_, Token::Symbol("(")))) {
             self.next += 2;
             let name = self.name()?;
-            self.sign(")")?;
+            self.expect_symbol(")")?;
             return Ok(exists(name));
         }
-        let at = self.tokens[self.next].0;
+
+        let offset = self.tokens[self.next].0;
         let is_id = matches!(self.peek(), Token::Word(word) if word == "id");
         let name = self.name()?;
         let filter = self.comparison(name)?;
         let problem = "an image's id is only compared with texts, by =, !=, in, has words or begins with; for an attribute of that name, write `id`";
         if is_id {
-            on_ids(filter).ok_or_else(|| Problem::at(at, problem))
+            to_id_filter(filter).ok_or_else(|| SyntaxError::new(offset, problem))
         } else {
             Ok(filter)
         }
     }
 
-    fn comparison(&mut self, name: String) -> Result<Filter, Problem> {
-        if self.took_word("between") {
-            let (least, _) = self.ordered_value()?;
-            if !self.took_word("and") {
+    fn comparison(&mut self, name: String) -> Result<Filter, SyntaxError> {
+        if self.consume_word("between") {
+            let (lower, _) = self.ordered_value()?;
+            if !self.consume_word("and") {
                 return Err(self.expected("\"and\" and the greater value"));
             }
-            let at = self.tokens[self.next].0;
-            let greater = self.ordered_value()?;
-            if is_time(&least) != is_time(&greater.0) {
-                return Err(Problem::at(at, "a number and a time cannot be compared"));
+            let offset = self.tokens[self.next].0;
+            let upper = self.ordered_value()?;
+            if is_time(&lower) != is_time(&upper.0) {
+                return Err(SyntaxError::new(offset, "a number and a time cannot be compared"));
             }
-            return Ok(match greater {
-                (_, Some(next)) => within(name, least, next),
-                (most, None) => between(name, least, most),
+            return Ok(match upper {
+                (_, Some(day_end)) => half_open_range(name, lower, day_end),
+                (upper, None) => between(name, lower, upper),
             });
         }
-        if self.took_word("within") {
+        if self.consume_word("within") {
             return self.circle(name);
         }
         if self.is_substring_operator() {
-            return Err(Problem::at(self.tokens[self.next].0, NO_SUBSTRING_OPERATOR));
+            return Err(SyntaxError::new(self.tokens[self.next].0, NO_SUBSTRING_OPERATOR));
         }
-        if self.took_word("has") {
-            if !self.took_word("words") {
+        if self.consume_word("has") {
+            if !self.consume_word("words") {
                 return Err(self.expected("\"words\""));
             }
             return Ok(has_words(name, self.text()?));
         }
-        if self.took_word("begins") || self.took_word("starts") {
-            return if self.took_word("with") {
+        if self.consume_word("begins") || self.consume_word("starts") {
+            return if self.consume_word("with") {
                 Ok(begins_with(name, self.text()?))
             } else {
                 Err(self.expected("\"with\""))
             };
         }
-        if self.took_word("in") {
+        if self.consume_word("in") {
             return Ok(any_value(name, self.values()?));
         }
-        if self.took_word("not") {
+        if self.consume_word("not") {
             if self.is_substring_operator() {
-                return Err(Problem::at(self.tokens[self.next].0, NO_SUBSTRING_OPERATOR));
+                return Err(SyntaxError::new(self.tokens[self.next].0, NO_SUBSTRING_OPERATOR));
             }
-            return match self.took_word("in") {
-                true => Ok(not(any_value(name, self.values()?))),
-                false => Err(self.expected("\"in\"")),
+            return if self.consume_word("in") {
+                Ok(not(any_value(name, self.values()?)))
+            } else {
+                Err(self.expected("\"in\""))
             };
         }
-        let Token::Sign(sign @ ("=" | "!=" | "<" | "<=" | ">" | ">=")) = *self.peek() else {
+
+        let Token::Symbol(symbol @ ("=" | "!=" | "<" | "<=" | ">" | ">=")) = *self.peek() else {
             return Err(self.expected(&format!("a comparison of {name:?}, such as = or in")));
         };
         self.next += 1;
-        let (value, next) = if ["=", "!="].contains(&sign) {
+        let (value, day_end) = if ["=", "!="].contains(&symbol) {
             self.value()?
         } else {
             self.ordered_value()?
         };
-        Ok(match (sign, next) {
-            ("=", next) => is(name, value, next),
-            ("!=", next) => not(is(name, value, next)),
-            ("<=", Some(next)) => less_than(name, next),
-            (">", Some(next)) => at_least(name, next),
+        Ok(match (symbol, day_end) {
+            ("=", day_end) => equals_value(name, value, day_end),
+            ("!=", day_end) => not(equals_value(name, value, day_end)),
+            ("<=", Some(day_end)) => less_than(name, day_end),
+            (">", Some(day_end)) => at_least(name, day_end),
             ("<", _) => less_than(name, value),
             ("<=", None) => at_most(name, value),
             (">", None) => greater_than(name, value),
@@ -322,30 +345,30 @@ impl Parser {
     }
 
     /// Parses `5 km of (48.14, 11.58)`.
-    fn circle(&mut self, name: String) -> Result<Filter, Problem> {
+    fn circle(&mut self, name: String) -> Result<Filter, SyntaxError> {
         let distance = self.number()?;
         let unit = [("km", 1000.0), ("m", 1.0), ("mi", 1609.344)]
             .into_iter()
-            .find(|(unit, _)| self.took_word(unit));
+            .find(|(unit, _)| self.consume_word(unit));
         let (_, meters) = unit.ok_or_else(|| self.expected("km, m or mi"))?;
-        if !self.took_word("of") {
+        if !self.consume_word("of") {
             return Err(self.expected("\"of\""));
         }
-        let latitude = self.sign("(").and_then(|()| self.number())?;
-        let longitude = self.sign(",").and_then(|()| self.number())?;
-        self.sign(")")
+        let latitude = self.expect_symbol("(").and_then(|()| self.number())?;
+        let longitude = self.expect_symbol(",").and_then(|()| self.number())?;
+        self.expect_symbol(")")
             .map(|()| super::within(name, distance * meters, (latitude, longitude)))
     }
 
-    fn text(&mut self) -> Result<String, Problem> {
-        let at = self.tokens[self.next].0;
+    fn text(&mut self) -> Result<String, SyntaxError> {
+        let offset = self.tokens[self.next].0;
         match self.value()?.0.kind {
             Some(Kind::StringValue(text)) => Ok(text),
-            _ => Err(Problem::at(at, "expected a text in quotes")),
+            _ => Err(SyntaxError::new(offset, "expected a text in quotes")),
         }
     }
 
-    fn number(&mut self) -> Result<f64, Problem> {
+    fn number(&mut self) -> Result<f64, SyntaxError> {
         let number = match self.peek() {
             Token::Value(AttributeValue {
                 kind: Some(Kind::IntegerValue(n)),
@@ -359,16 +382,16 @@ impl Parser {
         Ok(number)
     }
 
-    /// Parses a number or a time, also in quotes. Nothing else has an order.
-    fn ordered_value(&mut self) -> Result<Value, Problem> {
-        let at = self.tokens[self.next].0;
+    /// Parses a value for a range comparison: a number or a timestamp, which may be quoted.
+    fn ordered_value(&mut self) -> Result<Value, SyntaxError> {
+        let offset = self.tokens[self.next].0;
         if let Token::Value(AttributeValue {
             kind: Some(Kind::StringValue(text)),
         }) = self.peek()
         {
-            self.tokens[self.next].1 = match number_or_time(text, at) {
+            self.tokens[self.next].1 = match read_number_or_time(text, offset) {
                 Ok((token, length)) if length == text.len() => token,
-                _ => return Err(no_order(text, at)),
+                _ => return Err(not_ordered_error(text, offset)),
             };
         }
         match self.value()? {
@@ -377,18 +400,24 @@ impl Parser {
                     kind: Some(Kind::BoolValue(value)),
                 },
                 _,
-            ) => Err(no_order(&value.to_string(), at)),
+            ) => Err(not_ordered_error(&value.to_string(), offset)),
             value => Ok(value),
         }
     }
 
-    fn name(&mut self) -> Result<String, Problem> {
+    fn name(&mut self) -> Result<String, SyntaxError> {
         let name = match self.peek() {
-            Token::Word(word) if !["and", "or", "not", "in"].iter().any(|w| word.eq_ignore_ascii_case(w)) => word,
+            Token::Word(word)
+                if !["and", "or", "not", "in"]
+                    .iter()
+                    .any(|keyword| word.eq_ignore_ascii_case(keyword)) =>
+            {
+                word
+            }
             Token::Name(name) => name,
             _ => return Err(self.expected("the name of an attribute")),
         };
-        // A list of days repeats the name thousands of times.
+        // Check the length early, because a list of dates copies the name for every date.
         if name.is_empty() || name.len() > MAX_ATTRIBUTE_NAME_BYTES {
             return Err(self.expected(&format!("a name of 1 to {MAX_ATTRIBUTE_NAME_BYTES} bytes")));
         }
@@ -397,33 +426,35 @@ impl Parser {
         Ok(name)
     }
 
-    /// Parses a value. A day returns its first moment and that of the next day.
-    fn value(&mut self) -> Result<Value, Problem> {
-        const DAY: i64 = 24 * 60 * 60;
+    /// Parses a literal value.
+    fn value(&mut self) -> Result<Value, SyntaxError> {
+        const SECONDS_PER_DAY: i64 = 24 * 60 * 60;
         /// No day follows 9999-12-31.
-        const LAST: Timestamp = Timestamp {
+        const MAX_TIMESTAMP: Timestamp = Timestamp {
             seconds: 253_402_300_799,
             nanos: 999_999_999,
         };
         let value = match self.peek() {
             Token::Value(value) => value.clone(),
             Token::Day(first) => {
-                let (first, next) = (
-                    *first,
-                    Timestamp {
-                        seconds: first.seconds + DAY,
-                        ..*first
-                    },
-                );
-                let next = if next.seconds > LAST.seconds { LAST } else { next };
+                let first = *first;
+                let next = Timestamp {
+                    seconds: first.seconds + SECONDS_PER_DAY,
+                    ..first
+                };
+                let next = if next.seconds > MAX_TIMESTAMP.seconds {
+                    MAX_TIMESTAMP
+                } else {
+                    next
+                };
                 self.next += 1;
                 return Ok((attributes::timestamp(first), Some(attributes::timestamp(next))));
             }
             Token::Word(word) if word.eq_ignore_ascii_case("true") => attributes::boolean(true),
             Token::Word(word) if word.eq_ignore_ascii_case("false") => attributes::boolean(false),
             Token::Word(word) => {
-                let what = format!("expected a value, found {word:?}; write a text in quotes: '{word}'");
-                return Err(Problem::at(self.tokens[self.next].0, what));
+                let message = format!("expected a value, found {word:?}; write a text in quotes: '{word}'");
+                return Err(SyntaxError::new(self.tokens[self.next].0, message));
             }
             _ => return Err(self.expected("a value")),
         };
@@ -431,17 +462,17 @@ impl Parser {
         Ok((value, None))
     }
 
-    fn values(&mut self) -> Result<Vec<Value>, Problem> {
+    fn values(&mut self) -> Result<Vec<Value>, SyntaxError> {
         if let Token::List(values) = &mut self.tokens[self.next].1 {
             self.next += 1;
             return Ok(values.drain(..).map(|value| (value, None)).collect());
         }
-        self.sign("(")?;
+        self.expect_symbol("(")?;
         let mut values = vec![self.value()?];
-        while self.took_sign(",") {
+        while self.consume_symbol(",") {
             values.push(self.value()?);
         }
-        if self.took_sign(")") {
+        if self.consume_symbol(")") {
             Ok(values)
         } else {
             Err(self.expected("\",\" or \")\""))
@@ -449,8 +480,8 @@ impl Parser {
     }
 }
 
-/// Joins filters; a single one stays as it is.
-fn joined(mut parts: Vec<Filter>, join: impl Fn(Vec<Filter>) -> Filter) -> Filter {
+/// Combines filters with `join`. A single filter is returned unchanged.
+fn combine(mut parts: Vec<Filter>, join: impl Fn(Vec<Filter>) -> Filter) -> Filter {
     match parts.pop() {
         Some(only) if parts.is_empty() => only,
         last => join(parts.into_iter().chain(last).collect()),

@@ -1,4 +1,4 @@
-//! Limits the hits for each value of an attribute, for example to one picture per product.
+//! Limits the hits for each value of an attribute, for example to one image per product.
 
 use std::collections::HashMap;
 
@@ -10,19 +10,19 @@ use omma_proto::v1::attribute_value::Kind;
 use super::shown::{Fingerprint, fingerprint, unpack};
 use crate::attribute_keys::value_key;
 
-/// Decides which hits to keep, one after the other, best first.
+/// Collapses a ranking by an attribute. Hits must be offered in rank order.
 #[derive(Debug)]
 pub struct Collapser {
-    most: usize,
-    kept: HashMap<Fingerprint, usize>,
+    max_per_value: usize,
+    counts: HashMap<Fingerprint, usize>,
 }
 
 impl Collapser {
-    /// Keeps at most `most` hits for each value.
-    pub fn new(most: usize) -> Self {
+    /// Creates a collapser that keeps at most `max_per_value` hits for each value.
+    pub fn new(max_per_value: usize) -> Self {
         Self {
-            most,
-            kept: HashMap::new(),
+            max_per_value,
+            counts: HashMap::new(),
         }
     }
 
@@ -30,39 +30,42 @@ impl Collapser {
     #[must_use]
     pub fn after(mut self, shown: Option<&Shown>) -> Self {
         for value in shown.iter().flat_map(|shown| unpack(&shown.values)) {
-            *self.kept.entry(*value).or_default() += 1;
+            *self.counts.entry(*value).or_default() += 1;
         }
         self
     }
 
-    /// Admits and counts the next hit, unless one of its [`value_fingerprints`] is full. A hit without any is admitted.
+    /// Admits and counts the next hit, unless one of its [`value_fingerprints`] has reached the limit. A hit without
+    /// values is always admitted.
     pub fn try_admit(&mut self, values: &[u8]) -> bool {
         self.admit(unpack(values), usize::MAX)
     }
 
-    /// As [`Collapser::try_admit`], for a shard group, which sees only some of the hits: refuses only those that are
-    /// refused whatever the others are. So a hit with several values does not count. If another group fills one of its
-    /// values, the rest stay free.
+    /// Like [`Collapser::try_admit`], but for a shard group, which sees only some of the hits. It only rejects hits
+    /// that the coordinator would certainly reject.
+    ///
+    /// A hit with several values is admitted but not counted: another group may fill one of its values, in which case
+    /// the coordinator drops the hit, and its other values stay available.
     pub fn try_admit_partial(&mut self, values: &[u8]) -> bool {
         self.admit(unpack(values), 1)
     }
 
-    /// Whether all values of a hit are free. It then counts for them, if there are at most `most_values`.
-    fn admit(&mut self, values: &[Fingerprint], most_values: usize) -> bool {
-        let free = !values.iter().any(|value| self.is_full(value));
-        if free && values.len() <= most_values {
-            values
-                .iter()
-                .for_each(|value| *self.kept.entry(*value).or_default() += 1);
+    /// Returns whether all `values` are below the limit. If so, counts the hit, unless it has more than `max_values`.
+    fn admit(&mut self, values: &[Fingerprint], max_values: usize) -> bool {
+        let has_room = !values.iter().any(|value| self.is_full(value));
+        if has_room && values.len() <= max_values {
+            for value in values.iter() {
+                *self.counts.entry(*value).or_default() += 1;
+            }
         }
-        free
+        has_room
     }
 
     fn is_full(&self, value: &Fingerprint) -> bool {
-        self.kept.get(value).is_some_and(|kept| *kept >= self.most)
+        self.counts.get(value).is_some_and(|count| *count >= self.max_per_value)
     }
 
-    /// Those values of a hit that already have all their hits.
+    /// Returns the values of a hit that have reached the limit.
     pub fn full_among(&self, value: Option<&AttributeValue>) -> Vec<AttributeValue> {
         single_values(value)
             .into_iter()
@@ -71,7 +74,7 @@ impl Collapser {
     }
 }
 
-/// The packed fingerprints of the values for which a hit counts. A list of strings counts for each of its strings.
+/// Returns the packed fingerprints of a hit's values. Each string of a list is a separate value.
 pub fn value_fingerprints(value: Option<&AttributeValue>) -> Bytes {
     single_values(value)
         .iter()
@@ -105,15 +108,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_value_gets_at_most_its_hits() {
+    fn hits_are_limited_per_value() {
         let value = |kind| Some(AttributeValue { kind: Some(kind) });
         let list = |texts: &[&str]| {
             value(Kind::StringListValue(StringList {
-                values: texts.iter().map(|t| (*t).to_owned()).collect(),
+                values: texts.iter().map(|text| (*text).to_owned()).collect(),
             }))
         };
-        let mut hits = Collapser::new(2);
-        for (value, kept) in [
+        let mut collapser = Collapser::new(2);
+        for (value, is_admitted) in [
             (value(Kind::IntegerValue(5)), true),
             (value(Kind::FloatValue(5.0)), true),
             (value(Kind::IntegerValue(5)), false),
@@ -125,10 +128,14 @@ mod tests {
             (None, true),
             (None, true),
         ] {
-            assert_eq!(hits.try_admit(&value_fingerprints(value.as_ref())), kept, "{value:?}");
+            assert_eq!(
+                collapser.try_admit(&value_fingerprints(value.as_ref())),
+                is_admitted,
+                "{value:?}"
+            );
         }
         assert_eq!(
-            hits.full_among(list(&["7", "5"]).as_ref()),
+            collapser.full_among(list(&["7", "5"]).as_ref()),
             single_values(list(&["5"]).as_ref())
         );
     }

@@ -1,28 +1,34 @@
-//! Makes one score of those of several retrievers: the weighted sum of signals, each the highest of its inputs, less for an
-//! image that a boost does not find, and more for one whose texts match.
+//! Fuses the scores of several retrievers into one.
+//!
+//! Each signal takes the highest score of its inputs, and the visual score is the weighted sum of the signals. It is
+//! reduced if the image does not match the boost condition, such as a color. A keyword match adds a bonus.
 
 use omma_proto::internal::v1::{Fusion, Signal, SignalInput};
 use omma_proto::v1::BoundingBox;
 
-/// Among an image's many regions, one is often alike by chance: a piece of floor, of cloth, of sky. So only this share counts
-/// of what a region scores above unrelated images. docs/guides/region-search.md has the measurement.
+/// The weight of a region's score above the baseline. Regions are discounted because one of them often matches by
+/// chance, such as a patch of floor or sky. docs/guides/region-search.md has the measurement.
 const REGION_SHARE: f32 = 0.7;
-/// Factor for the scores of images that the boost does not find. Measured with names and colors of clothes: 0.3 to 0.6 are
-/// equally good. With higher values, more of the wanted things in other colors come before other things in this color.
+/// The factor for the scores of images that do not match the boost. In queries for clothes by name and color, 0.3 to
+/// 0.6 worked equally well. Higher values favor the right object in the wrong color over the wrong object in the right
+/// color.
 const UNBOOSTED_FACTOR: f32 = 0.6;
-/// An image whose texts match counts as hardly worse than unrelated, whatever it shows. This share of the rest keeps the order.
+/// For an image with a keyword match, the part of the visual score below the baseline is scaled by this factor. The
+/// image then scores hardly lower than an unrelated one, but the order is preserved.
 const SHARE_BELOW_BASELINE: f32 = 0.05;
 
-/// What one retriever says of an image.
+/// The score of an image from one retriever, or after fusion.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Score {
     /// Higher is better.
     pub value: f32,
-    /// The part of the image that has it; `None`: all of it.
+    /// The region that achieved the score, or `None` for the whole image.
+    // RENAME: region
     pub place: Option<BoundingBox>,
 }
 
-/// The input of a retriever whose scores count as they are.
+/// Returns the signal input for a retriever of whole images, whose scores are used unchanged.
+// RENAME: whole_image_input
 pub fn whole(retriever: usize) -> SignalInput {
     SignalInput {
         retriever: retriever as u32,
@@ -30,7 +36,8 @@ pub fn whole(retriever: usize) -> SignalInput {
     }
 }
 
-/// The input of a retriever of regions.
+/// Returns the signal input for a retriever of regions, whose scores are discounted.
+// RENAME: region_input
 pub fn of_regions(retriever: usize) -> SignalInput {
     SignalInput {
         retriever: retriever as u32,
@@ -38,7 +45,8 @@ pub fn of_regions(retriever: usize) -> SignalInput {
     }
 }
 
-/// What the `score` of an input counts in its signal. It keeps the order of scores.
+/// Converts a retriever's `score` to its value in the signal. The conversion is monotonic.
+// RENAME: to_signal_score
 pub fn counted(signal: &Signal, input: &SignalInput, score: f32) -> f32 {
     if input.share == 1.0 {
         score
@@ -47,67 +55,72 @@ pub fn counted(signal: &Signal, input: &SignalInput, score: f32) -> f32 {
     }
 }
 
-/// The inverse of [`counted`].
-pub fn needed(signal: &Signal, input: &SignalInput, counted: f32) -> f32 {
+/// Returns the retriever score that is needed to reach `signal_score`. This is the inverse of [`to_signal_score`].
+// RENAME: to_retriever_score
+pub fn needed(signal: &Signal, input: &SignalInput, signal_score: f32) -> f32 {
     if input.share == 1.0 {
-        counted
+        signal_score
     } else {
-        signal.baseline + (counted - signal.baseline) / input.share
+        signal.baseline + (signal_score - signal.baseline) / input.share
     }
 }
 
-/// The score of an image by one signal; `None` if no input has scored it. `scores` are by the positions of the retrievers.
+/// Returns the highest score among a signal's inputs, or `None` if none has scored the image. `scores` is indexed by
+/// retriever.
+// RENAME: evaluate_signal
 pub fn of_signal(signal: &Signal, scores: &[Option<Score>]) -> Option<Score> {
-    let of = |input: &SignalInput| {
-        let own = (*scores.get(input.retriever as usize)?)?;
+    let input_score = |input: &SignalInput| {
+        let score = (*scores.get(input.retriever as usize)?)?;
         Some(Score {
-            value: counted(signal, input, own.value),
-            ..own
+            value: counted(signal, input, score.value),
+            ..score
         })
     };
     signal
         .inputs
         .iter()
-        .filter_map(of)
+        .filter_map(input_score)
         .reduce(|best, next| if next.value > best.value { next } else { best })
 }
 
-/// The score of an image. Its place is that of the first signal that has one.
+/// Returns the final score of an image. Its region is taken from the first signal that has one.
 pub fn fuse(fusion: &Fusion, scores: &[Option<Score>]) -> Score {
-    let seen = without_bonus(fusion, scores);
-    let matched = fusion.bonus.and_then(|bonus| *scores.get(bonus.retriever as usize)?);
-    matched.map_or(seen, |matched| Score {
-        value: with_bonus(fusion, seen.value, matched.value),
-        ..seen
+    let visual = without_bonus(fusion, scores);
+    let keyword = fusion.bonus.and_then(|bonus| *scores.get(bonus.retriever as usize)?);
+    keyword.map_or(visual, |keyword| Score {
+        value: with_bonus(fusion, visual.value, keyword.value),
+        ..visual
     })
 }
 
-/// The score of an image that has `seen` without the bonus, and whose texts have the score `matched`. It grows with both.
-pub fn with_bonus(fusion: &Fusion, seen: f32, matched: f32) -> f32 {
+/// Combines the `visual` score of an image with its `keyword` score. The result increases with both.
+pub fn with_bonus(fusion: &Fusion, visual: f32, keyword: f32) -> f32 {
     let baseline: f32 = fusion
         .signals
         .iter()
         .map(|signal| signal.weight * signal.baseline)
         .sum();
-    seen.max(baseline + SHARE_BELOW_BASELINE * (seen - baseline)) + fusion.bonus.unwrap_or_default().weight * matched
+    visual.max(baseline + SHARE_BELOW_BASELINE * (visual - baseline))
+        + fusion.bonus.unwrap_or_default().weight * keyword
 }
 
-/// The score of an image by what it shows.
+/// Returns the visual score of an image, which excludes the keyword bonus.
 pub fn without_bonus(fusion: &Fusion, scores: &[Option<Score>]) -> Score {
     let mut fused = Score {
         value: 0.0,
         place: None,
     };
     for signal in &fusion.signals {
-        let own = of_signal(signal, scores).unwrap_or(Score {
+        let score = of_signal(signal, scores).unwrap_or(Score {
             value: signal.baseline,
             place: None,
         });
         fused = Score {
-            value: fused.value + signal.weight * own.value,
-            place: fused.place.or(own.place),
+            value: fused.value + signal.weight * score.value,
+            place: fused.place.or(score.place),
         };
     }
+
     if fusion
         .boost
         .is_some_and(|boost| scores.get(boost as usize).is_none_or(Option::is_none))
@@ -122,7 +135,7 @@ mod tests {
     use super::*;
     use crate::boxes;
 
-    fn plain(value: f32) -> Option<Score> {
+    fn whole_score(value: f32) -> Option<Score> {
         Some(Score { value, place: None })
     }
 
@@ -143,8 +156,8 @@ mod tests {
             ..Fusion::default()
         };
         let region = Some(Score { value: 0.6, place });
-        assert_eq!(Some(fuse(&fusion, &[plain(0.5), region])), plain(0.5));
-        let fused = fuse(&fusion, &[plain(0.4), region]);
+        assert_eq!(Some(fuse(&fusion, &[whole_score(0.5), region])), whole_score(0.5));
+        let fused = fuse(&fusion, &[whole_score(0.4), region]);
         assert!((fused.value - 0.45).abs() < 1e-6 && fused.place == place, "{fused:?}");
         assert!((needed(&signal, &of_regions(1), fused.value) - 0.6).abs() < 1e-6);
     }
@@ -160,20 +173,23 @@ mod tests {
             signals: vec![with_regions(0.75, 0.0), other],
             ..Fusion::default()
         };
-        assert_eq!(fuse(&fusion, &[plain(1.0), None, None]).value, 0.8);
-        assert_eq!(fuse(&fusion, &[None, None, plain(1.0)]).value, 0.25);
+        assert_eq!(fuse(&fusion, &[whole_score(1.0), None, None]).value, 0.8);
+        assert_eq!(fuse(&fusion, &[None, None, whole_score(1.0)]).value, 0.25);
     }
 
     #[test]
-    fn a_boost_lowers_the_others_also_below_zero() {
+    fn unboosted_images_score_lower_even_if_scores_are_negative() {
         let fusion = Fusion {
             signals: vec![with_regions(1.0, 0.0)],
             boost: Some(2),
             bonus: None,
         };
         for score in [0.5, -0.5] {
-            assert_eq!(fuse(&fusion, &[plain(score), None, plain(1.0)]).value, score);
-            assert!(fuse(&fusion, &[plain(score), None, None]).value < score);
+            assert_eq!(
+                fuse(&fusion, &[whole_score(score), None, whole_score(1.0)]).value,
+                score
+            );
+            assert!(fuse(&fusion, &[whole_score(score), None, None]).value < score);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What coordinators and shard nodes share of a search: see `GroupQuery` in the internal protocol. Pure.
+//! The search plan logic that coordinators and shard nodes share. See `GroupQuery` in the internal protocol.
 
 mod collapse;
 pub mod fusion;
@@ -15,7 +15,7 @@ use omma_proto::v1::Filter;
 use crate::ids::FieldId;
 use crate::topk::rank;
 
-/// The retriever of the nearest images by a field. `embedding` is packed.
+/// Returns a nearest-neighbor retriever on a field. `embedding` holds little-endian floats.
 pub fn knn(field_id: FieldId, embedding: Bytes) -> Retriever {
     Retriever {
         kind: Some(Kind::Knn(Knn { field_id, embedding })),
@@ -23,7 +23,7 @@ pub fn knn(field_id: FieldId, embedding: Bytes) -> Retriever {
     }
 }
 
-/// The retriever of the images that satisfy a filter.
+/// Returns a retriever for the images that match `filter`.
 pub fn condition(filter: Filter) -> Retriever {
     Retriever {
         kind: Some(Kind::Condition(filter)),
@@ -31,7 +31,7 @@ pub fn condition(filter: Filter) -> Retriever {
     }
 }
 
-/// The retriever of the images whose texts have some words.
+/// Returns a keyword retriever.
 pub fn words(words: Words) -> Retriever {
     Retriever {
         kind: Some(Kind::Words(words)),
@@ -39,19 +39,19 @@ pub fn words(words: Words) -> Retriever {
     }
 }
 
-/// The words that a query looks for in texts, and the position of their retriever.
+/// Returns the index and the keywords of a query's keyword retriever, if it has one.
 pub fn words_of(query: &GroupQuery) -> Option<(usize, &Words)> {
     query
         .retrievers
         .iter()
         .enumerate()
-        .find_map(|(at, retriever)| match &retriever.kind {
-            Some(Kind::Words(words)) => Some((at, words)),
+        .find_map(|(index, retriever)| match &retriever.kind {
+            Some(Kind::Words(words)) => Some((index, words)),
             _ => None,
         })
 }
 
-/// The query for the `limit` best images of one retriever.
+/// Returns a query for the top `limit` hits of a single retriever.
 pub fn single(retriever: Retriever, limit: usize) -> GroupQuery {
     let signal = Signal {
         weight: 1.0,
@@ -70,12 +70,12 @@ pub fn single(retriever: Retriever, limit: usize) -> GroupQuery {
     }
 }
 
-/// The order of hits: by score, then by id.
+/// Orders hits by descending score, and then by ID.
 pub fn by_rank(a: &GroupHit, b: &GroupHit) -> Ordering {
     rank(a.score, &a.id, b.score, &b.id)
 }
 
-/// The `limit` best of the hits of several shard groups, the best first.
+/// Merges the hits of several shard groups, and returns the top `limit` in rank order.
 pub fn merge(mut hits: Vec<GroupHit>, limit: usize) -> Vec<GroupHit> {
     if limit < hits.len() {
         // Only the best need to be sorted.

@@ -1,39 +1,40 @@
-//! Names the hits of earlier pages in few bytes: see `Shown` in the internal protocol.
+//! Compact fingerprints of the hits on earlier pages, which pagination excludes from the next page.
 
 use std::collections::HashSet;
 
 use omma_proto::internal::v1::Shown;
 
-/// Stands for an id or a value. Of five million searches that are read to their 10,000th hit, one has two equal ones.
+/// A 48-bit hash of an ID or a value. A collision occurs in one of five million searches that return 10,000 hits.
 pub type Fingerprint = [u8; 6];
 
-/// The fingerprint of an id, or of the key of a value.
+/// Returns the fingerprint of an ID, or of an attribute value's key.
 pub fn fingerprint(bytes: impl AsRef<[u8]>) -> Fingerprint {
     let hash = blake3::hash(bytes.as_ref());
-    std::array::from_fn(|at| hash.as_bytes()[at])
+    std::array::from_fn(|index| hash.as_bytes()[index])
 }
 
-/// The fingerprints in a field of [`Shown`].
+/// Splits concatenated fingerprints.
 pub fn unpack(packed: &[u8]) -> &[Fingerprint] {
     packed.as_chunks().0
 }
 
-/// The images that earlier pages had.
+/// The set of images that were returned on earlier pages.
 #[derive(Debug)]
 pub struct ShownIds(HashSet<Fingerprint>);
 
 impl ShownIds {
-    /// `None` stands for a first page.
+    /// Creates the set. `shown` is `None` for the first page.
+    // RENAME: new
     pub fn of(shown: Option<&Shown>) -> Self {
         Self(shown.iter().flat_map(|shown| unpack(&shown.ids)).copied().collect())
     }
 
-    /// Their number.
+    /// Returns the number of images in the set.
     pub fn count(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether the image is one of them.
+    /// Whether the image `id` was returned on an earlier page.
     pub fn contains(&self, id: &str) -> bool {
         !self.0.is_empty() && self.0.contains(&fingerprint(id))
     }

@@ -1,10 +1,10 @@
-//! Splits texts into words: in lower case, without accents, and cut at signs and where letters meet digits.
+//! Tokenizes text. Words are lowercased, stripped of accents, and split at punctuation and between letters and digits.
 
 use std::borrow::Cow;
 
 use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
 
-/// Longer words are cut.
+/// Longer words are truncated to this length.
 pub const MAX_WORD_BYTES: usize = 48;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -12,11 +12,12 @@ enum Class {
     Letter,
     Digit,
     Unspaced,
-    Sign,
+    Separator,
 }
 
-/// Whether words with this character have no spaces between them: in Thai, Lao, Burmese, Khmer, Chinese and Japanese. Korean is
-/// among them for its endings. Their pairs of characters stand in for words, which needs no dictionary.
+/// Whether `c` belongs to a script without spaces between words: Thai, Lao, Burmese, Khmer, Chinese or Japanese. Korean
+/// is included because it attaches suffixes to words. These scripts are tokenized into bigrams, which needs no
+/// dictionary.
 #[inline]
 pub fn is_unspaced(c: char) -> bool {
     matches!(u32::from(c), 0xE00..=0xEFF | 0x1000..=0x109F | 0x1780..=0x17FF | 0x2E80..=0x9FFF | 0xAC00..=0xD7AF | 0x20000..=0x3FFFF)
@@ -26,48 +27,54 @@ pub fn is_unspaced(c: char) -> bool {
 fn class(c: char) -> Class {
     match c {
         _ if c.is_numeric() && !is_unspaced(c) => Class::Digit,
-        _ if !c.is_alphanumeric() => Class::Sign,
+        _ if !c.is_alphanumeric() => Class::Separator,
         _ if is_unspaced(c) => Class::Unspaced,
         _ => Class::Letter,
     }
 }
 
-/// Calls `each` with the words under which a text is indexed. They may repeat.
-pub fn written(text: &str, each: impl FnMut(&str)) {
-    split(text, true, each);
+/// Calls `on_word` for each word under which `text` is indexed. Words may repeat.
+// RENAME: tokenize_document
+pub fn written(text: &str, on_word: impl FnMut(&str)) {
+    split(text, true, on_word);
 }
 
-/// The different words that a text must have to match this one, in their order.
+/// Returns the distinct words of a query, in order.
+// RENAME: tokenize_query
 pub fn asked(text: &str) -> Vec<String> {
     let mut words = Vec::new();
-    let mut known = std::collections::HashSet::new();
+    let mut seen = std::collections::HashSet::new();
     split(text, false, |word| {
-        words.extend(known.insert(word.to_owned()).then(|| word.to_owned()))
+        if seen.insert(word.to_owned()) {
+            words.push(word.to_owned());
+        }
     });
     words
 }
 
-/// `is_written`: each unspaced character is a word, too, so that a query of one finds it.
-fn split(text: &str, is_written: bool, mut each: impl FnMut(&str)) {
-    let text = folded(text);
-    let mut emit = |word: &str| each(&word[..word.floor_char_boundary(MAX_WORD_BYTES)]);
-    // Where the latest number and the latest letters begin and end.
+/// With `is_document`, also emits joined forms of hyphenated words, and single characters of unspaced scripts, so that
+/// a one-character query can match.
+fn split(text: &str, is_document: bool, mut on_word: impl FnMut(&str)) {
+    let text = fold(text);
+    let mut emit = |word: &str| on_word(&word[..word.floor_char_boundary(MAX_WORD_BYTES)]);
     let mut start = 0;
+    // The byte ranges of the most recent runs of digits and of letters.
     let mut number = None;
     let mut letters = None;
     while let Some(first) = text[start..].chars().next() {
-        let own = class(first);
+        let run_class = class(first);
         let end = text[start..]
-            .find(|c| class(c) != own)
+            .find(|c| class(c) != run_class)
             .map_or(text.len(), |length| start + length);
         let run = &text[start..end];
-        match own {
-            Class::Sign => {}
+        match run_class {
+            Class::Separator => {}
             Class::Letter => {
                 emit(run);
-                // A T-shirt is also a tshirt. U+2010 is the hyphen at the end of a line, which may be part of the word or not.
+                // Index "T-shirt" as "tshirt" as well. U+2010 marks a hyphen at the end of a line, which may or may not
+                // belong to the word.
                 if let Some((from, to)) = letters.replace((start, end))
-                    && is_written
+                    && is_document
                     && matches!((&text[to..start], to - from), ("-", ..=2) | ("\u{2010}", _))
                 {
                     emit(&[&text[from..to], run].concat());
@@ -75,7 +82,7 @@ fn split(text: &str, is_written: bool, mut each: impl FnMut(&str)) {
             }
             Class::Digit => {
                 emit(run);
-                // A price is more than its two numbers.
+                // Also emit a price such as 23.45 as a single word.
                 if let Some((from, to)) = number.replace((start, end))
                     && run.len() == 2
                     && matches!(&text[to..start], "." | ",")
@@ -85,15 +92,14 @@ fn split(text: &str, is_written: bool, mut each: impl FnMut(&str)) {
             }
             Class::Unspaced => {
                 let mut previous = None;
-                for (at, c) in run.char_indices() {
-                    let after = at + c.len_utf8();
-                    if is_written || run.len() == c.len_utf8() {
-                        emit(&run[at..after]);
+                for (offset, c) in run.char_indices() {
+                    let char_end = offset + c.len_utf8();
+                    if is_document || run.len() == c.len_utf8() {
+                        emit(&run[offset..char_end]);
                     }
-                    previous
-                        .replace(at)
-                        .into_iter()
-                        .for_each(|before| emit(&run[before..after]));
+                    if let Some(bigram_start) = previous.replace(offset) {
+                        emit(&run[bigram_start..char_end]);
+                    }
                 }
             }
         }
@@ -102,16 +108,18 @@ fn split(text: &str, is_written: bool, mut each: impl FnMut(&str)) {
 }
 
 #[inline]
-fn folded(text: &str) -> Cow<'_, str> {
-    match text.is_ascii() {
-        true if text.bytes().any(|byte| byte.is_ascii_uppercase()) => text.to_ascii_lowercase().into(),
-        true => text.into(),
-        false => folded_unicode(text).into(),
+fn fold(text: &str) -> Cow<'_, str> {
+    if !text.is_ascii() {
+        fold_unicode(text).into()
+    } else if text.bytes().any(|byte| byte.is_ascii_uppercase()) {
+        text.to_ascii_lowercase().into()
+    } else {
+        text.into()
     }
 }
 
-fn folded_unicode(text: &str) -> String {
-    let mut plain = String::with_capacity(text.len());
+fn fold_unicode(text: &str) -> String {
+    let mut folded = String::with_capacity(text.len());
     for c in DecomposingNormalizerBorrowed::new_nfkd()
         .normalize(text)
         .chars()
@@ -120,19 +128,19 @@ fn folded_unicode(text: &str) -> String {
         match c {
             // Accents, the vowel points of Hebrew and Arabic, and the soft hyphen.
             '\u{300}'..='\u{36f}' | '\u{5b0}'..='\u{5bd}' | '\u{64b}'..='\u{655}' | '\u{ad}' => {}
-            'ß' => plain.push_str("ss"),
-            'æ' => plain.push_str("ae"),
-            'œ' => plain.push_str("oe"),
-            'ø' => plain.push('o'),
-            'ł' => plain.push('l'),
-            'đ' | 'ð' => plain.push('d'),
-            'ı' => plain.push('i'),
-            'ς' => plain.push('σ'),
-            _ => plain.push(c),
+            'ß' => folded.push_str("ss"),
+            'æ' => folded.push_str("ae"),
+            'œ' => folded.push_str("oe"),
+            'ø' => folded.push('o'),
+            'ł' => folded.push('l'),
+            'đ' | 'ð' => folded.push('d'),
+            'ı' => folded.push('i'),
+            'ς' => folded.push('σ'),
+            _ => folded.push(c),
         }
     }
-    // Joins the parts of Korean syllables and of voiced kana again.
-    ComposingNormalizerBorrowed::new_nfc().normalize(&plain).into_owned()
+    // Recompose Korean syllables and voiced kana.
+    ComposingNormalizerBorrowed::new_nfc().normalize(&folded).into_owned()
 }
 
 #[cfg(test)]
@@ -143,7 +151,7 @@ mod tests {
     use crate::words::has_all;
 
     #[test]
-    fn words_end_at_signs_and_digits() {
+    fn words_end_at_punctuation_and_digits() {
         for (text, words) in [
             ("2019/Oberdorf/IMG_0417.JPG", "2019 oberdorf img 0417 jpg"),
             ("DSC0417a", "dsc 0417 a"),
@@ -164,13 +172,13 @@ mod tests {
             ["A T-Shirt", "photo\u{2010}synthesis"].into_iter(),
             "tshirt photosynthesis synthesis"
         ));
-        let has = |wanted| has_all(["我的猫在睡觉"].into_iter(), wanted);
+        let has = |query| has_all(["我的猫在睡觉"].into_iter(), query);
         assert!(has("猫") && has("睡觉") && has("猫在睡") && !has("觉睡") && !has("狗") && !has("!"));
     }
 
     proptest! {
         #[test]
-        fn each_text_has_its_own_words(text in "\\PC{0,80}") {
+        fn every_text_matches_itself(text in "\\PC{0,80}") {
             let words = asked(&text);
             prop_assert_eq!(has_all([text.as_str()].into_iter(), &text), !words.is_empty());
             prop_assert!(words.iter().all(|word| (1..=MAX_WORD_BYTES).contains(&word.len())));

@@ -5,20 +5,20 @@ use attributes::{boolean, float, integer, string, timestamp};
 fn a_mistake_in_a_long_filter_is_shown_with_its_surroundings() {
     let text = format!("a = '{}' and ? {}", "é".repeat(70_000), "x".repeat(1000));
     let message = parse(&text).unwrap_err().to_string();
-    let [problem, shown, mark] = message.lines().collect::<Vec<_>>()[..] else {
+    let [problem, excerpt, caret] = message.lines().collect::<Vec<_>>()[..] else {
         panic!("{message}")
     };
     assert!(
         problem.starts_with("at character 70012: ") && message.len() < 1000,
         "{message}"
     );
-    assert_eq!(shown.chars().nth(mark.len() - 1), Some('?'), "{message}");
+    assert_eq!(excerpt.chars().nth(caret.len() - 1), Some('?'), "{message}");
 }
 
 #[test]
 fn everything_in_the_grammar_is_understood() {
     let time = |text| timestamp(attributes::parse_timestamp(text).unwrap());
-    for (text, want) in [
+    for (text, expected) in [
         ("a = 1", equals("a", integer(1))),
         ("a == -1.5", equals("a", float(-1.5))),
         ("a=1e3", equals("a", float(1e3))),
@@ -30,7 +30,7 @@ fn everything_in_the_grammar_is_understood() {
         ("a <= 2024-02-29", less_than("a", time("2024-03-01"))),
         (
             "a = 2024-05-01",
-            within("a".into(), time("2024-05-01"), time("2024-05-02")),
+            half_open_range("a".into(), time("2024-05-01"), time("2024-05-02")),
         ),
         (
             "a <= 9999-12-31",
@@ -41,12 +41,12 @@ fn everything_in_the_grammar_is_understood() {
         ("a = '1'", equals("a", string("1"))),
         (
             "a between 2024-01-01 and 2024-12-31",
-            within("a".into(), time("2024-01-01"), time("2025-01-01")),
+            half_open_range("a".into(), time("2024-01-01"), time("2025-01-01")),
         ),
         (
             "a in (2024-05-01, 3)",
             any_of([
-                within("a".into(), time("2024-05-01"), time("2024-05-02")),
+                half_open_range("a".into(), time("2024-05-01"), time("2024-05-02")),
                 equals("a", integer(3)),
             ]),
         ),
@@ -80,15 +80,15 @@ fn everything_in_the_grammar_is_understood() {
             ]),
         ),
     ] {
-        assert_eq!(parse(text).as_ref(), Ok(&want), "{text}");
+        assert_eq!(parse(text).as_ref(), Ok(&expected), "{text}");
     }
 }
 
 #[test]
-fn errors_point_at_the_place() {
-    for (text, at, says) in [
+fn errors_point_at_their_position() {
+    for (text, column, expected) in [
         ("", 0, "expected the name of an attribute, found the end"),
-        ("color = red", 9, "write a text in quotes: 'red'"),
+        ("color = red", 8, "write a text in quotes: 'red'"),
         ("a = ", 4, "expected a value, found the end"),
         ("a 1", 2, "expected a comparison of \"a\""),
         ("a = 1 b = 2", 6, "expected \"and\", \"or\" or the end, found \"b\""),
@@ -114,14 +114,14 @@ fn errors_point_at_the_place() {
         ("a = 1 && b = 2", 6, "unexpected '&'"),
         ("not", 3, "the name of an attribute"),
         ("and = 1", 0, "the name of an attribute"),
-        (&"(".repeat(100), DEEPEST, "more than"),
+        (&"(".repeat(100), MAX_DEPTH, "more than"),
     ] {
         let error = parse(text).unwrap_err();
-        assert!(error.problem.contains(says), "{text}: {error}");
-        assert_eq!(error.before, at, "{text}: {error}");
+        assert!(error.problem.contains(expected), "{text}: {error}");
+        assert_eq!(error.column, column, "{text}: {error}");
     }
-    let shown = parse("größe = rot").unwrap_err().to_string();
-    assert!(shown.ends_with("\n  größe = rot\n          ^"), "{shown}");
+    let excerpt = parse("größe = rot").unwrap_err().to_string();
+    assert!(excerpt.ends_with("\n  größe = rot\n          ^"), "{excerpt}");
 }
 
 #[test]
