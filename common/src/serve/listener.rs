@@ -159,7 +159,7 @@ async fn establish(
         Ok(stream) => stream,
         Err(error) => {
             if let Some(LogPermit { skipped }) = HANDSHAKE_FAILURE_LOG.try_acquire() {
-                tracing::info!(%address, %error, skipped, "refused a connection: its TLS handshake failed");
+                tracing::info!(%address, %error, skipped, "rejected a connection: its TLS handshake failed");
             }
             return None;
         }

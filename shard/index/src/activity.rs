@@ -5,6 +5,9 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use rayon::prelude::*;
+use rayon::{ThreadPool, ThreadPoolBuilder};
+
 /// The process counts as searched for this long after a search. This crate's tests would slow each other down.
 const PAUSE: Duration = Duration::from_millis(if cfg!(test) { 0 } else { 500 });
 
@@ -63,19 +66,36 @@ impl Drop for ThrottleGuard {
     }
 }
 
-/// Splits `items` among up to `threads` threads, this one included, and runs `work` on each part.
-pub(super) fn in_parallel<T: Sync, R: Send>(items: &[T], threads: usize, work: impl Fn(&[T]) -> R + Sync) -> Vec<R> {
-    /// Fewer items are not worth another thread.
-    const MIN_ITEMS_PER_THREAD: usize = 4;
-    let part = items.len().div_ceil(threads.max(1)).max(MIN_ITEMS_PER_THREAD);
-    let (mine, others) = items.split_at(part.min(items.len()));
-    std::thread::scope(|scope| {
-        let running: Vec<_> = others.chunks(part).map(|part| scope.spawn(|| work(part))).collect();
-        let joined = running
-            .into_iter()
-            .map(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
-        std::iter::once(work(mine)).chain(joined).collect()
-    })
+/// The threads that build graphs, one per core. `None` if they could not be started.
+///
+/// Rayon's global pool is not used, because it inherits the priority of whichever thread uses it first.
+static POOL: LazyLock<Option<ThreadPool>> = LazyLock::new(|| {
+    ThreadPoolBuilder::new()
+        .num_threads(cores())
+        .thread_name(|index| format!("omma-graph-{index}"))
+        .build()
+        .inspect_err(
+            |error| tracing::warn!(%error, "cannot start the thread pool, so each graph is built on one thread"),
+        )
+        .ok()
+});
+
+/// Splits `items` into at most `threads` chunks, runs `work` on them in parallel, and returns the results in order.
+///
+/// The number of chunks bounds the concurrency, which both throttling and usearch rely on. A single chunk runs on the
+/// calling thread.
+pub(super) fn par_map_chunks<T: Sync, R: Send>(items: &[T], threads: usize, work: impl Fn(&[T]) -> R + Sync) -> Vec<R> {
+    /// Smaller chunks are not worth sending to another thread.
+    const MIN_CHUNK_LEN: usize = 4;
+
+    let chunk_len = items.len().div_ceil(threads.max(1)).max(MIN_CHUNK_LEN);
+    if items.len() > chunk_len
+        && let Some(pool) = &*POOL
+    {
+        pool.install(|| items.par_chunks(chunk_len).map(&work).collect())
+    } else {
+        vec![work(items)]
+    }
 }
 
 /// Asked once, because the answer takes several files to read.

@@ -1,10 +1,26 @@
 //! The indexes of one collection in one replica: a vector index, and an index of [`attributes`] for filters.
 //!
-//! A [`LiveIndex`] is a list of segments. Each has rows in memory, which its codec has made of the embeddings, and an immutable HNSW
-//! graph over them. A search estimates scores from the rows, and asks its caller for the exact scores of the likely hits. The index
-//! measures its own recall, and chooses the effort of its searches by that. It knows keys and unit vectors only: no stores, records or Raft.
+//! A [`LiveIndex`] is a list of segments. Each holds quantized vectors in memory, and an immutable HNSW graph over
+//! them. A search finds candidates by their approximate scores, and has its caller rescore them exactly. The index
+//! measures its own recall, and tunes `ef` to meet a target. It only knows keys and unit vectors, not stores, records
+//! or Raft.
 //!
-//! Keys ascend in the order in which records are written, and never repeat. A key may have several vectors. 0 is not a key; it means "none yet".
+//! Keys increase in the order in which records are written, and are never reused. A key may have several vectors. The
+//! key 0 is reserved, and means "none yet".
+//!
+//! # Example
+//!
+//! ```no_run
+//! use omma_index::{IndexConfig, LiveIndex};
+//!
+//! let index = LiveIndex::new(IndexConfig::new(2))?;
+//! index.insert(1, [1.0_f32, 0.0]);
+//! index.insert(2, [0.0_f32, 1.0]);
+//!
+//! // New vectors are searchable at once, by a scan. A background thread adds them to the graph in batches.
+//! index.link(100)?;
+//! # Ok::<(), omma_index::IndexError>(())
+//! ```
 
 #![deny(unsafe_code)]
 
@@ -20,7 +36,7 @@ mod dot;
 pub mod fuzzing;
 mod graph;
 mod live;
-// Its memory is read while other parts of that are written.
+// Rows are read while other rows of the same allocation are being written.
 #[allow(unsafe_code)]
 mod rows;
 mod search;
@@ -44,9 +60,9 @@ pub enum IndexError {
     /// The vector has the wrong length.
     #[error("the vector has {actual} numbers; the index has dimension {expected}")]
     Dimension {
-        /// Of the index.
+        /// The dimension of the index.
         expected: usize,
-        /// Given.
+        /// The dimension of the vector.
         actual: usize,
     },
     /// The vector has a NaN or an infinity.
@@ -67,10 +83,7 @@ fn validate(vector: &[f32], dimension: usize) -> Result<(), IndexError> {
             expected: dimension,
             actual: vector.len(),
         });
-    }
-    vector
-        .iter()
-        .all(|x| x.is_finite())
-        .then_some(())
+    if !vector.iter().all(|x| x.is_finite()) { return Err(IndexError::NotFinite); }
+Ok(())
         .ok_or(IndexError::NotFinite)
 }

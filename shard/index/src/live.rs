@@ -72,6 +72,9 @@ pub struct LiveIndex {
 
 impl LiveIndex {
     /// An empty index.
+    ///
+    /// # Errors
+    /// Fails if `config` is invalid.
     pub fn new(config: IndexConfig) -> Result<Self, IndexError> {
         config.check()?;
         let first = Segment::new(Rows::new(crate::codec::Codec::bytes(&config)));
@@ -79,6 +82,9 @@ impl LiveIndex {
     }
 
     /// Restores an export. The caller removes the keys that were removed since, and inserts those from its watermark on.
+    ///
+    /// # Errors
+    /// Fails if `config` is invalid, or if the export is unreadable, corrupt or from another configuration.
     pub fn restore(config: IndexConfig, export: impl Read) -> Result<Self, IndexError> {
         config.check()?;
         let (segments, tuned, changes) = checkpoint::read(export, &config)?;
@@ -158,6 +164,9 @@ impl LiveIndex {
     /// inserted or removed meanwhile may be missing.
     ///
     /// `exact` returns the score of each key: that of its best embedding, or `None` if the search may not return the key.
+    ///
+    /// # Errors
+    /// Fails if `query` has the wrong dimension or is not finite, or if `exact` fails.
     pub fn search<E: From<IndexError>>(
         &self,
         query: &[f32],
@@ -190,6 +199,9 @@ impl LiveIndex {
     /// Links up to `max` of the oldest vectors that wait for that, and works as long again on the next graphs. Returns whether more work
     /// may be left. For a background thread. Uses all processors while nobody searches; otherwise all indexes of the process share a
     /// quarter of them.
+    ///
+    /// # Errors
+    /// Fails if usearch cannot extend the graph, usually because memory has run out.
     pub fn link(&self, max: usize) -> Result<bool, IndexError> {
         let (_worker, segments, mut left, mut is_publishing) = (self.worker.lock(), self.segments(), max, false);
         for (number, segment) in (1..).zip(segments.iter()) {
@@ -223,6 +235,9 @@ impl LiveIndex {
 
     /// Writes the index, for [`LiveIndex::restore`] under the same configuration. The caller adds a checksum. Searches, inserts and
     /// removals continue; [`LiveIndex::link`] waits.
+    ///
+    /// # Errors
+    /// Fails if the graph cannot be serialized, or writing to `out` fails.
     pub fn export(&self, out: &mut dyn Write) -> std::io::Result<Exported> {
         let (_worker, segments) = (self.worker.lock(), self.segments());
         let exported = Exported {

@@ -51,7 +51,6 @@ const SIGLIP_TEXTS: ScoreScale = ScoreScale {
 #[serde(deny_unknown_fields)]
 pub struct Calibration {
     /// The scale for image queries.
-    #[serde(alias = "pictures")]
     // RENAME: images
     pub pictures: Option<ScoreScale>,
     /// The scale for text queries.
@@ -65,7 +64,6 @@ pub struct ScoreScale {
     /// The typical score of an image that is unrelated to the query.
     pub unrelated: f32,
     /// The lowest score of images that match. Greater than `unrelated`.
-    #[serde(alias = "alike")]
     // RENAME: match_threshold
     pub alike: f32,
 }

@@ -248,7 +248,7 @@ async fn bad_images_and_bad_models_cause_one_error() {
     };
     let good = pipeline(config(), vec![Box::new(Mean::default())]);
     for (bytes, expected) in [
-        (&b"no picture"[..], "not a picture of a known format"),
+        (&b"no picture"[..], "not an image of a known format"),
         (b"", "is empty"),
     ] {
         let error = run(Arc::clone(&good), Bytes::from_static(bytes)).await;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use usearch::{Index, IndexOptions, MetricKind, ScalarKind, VectorType};
 
 use super::{Graph, Level};
-use crate::activity::in_parallel;
+use crate::activity::par_map_chunks;
 use crate::rows::Rows;
 use crate::{IndexConfig, IndexError};
 
@@ -195,7 +195,7 @@ fn add(
         COMPARED.set(None);
         added
     };
-    in_parallel(new, threads, add_all).into_iter().collect()
+    par_map_chunks(new, threads, add_all).into_iter().collect()
 }
 
 /// Sets a metric that compares two of the [`COMPARED`] rows.

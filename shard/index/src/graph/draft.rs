@@ -5,7 +5,7 @@
 
 use super::walk::{MIN_WIDTH, Walk};
 use super::{Graph, Level};
-use crate::activity::in_parallel;
+use crate::activity::par_map_chunks;
 use crate::rows::Rows;
 
 /// Rows that a missed row is linked with.
@@ -33,7 +33,7 @@ impl Draft {
     pub(crate) fn check(&mut self, rows: &Rows, max: usize, threads: usize) -> bool {
         let next = Vec::from_iter((self.checked..self.graph.rows()).take(max));
         let repairs = |next: &[usize]| Vec::from_iter(next.iter().flat_map(|row| self.repairs_for(rows, *row)));
-        let repairs = in_parallel(&next, threads, repairs).concat();
+        let repairs = par_map_chunks(&next, threads, repairs).concat();
         self.repairs.extend(repairs);
         self.checked += next.len();
         self.checked == self.graph.rows()

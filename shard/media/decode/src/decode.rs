@@ -304,7 +304,7 @@ impl DecodeRequest<'_> {
         let limit = self.max_pixels;
         if pixel_count > limit {
             let message = format!(
-                "the picture says that it has {width} x {height} pixels; the server has memory to decode {limit}: send \
+                "the image has {width} x {height} pixels; the server has memory to decode {limit}: send \
                  it smaller, or raise its --max-image-pixels (and --max-decode-memory-mib)"
             );
             return Err(DecodeError::TooLarge {
@@ -315,8 +315,7 @@ impl DecodeRequest<'_> {
 
         // No camera or scanner produces such images.
         if width.max(height) > MAX_SIDE {
-            let message =
-                format!("the picture says that it is {width} x {height}; no side may be longer than {MAX_SIDE} pixels");
+            let message = format!("the image is {width} x {height}; no side may be longer than {MAX_SIDE} pixels");
             return Err(DecodeError::TooLarge {
                 message,
                 limit: Some((Limit::Side, u64::from(MAX_SIDE))),
@@ -465,7 +464,7 @@ pub(super) fn map_image_error(format: Format, error: ImageError) -> DecodeError 
     match error {
         ImageError::Limits(e) if matches!(e.kind(), LimitErrorKind::InsufficientMemory) => DecodeError::TooLarge {
             message: format!(
-                "the {name} picture needs more memory to decode than is allowed; save it as a plain JPEG or PNG"
+                "the {name} image needs more memory to decode than is allowed; save it as a plain JPEG or PNG"
             ),
             limit: None,
         },

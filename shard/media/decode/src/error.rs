@@ -45,17 +45,17 @@ pub(super) fn sanitize(message: impl Display) -> String {
 
 /// Builds the error for a file that a decoder rejected, when it is unclear whether the file or the decoder is at fault.
 pub(super) fn unreadable(format: &str, reason: impl Display) -> DecodeError {
-    DecodeError::Unsupported(format!("the {format} picture cannot be read: {}", sanitize(reason)))
+    DecodeError::Unsupported(format!("the {format} image cannot be read: {}", sanitize(reason)))
 }
 
 /// Builds the error for a truncated, inconsistent or otherwise damaged file.
 pub(super) fn damaged(format: &str, reason: impl Display) -> DecodeError {
-    DecodeError::Invalid(format!("the {format} picture is damaged: {reason}"))
+    DecodeError::Invalid(format!("the {format} image is damaged: {reason}"))
 }
 
 /// Builds the error for an unsupported format or variant of a format.
 pub(super) fn unsupported(what: &str) -> DecodeError {
-    DecodeError::Unsupported(format!("{what} cannot be read; convert the picture to JPEG or PNG"))
+    DecodeError::Unsupported(format!("{what} cannot be read; convert the image to JPEG or PNG"))
 }
 
 /// Builds the equivalent of [`unsupported`] for implementations of `ImageDecoder`.

@@ -161,7 +161,7 @@ pub(super) fn detect_format(file: &[u8]) -> Result<Format, DecodeError> {
     }
 
     let signature_match = by_signature(file, Decoding);
-    let unknown = "the bytes are not a picture of a known format; JPEG, PNG, GIF, WebP, HEIC, AVIF, JPEG XL, BMP, \
+    let unknown = "the bytes are not an image of a known format; JPEG, PNG, GIF, WebP, HEIC, AVIF, JPEG XL, BMP, \
                    TIFF, DICOM, PDF, SVG and raw files of cameras are accepted";
     let format = signature_match
         .or_else(|| by_ftyp_box(file))

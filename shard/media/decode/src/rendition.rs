@@ -169,7 +169,7 @@ impl Response {
     fn into_error(self) -> String {
         match self {
             Self::Failed(reason) => reason.replace(char::is_control, " "),
-            _ => "its decoder gave a wrong answer".to_owned(),
+            _ => "its decoder sent an invalid response".to_owned(),
         }
     }
 }

@@ -49,7 +49,7 @@ impl DecodeRequest<'_> {
         let number = |tag| object.get(tag)?.to_int::<u32>().ok();
         let size = number(COLUMNS)
             .zip(number(ROWS))
-            .ok_or_else(|| unreadable("DICOM", "the file has no picture"))?;
+            .ok_or_else(|| unreadable("DICOM", "the file has no image"))?;
         self.check_size(Format::Dicom, size)?;
         (self.reserve)(area(size) * BYTES_PER_PIXEL + file.len() as u64)?;
 
@@ -70,7 +70,7 @@ impl DecodeRequest<'_> {
         };
         let pixels = rgb
             .and_then(|rgb| RgbImage::from_raw(size.0, size.1, rgb))
-            .ok_or_else(|| unsupported("this kind of DICOM picture"))?;
+            .ok_or_else(|| unsupported("this kind of DICOM image"))?;
 
         let mut metadata = page_metadata(self.page, number(NUMBER_OF_FRAMES).unwrap_or(1));
         for (name, tag) in EXPORTED_TAGS {

@@ -105,10 +105,10 @@ fn unpremultiply([red, green, blue, alpha]: &mut [u8; 4]) {
 fn map_libheif_error(format: &str, error: Error) -> DecodeError {
     match error {
         Error::NotInstalled => DecodeError::Unsupported(format!(
-            "{format} pictures need the library libheif: install it ({PACKAGES}), and start Omma again"
+            "{format} images need the library libheif: install it ({PACKAGES}), and start Omma again"
         )),
         Error::NoDecoder => DecodeError::Unsupported(format!(
-            "libheif has no decoder for this {format} picture: install one ({PACKAGES}), and start Omma again"
+            "libheif has no decoder for this {format} image: install one ({PACKAGES}), and start Omma again"
         )),
         Error::Truncated => damaged(format, TRUNCATED),
         // Every version of libheif rejects some valid files, so the file is not reported as damaged.

@@ -85,7 +85,7 @@ impl DecodeRequest<'_> {
 
         let text = extract_text(page);
         if text.is_empty() && has_failed_image.load(Ordering::Relaxed) {
-            return Err(damaged("PDF", "a picture in it cannot be decoded"));
+            return Err(damaged("PDF", "an image in it cannot be decoded"));
         }
 
         let rgb = pixmap

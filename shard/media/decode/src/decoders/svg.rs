@@ -29,7 +29,7 @@ pub(crate) fn is_svg(file: &[u8]) -> bool {
     is_xml && memmem::find(start, b"<svg").is_some()
 }
 
-/// Resolves every font to one bundled font. The sandbox cannot read system fonts, and all machines must render alike.
+/// Resolves every font to one bundled font. The sandbox cannot read system fonts, and all machines must agree.
 struct BundledFont;
 
 impl FontResolver for BundledFont {
@@ -92,7 +92,7 @@ fn parse(file: &[u8]) -> Result<Tree, DecodeError> {
     let tree = Tree::from_data(metadata::decode_text(file).as_bytes(), &options, &resolvers)
         .map_err(|e| damaged("SVG", sanitize(&e)))?;
     if has_external_image.load(Ordering::Relaxed) {
-        let problem = "the SVG shows another file or address, which is never opened: embed that picture in it";
+        let problem = "the SVG shows another file or address, which is never opened: embed that image in it";
         return Err(DecodeError::Unsupported(problem.to_owned()));
     }
     Ok(tree)

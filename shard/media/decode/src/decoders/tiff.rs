@@ -53,7 +53,7 @@ pub(crate) fn check_decompressed_size(file: &[u8], max_pixels: u64) -> Result<u6
     let (chunk_width, chunk_height) = decoder.chunk_dimensions();
     let padded_width = u64::from(width).next_multiple_of(u64::from(chunk_width.max(1)));
     if chunk_width > MAX_SIDE || padded_width.saturating_mul(height.into()) > max_pixels.saturating_mul(2) {
-        return Err(unsupported("a TIFF whose tiles are much larger than the picture"));
+        return Err(unsupported("a TIFF whose tiles are much larger than the image"));
     }
 
     let compression = decoder.find_tag_unsigned(Tag::Compression).ok().flatten();
