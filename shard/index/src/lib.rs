@@ -83,7 +83,9 @@ fn validate(vector: &[f32], dimension: usize) -> Result<(), IndexError> {
             expected: dimension,
             actual: vector.len(),
         });
-    if !vector.iter().all(|x| x.is_finite()) { return Err(IndexError::NotFinite); }
-Ok(())
-        .ok_or(IndexError::NotFinite)
+    }
+    if !vector.iter().all(|x| x.is_finite()) {
+        return Err(IndexError::NotFinite);
+    }
+    Ok(())
 }

@@ -1,4 +1,4 @@
-//! The strings of one attribute and their words, with their rows.
+//! The inverted indexes of one attribute's strings, and of the words in them.
 
 use std::borrow::Cow;
 
@@ -11,25 +11,25 @@ use roaring::RoaringBitmap;
 
 use super::dictionary::{Dictionary, Rows, union};
 
-/// The word of the rows with a long string.
-const LONG: &[u8] = b"";
+/// A pseudo word under which the rows with a long string are indexed.
+const LONG_MARKER: &[u8] = b"";
 
 #[derive(Clone, Default)]
 pub(super) struct Texts {
-    /// By [`key`]. A string may be one of a list.
+    /// Whole strings, including the items of lists, indexed by their [`key`].
     pub(super) strings: Dictionary,
     pub(super) words: Dictionary,
 }
 
-/// A short string itself; of a long one its beginning and its digest. The record has all of it.
+/// Returns the dictionary key of a string: the string itself if it is short, and otherwise its prefix and its digest.
 fn key(text: &str) -> Cow<'_, [u8]> {
     match text.as_bytes().split_at_checked(MAX_PREFIX_BYTES) {
-        Some((beginning, [_, ..])) => [beginning, &string_digest(text)].concat().into(),
+        Some((prefix, [_, ..])) => [prefix, &string_digest(text)].concat().into(),
         _ => text.as_bytes().into(),
     }
 }
 
-/// The digest of the string with this [`key`].
+/// Returns the digest of the string with this [`key`].
 pub(super) fn digest(key: &[u8]) -> StringDigest {
     let stored = key.last_chunk().filter(|_| key.len() > MAX_PREFIX_BYTES);
     stored
@@ -46,20 +46,18 @@ impl Texts {
         self.change(value, |dictionary, key| dictionary.remove(key, row));
     }
 
-    /// Inserts only the words of an id: the index has the ids themselves.
+    /// Indexes only the words of an image ID, because whole IDs are stored separately.
     pub(super) fn insert_id(&mut self, row: u32, id: &str) {
         words::written(id, |word| self.words.insert(word.as_bytes(), row));
     }
 
     fn change(&mut self, value: &AttributeValue, change: impl Fn(&mut Dictionary, &[u8])) {
-        words::strings(value)
-            .iter()
-            .for_each(|text| change(&mut self.strings, &key(text)));
         for text in words::strings(value) {
+            change(&mut self.strings, &key(text));
             words::written(text, |word| change(&mut self.words, word.as_bytes()));
         }
         if score::is_long(value) {
-            change(&mut self.words, LONG);
+            change(&mut self.words, LONG_MARKER);
         }
     }
 
@@ -67,64 +65,67 @@ impl Texts {
         union(self.strings.get(&key(text)))
     }
 
-    /// `text` has at most [`MAX_PREFIX_BYTES`].
+    /// Returns the rows with a string that begins with `text`, which must not exceed [`MAX_PREFIX_BYTES`].
     pub(super) fn beginning_with(&self, text: &str) -> RoaringBitmap {
         union(self.strings.beginning_with(text.as_bytes()))
     }
 
     pub(super) fn containing(&self, text: &str) -> RoaringBitmap {
-        let of = |word: &String| union(self.words.get(word.as_bytes()));
+        let rows_with_word = |word: &String| union(self.words.get(word.as_bytes()));
         words::asked(text)
             .iter()
-            .map(of)
-            .reduce(|all, own| all & own)
+            .map(rows_with_word)
+            .reduce(|intersection, rows| intersection & rows)
             .unwrap_or_default()
     }
 
-    /// The rows whose values are [`score::is_long`].
+    /// Returns the rows whose values satisfy [`score::is_long`].
     pub(super) fn long(&self) -> RoaringBitmap {
-        union(self.words.get(LONG))
+        union(self.words.get(LONG_MARKER))
     }
 
-    /// The rows that have a word with each [`words::fit`], or with a better one.
-    pub(super) fn fitting(&self, asked: &Word) -> [(TextMatchKind, RoaringBitmap); 3] {
-        let text = &asked.text;
+    /// Returns the rows that match the query word, for each kind of match. A row may also be listed under a weaker
+    /// kind.
+    pub(super) fn matching_rows(&self, query: &Word) -> [(TextMatchKind, RoaringBitmap); 3] {
+        let text = &query.text;
         let get = |word: &str| self.words.get(word.as_bytes());
-        let longer = words::is_prefix(asked).then(|| self.words.beginning_with(text.as_bytes()));
-        let singular = words::singular(asked).and_then(get);
-        let mistyped = words::may_be_mistyped(asked).then(|| self.one_error_from(text));
+        let prefix_matches = words::is_prefix(query).then(|| self.words.beginning_with(text.as_bytes()));
+        let singular = words::singular(query).and_then(get);
+        let typo_matches = words::may_be_mistyped(query).then(|| self.within_one_edit(text));
         [
             (
                 TextMatchKind::Exact,
-                union(asked.compounds.iter().chain([text]).filter_map(|word| get(word))),
+                union(query.compounds.iter().chain([text]).filter_map(|word| get(word))),
             ),
             (
                 TextMatchKind::Prefix,
-                union(longer.into_iter().flatten().chain(singular)),
+                union(prefix_matches.into_iter().flatten().chain(singular)),
             ),
-            (TextMatchKind::Typo, union(mistyped.into_iter().flatten())),
+            (TextMatchKind::Typo, union(typo_matches.into_iter().flatten())),
         ]
     }
 
-    /// Tries each error at each place, with only those characters that follow there in some word.
-    fn one_error_from(&self, word: &str) -> Vec<Rows<'_>> {
-        let mut found = Vec::new();
-        let mut look_up = |parts: &[&str]| found.extend(self.words.get(parts.concat().as_bytes()));
-        for at in word.char_indices().map(|(at, _)| at).chain([word.len()]) {
-            let (before, from) = word.split_at(at);
-            let (own, after) = first_and_rest(from);
+    /// Returns the rows of the words that are one edit away from `word`. At each position, it tries a deletion, a
+    /// transposition, and substitutions and insertions of the characters that follow this prefix in the dictionary.
+    fn within_one_edit(&self, word: &str) -> Vec<Rows<'_>> {
+        let mut matches = Vec::new();
+        let mut look_up = |parts: &[&str]| matches.extend(self.words.get(parts.concat().as_bytes()));
+        for offset in word.char_indices().map(|(offset, _)| offset).chain([word.len()]) {
+            let (before, suffix) = word.split_at(offset);
+            let (current, after) = first_and_rest(suffix);
             let (next, rest) = first_and_rest(after);
             look_up(&[before, after]);
-            look_up(&[before, next, own, rest]);
+            look_up(&[before, next, current, rest]);
             for other in self.characters_after(before) {
                 look_up(&[before, other, after]);
-                look_up(&[before, other, from]);
+                look_up(&[before, other, suffix]);
             }
         }
-        found
+        matches
     }
 
-    /// The characters that follow `prefix` in words, up to those of Chinese and Japanese: these are thousands.
+    /// Returns the characters that follow `prefix` in some word. CJK characters are excluded, because there are
+    /// thousands.
     fn characters_after<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a str> {
         let mut first = [prefix.as_bytes(), &[0]].concat();
         std::iter::from_fn(move || {

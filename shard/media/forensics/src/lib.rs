@@ -2,6 +2,14 @@
 //!
 //! The server does not keep files, so it measures each one while decoding it: its [`spectrum`], its [`mean_color`], and whether it
 //! [`is_page_of_text`]. [`first_difference`] and [`may_be_upscaled`] need both files, so they run on the machine that has them.
+//!
+//! # Example
+//!
+//! ```
+//! // Two RGB pixels. The means are in units of 1/64 level.
+//! let [red, ..] = omma_forensics::mean_color(&[100, 0, 0, 200, 0, 0]);
+//! assert_eq!(red, 150 * 64);
+//! ```
 
 #![forbid(unsafe_code)]
 

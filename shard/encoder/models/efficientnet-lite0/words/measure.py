@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""Measures how well words find pictures, with words.bin and brute force over the embeddings of the model beside it.
+"""Measures the quality of text search with words.bin, by exact search over the built-in model's embeddings.
 
     python3 measure.py DATA_FOLDER                 # the test images, see docs/internals/testing.md
-    python3 measure.py --sheet OUT.png FOLDER ...  # the five nearest of all pictures below the folders, to look at
+    python3 measure.py --sheet OUT.png FOLDER ...  # a contact sheet with the top five images for sample queries
 
-Needs what make.py needs. Reads a text as shard/encoder/src/text/words.rs does. Prints recall@1, 5 and 10 of descriptions, the mean
-average precision of class names, and how often the commonest picture is among the first ten: a measure of hubs.
+The requirements are the same as for make.py. Text is embedded as in shard/encoder/src/text/words.rs. Prints recall@1, 5
+and 10 for captions, the mean average precision for class names, and, as a measure of hubness, how often the most
+frequent image is in the top ten.
 """
 
 import csv
@@ -15,9 +16,9 @@ import sys
 from collections import Counter
 from pathlib import Path
 
+import extra_classes
 import numpy as np
 import onnxruntime
-import pictures
 from make import HERE, key
 from PIL import Image, ImageDraw
 
@@ -27,43 +28,51 @@ SIDE = 130
 
 
 class Words:
-    """words.bin, and texts as sums of its directions."""
+    """Embeds text with the table in words.bin."""
 
     def __init__(self, data):
         assert data[:8] == b"OMMAWORD"
         dimension, directions, words = struct.unpack("<3I", data[8:20])
-        at = 20 + directions * dimension // 2
-        packed = np.frombuffer(data[20:at], np.uint8).reshape(directions, -1)
+        offset = 20 + directions * dimension // 2
+        packed = np.frombuffer(data[20:offset], np.uint8).reshape(directions, -1)
         self.rows = np.stack([packed & 15, packed >> 4], axis=2).reshape(directions, dimension).astype(np.float32) - 8
         self.meanings = {}
         for _ in range(words):
-            end = at + 1 + data[at]
-            word, sure, parts = data[at + 1 : end].decode(), data[end], data[end + 1]
-            at = end + 2 + 3 * parts
-            self.meanings[word] = sure, list(struct.iter_unpack("<HB", data[end + 2 : at]))
+            end = offset + 1 + data[offset]
+            word = data[offset + 1 : end].decode()
+            confidence = data[end]
+            components = data[end + 1]
+            offset = end + 2 + 3 * components
+            self.meanings[word] = confidence, list(struct.iter_unpack("<HB", data[end + 2 : offset]))
 
     def find(self, phrase):
-        """Its meaning, or that of its singular."""
-        endings = [("s", ""), ("ies", "y"), ("ves", "f"), ("ves", "fe"), ("es", "")] if re.search("[^s]s$", phrase) else []
-        forms = [phrase, *(phrase[: -len(many)] + one for many, one in endings if phrase.endswith(many))]
+        """Returns the entry for a phrase or its singular, or None."""
+        endings = (
+            [("s", ""), ("ies", "y"), ("ves", "f"), ("ves", "fe"), ("es", "")] if re.search("[^s]s$", phrase) else []
+        )
+        forms = [
+            phrase,
+            *(phrase[: -len(plural)] + singular for plural, singular in endings if phrase.endswith(plural)),
+        ]
         return next((self.meanings[form] for form in forms if form in self.meanings), None)
 
     def embed(self, text):
-        """A unit vector, or zeros if nothing is known."""
-        words, total = key(text).split(), np.zeros(self.rows.shape[1], np.float32)
+        """Returns a unit vector, or zeros if no word is known."""
+        words = key(text).split()
+        total = np.zeros(self.rows.shape[1], np.float32)
         while words:
-            found = next(((n, m) for n in (3, 2, 1) if len(words) >= n and (m := self.find(" ".join(words[:n])))), None)
-            length, (sure, parts) = found or (1, (0, []))
+            match = next(((n, m) for n in (3, 2, 1) if len(words) >= n and (m := self.find(" ".join(words[:n])))), None)
+            length, (confidence, components) = match or (1, (0, []))
             words = words[length:]
-            if parts:
-                own = sum(weight * self.rows[row] for row, weight in parts)
-                total += sure * own / np.linalg.norm(own)
+            if components:
+                vector = sum(weight * self.rows[row] for row, weight in components)
+                total += confidence * vector / np.linalg.norm(vector)
         return total / max(np.linalg.norm(total), 1e-9)
 
 
 def embeddings(paths):
     session = onnxruntime.InferenceSession(HERE.parent / "model.onnx", providers=["CPUExecutionProvider"])
-    return np.array([pictures.embed(session, Image.open(path), squashed_share=0.4) for path in paths])
+    return np.array([extra_classes.embed(session, Image.open(path), stretched_weight=0.4) for path in paths])
 
 
 def recall(ranks):
@@ -77,34 +86,37 @@ def average_precision(scores, relevant):
 
 def measure(words, folder):
     rows = list(csv.DictReader((folder / "captions.csv").open(encoding="utf-8")))
-    shown = embeddings([folder / row["path"] for row in rows])
-    scores = np.array([words.embed(row["text"]) for row in rows]) @ shown.T
-    print(f"{len(rows)} descriptions: the right picture is", recall([(s > s[i]).sum() for i, s in enumerate(scores)]))
+    image_embeddings = embeddings([folder / row["path"] for row in rows])
+    scores = np.array([words.embed(row["text"]) for row in rows]) @ image_embeddings.T
+    print(f"{len(rows)} descriptions: the right image is", recall([(s > s[i]).sum() for i, s in enumerate(scores)]))
     rows = list(csv.DictReader((folder / "labels.csv").open(encoding="utf-8")))
     rows = list({row["path"]: row for row in rows if row["path"].startswith("photos/")}.values())
-    every = embeddings([folder / row["path"] for row in rows])
+    all_embeddings = embeddings([folder / row["path"] for row in rows])
     for dataset, column in (("clothing", "class"), ("grocery", "class"), ("grocery", "coarse_class")):
         chosen = [i for i, row in enumerate(rows) if row["dataset"] == dataset]
-        labels, shown = np.array([rows[i][column] for i in chosen]), every[chosen]
+        labels = np.array([rows[i][column] for i in chosen])
+        image_embeddings = all_embeddings[chosen]
         names = sorted(set(labels))
-        scores = [words.embed(name) @ shown.T for name in names]
+        scores = [words.embed(name) @ image_embeddings.T for name in names]
         precision = [average_precision(s, labels == name) for name, s in zip(names, scores)]
         known = [s for s in scores if s.any()]
         hub = Counter(i for s in known for i in np.argsort(-s)[:10]).most_common(1)[0][1]
-        print(f"{dataset}, {len(names)} names ({column}), {len(known)} known, {len(chosen)} photos: mean average precision {np.mean(precision):.2f}, "
-              f"the commonest photo is among the first ten of {hub} names")
+        print(
+            f"{dataset}, {len(names)} names ({column}), {len(known)} known, {len(chosen)} photos: mean average precision {np.mean(precision):.2f}, "
+            f"the commonest photo is among the first ten of {hub} names"
+        )
 
 
 def sheet(words, out, folders):
     paths = sorted(p for folder in folders for p in Path(folder).rglob("*") if p.suffix in (".jpg", ".png", ".webp"))
-    shown = embeddings(paths)
+    image_embeddings = embeddings(paths)
     page = Image.new("RGB", (5 * SIDE, len(QUERIES) * (SIDE + 14)), "white")
     for row, query in enumerate(QUERIES):
         ImageDraw.Draw(page).text((2, row * (SIDE + 14)), query, fill="black")
-        for column, index in enumerate(np.argsort(-(shown @ words.embed(query)))[:5]):
-            picture = Image.open(paths[index]).convert("RGB")
-            picture.thumbnail((SIDE - 4, SIDE - 4))
-            page.paste(picture, (column * SIDE, row * (SIDE + 14) + 14))
+        for column, index in enumerate(np.argsort(-(image_embeddings @ words.embed(query)))[:5]):
+            image = Image.open(paths[index]).convert("RGB")
+            image.thumbnail((SIDE - 4, SIDE - 4))
+            page.paste(image, (column * SIDE, row * (SIDE + 14) + 14))
             print(query, column + 1, paths[index].name)
     page.save(out)
 
