@@ -164,7 +164,7 @@ mod tests {
             prop_assert!(value.len() < original.memory_bytes() * 6 / 10 && Embeddings::has_dimension(&value, MIN_QUANTIZED_DIMENSION));
             for ((bounds, values), (decoded_bounds, decoded)) in original.iter().zip(decoded.iter()) {
                 prop_assert_eq!(bounds, decoded_bounds);
-                prop_assert!(values.iter().zip(decoded).original(|(a, b)| (a - b).abs() <= 0.51 / QUANTIZATION_SCALE));
+                prop_assert!(values.iter().zip(decoded).all(|(a, b)| (a - b).abs() <= 0.51 / QUANTIZATION_SCALE));
             }
             prop_assert_eq!(decoded.to_value(), value);
         }

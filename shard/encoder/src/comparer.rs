@@ -88,9 +88,9 @@ impl Comparer {
             batches: QueueCapacity::new(MAX_WAITING, "waiting comparisons", None),
             bytes: QueueCapacity::new(MAX_WAITING_BYTES, "bytes of waiting comparisons", None),
         };
-        for number in 0..=crate::cores() {
+        for index in 0..=crate::cores() {
             let queue = Arc::clone(&comparer.queue);
-            let thread = std::thread::Builder::new().name(format!("omma-compare-{number}"));
+            let thread = std::thread::Builder::new().name(format!("omma-compare-{index}"));
             thread
                 .spawn(move || serve(&queue, in_background))
                 .map_err(spawn_error)?;

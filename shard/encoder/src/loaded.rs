@@ -19,7 +19,7 @@ use crate::text::{self, TextEmbedder};
 use crate::{Calibration, Device, EncoderConfig, EncoderCounters, Framing, Precision, TextEmbedding, cores, os};
 
 /// Default batch size on a GPU. On a CPU it is 1: larger batches need more memory and save no time there.
-const CUDA_BATCH: usize = 32;
+const DEFAULT_GPU_BATCH: usize = 32;
 /// The number of threads per pipeline that feed a GPU. One prepares a batch while the other's batch runs.
 const CUDA_WORKERS: usize = 2;
 /// The maximum number of cores per transformer session. Using several cores per session lowers the latency of a single
@@ -119,7 +119,7 @@ impl LoadedModel {
             0 => default,
             configured => configured,
         };
-        let gpu_batch = batch_or(CUDA_BATCH);
+        let gpu_batch = batch_or(DEFAULT_GPU_BATCH);
         let cpu_batch = batch_or(1);
         let device = if config.device == Device::Auto {
             Device::Cuda(0)

@@ -24,9 +24,9 @@ use projection::Projection;
 /// EfficientNet-Lite0 without its classifier; see the README beside it.
 const BUILT_IN: &[u8] = include_bytes!("../models/efficientnet-lite0/model.onnx");
 const BUILT_IN_CONFIG: &str = include_str!("../models/efficientnet-lite0/preprocessor_config.json");
-/// The name of the model that is part of the program.
+/// The name of the built-in model.
 pub const BUILT_IN_NAME: &str = "efficientnet-lite0";
-/// The same model with embeddings of fewer dimensions.
+/// The name of the built-in model with 512 dimensions.
 const COMPACT_NAME: &str = "efficientnet-lite0-512";
 const COMPACT_PROJECTION: &[u8] = include_bytes!("../models/efficientnet-lite0/projection.bin");
 
@@ -97,7 +97,7 @@ pub(super) struct Model {
     pub name: String,
     /// The image encoder.
     pub graph: OnnxGraph,
-    /// BLAKE3 over the graph and its external weights.
+    /// The BLAKE3 digest of the graph and its external weights.
     pub digest: blake3::Hash,
     /// Preprocessing of the images.
     pub preprocessing: Preprocessing,
@@ -243,7 +243,7 @@ mod tests {
         assert!(built_in.is_built_in() && copy.is_built_in());
         assert_ne!(built_in.space_id("r", 1280), copy.space_id("r", 1279));
         assert_ne!(built_in.space_id("r", 1280), copy.space_id("q", 1280));
-        // Weights with the usual name are part of the model.
+        // A conventionally named weights file is part of the model.
         std::fs::write(folder.path().join("model.onnx_data"), "weights").unwrap();
         let other = Model::read(&ModelSource::Directory(folder.path().to_owned())).unwrap();
         assert_ne!(built_in.space_id("r", 1280), other.space_id("r", 1280));

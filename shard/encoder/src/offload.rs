@@ -97,7 +97,7 @@ impl LoadedModel {
 
     /// Returns the model's load on this node, either from background jobs or from requests.
     pub fn load(&self, is_background: bool) -> Load {
-        self.queue(is_background).offered_load()
+        self.queue(is_background).advertised_load()
     }
 
     /// Returns the highest throughput that the model has sustained on this node, excluding decoding. A model that crops

@@ -40,7 +40,7 @@ use omma_common::telemetry::TracePoint;
 use tokio::sync::oneshot;
 
 use self::capacity::QueueCapacity;
-use self::decode::{Shared, spawn};
+use self::decode::{PipelineState, spawn};
 use self::latest_start::LatestStart;
 use self::offloaded_task::Inference;
 pub(crate) use self::task::EncodeSpec;
@@ -117,7 +117,7 @@ impl std::ops::Add for EncoderCounters {
 
 /// The decode queue and its threads. Dropping it stops the threads, and fails the queued images.
 pub(super) struct Pipeline {
-    shared: Arc<Shared>,
+    shared: Arc<PipelineState>,
     images: Arc<QueueCapacity>,
     waiting_bytes: Arc<QueueCapacity>,
 }
@@ -135,7 +135,7 @@ impl Pipeline {
             Purpose::Requests => ("omma-decode", decode_threads),
             Purpose::Jobs => ("omma-job-decode", usize::MAX),
         };
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(PipelineState {
             purpose,
             decode_queue: FairQueue::new(per_tenant),
             budget,
@@ -148,9 +148,9 @@ impl Pipeline {
             waiting_bytes,
         };
 
-        for number in 0..=decode_threads {
+        for index in 0..=decode_threads {
             let shared = Arc::clone(&shared);
-            spawn(format!("{name}-{number}"), move || shared.decode_loop())?;
+            spawn(format!("{name}-{index}"), move || shared.decode_loop())?;
         }
         Ok(pipeline)
     }

@@ -16,7 +16,7 @@ pub(crate) enum Pooling {
     None,
     /// `[batch, tokens, d]`: the first token, which represents the image in transformers.
     FirstToken,
-    /// `[batch, d, height, width]`: the mean over the plane, as convolutional networks are pooled.
+    /// `[batch, d, height, width]`: global average pooling, as in convolutional networks.
     MeanPlane,
 }
 
@@ -29,8 +29,8 @@ pub(crate) struct Readout {
     pub pooling: Pooling,
 }
 
-/// Preferred names for image encoders: the projection of CLIP-like models, then the pooled state, then the names that
-/// exporters give to either.
+/// The output names of image encoders, in order of preference: the projection of CLIP-like models, the pooled state,
+/// and the names that various exporters use for these two.
 pub(crate) const IMAGE_NAMES: [&str; 8] = [
     "image_embeds",
     "pooler_output",
@@ -41,7 +41,7 @@ pub(crate) const IMAGE_NAMES: [&str; 8] = [
     "image_embeddings",
     "embeddings",
 ];
-/// Preferred names for text encoders.
+/// The output names of text encoders, in order of preference.
 pub(crate) const TEXT_NAMES: [&str; 7] = [
     "text_embeds",
     "pooler_output",

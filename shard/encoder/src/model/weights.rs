@@ -73,7 +73,7 @@ fn referenced_files(graph: &Path, bytes: &[u8]) -> Result<BTreeSet<PathBuf>, Api
     let file = |name: String| {
         if !Path::new(&name)
             .components()
-            .paths(|part| matches!(part, Component::Normal(_) | Component::CurDir))
+            .all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
         {
             return Err(unusable(format!(
                 "it keeps weights in {name:?}; only paths within the graph's folder are allowed, without \"..\""

@@ -20,7 +20,7 @@ use crate::prepare::decoder::{Decoder, Input, Request};
 use crate::{EncoderConfig, os};
 
 /// State that the threads of a pipeline share.
-pub(super) struct Shared {
+pub(super) struct PipelineState {
     pub(super) config: EncoderConfig,
     pub(super) purpose: Purpose,
     pub(super) decode_queue: FairQueue<DecodeTask>,
@@ -29,7 +29,7 @@ pub(super) struct Shared {
     pub(super) counters: Counters,
 }
 
-impl Shared {
+impl PipelineState {
     /// Decodes until the queue closes.
     pub(super) fn decode_loop(self: &Arc<Self>) {
         if self.purpose == Purpose::Jobs {

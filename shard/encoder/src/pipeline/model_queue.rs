@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use omma_common::error::{ApiError, Reason};
 use parking_lot::Mutex;
 
-use super::decode::{Shared, spawn};
+use super::decode::{PipelineState, spawn};
 use super::fair_queue::{FairQueue, Flow, Lane};
 use super::placement::Load;
 use super::remote_encoders::RemoteEncoder;
@@ -58,7 +58,7 @@ pub(crate) struct ModelQueue {
     /// The reference counts track how many writes (index 0) and queries (index 1) wait to be decoded.
     undecoded: [Arc<()>; 2],
     counters: Counters,
-    pipeline: Arc<Shared>,
+    pipeline: Arc<PipelineState>,
 }
 
 /// The worker threads of a model. Dropping this stops them, closes their sessions, and fails the queued images.
@@ -119,11 +119,11 @@ impl Workers {
             queue,
             threads: Vec::new(),
         };
-        for (number, session) in sessions.into_iter().enumerate() {
+        for (index, session) in sessions.into_iter().enumerate() {
             let queue = Arc::clone(&workers.queue);
             workers
                 .threads
-                .push(spawn(format!("{name}-{number}"), move || queue.infer_loop(session))?);
+                .push(spawn(format!("{name}-{index}"), move || queue.infer_loop(session))?);
         }
         Ok(workers)
     }
@@ -182,7 +182,7 @@ impl ModelQueue {
 
     /// Returns the load to report to other nodes. Images that wait to be decoded only count if decoding competes with
     /// inference for the CPU.
-    pub(crate) fn offered_load(&self) -> Load {
+    pub(crate) fn advertised_load(&self) -> Load {
         let undecoded = if self.setup.shared_cores {
             self.undecoded(false) + self.undecoded(true)
         } else {

@@ -9,8 +9,8 @@ use omma_common::vector::normalise;
 
 use super::fair_queue::Flow;
 use super::model_queue::ModelQueue;
-use super::prepare::InferenceTask;
 use super::remote_encoders::RemoteEncoder;
+use super::task::InferenceTask;
 use crate::metrics::OFFLOADED;
 
 /// A remote encoder has failed if it takes longer than three times the expected time plus this period.

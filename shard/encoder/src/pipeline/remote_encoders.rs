@@ -9,7 +9,7 @@ use super::fair_queue::Flow;
 use super::model_queue::ModelQueue;
 use super::offloaded_task::OffloadedTask;
 use super::placement::{Load, Placement, RemoteEstimate, choose};
-use super::prepare::InferenceTask;
+use super::task::InferenceTask;
 
 /// The initial number of views that may be in flight to a remote encoder. As in TCP slow start, each fast response
 /// grows the window by one.

@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 
 use super::Encoded;
 use super::capacity::Reservation;
-use super::decode::Shared;
+use super::decode::PipelineState;
 use super::fair_queue::Lane;
 use super::latest_start::LatestStart;
 use super::model_queue::ModelQueue;
@@ -73,10 +73,10 @@ pub(super) struct InferenceTask {
 }
 
 /// Keeps a decoded image counted toward its tenant's concurrency limit until it is dropped.
-pub(super) struct TenantPermit(Arc<Shared>, Lane);
+pub(super) struct TenantPermit(Arc<PipelineState>, Lane);
 
 impl TenantPermit {
-    pub(super) fn hold(shared: &Arc<Shared>, lane: Lane) -> Self {
+    pub(super) fn hold(shared: &Arc<PipelineState>, lane: Lane) -> Self {
         shared.decode_queue.hold(lane);
         Self(Arc::clone(shared), lane)
     }

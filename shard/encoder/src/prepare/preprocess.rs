@@ -49,17 +49,17 @@ pub(crate) enum Filter {
 /// The preprocessing of a model. Part of its vector space: see [`Preprocessing::canonical`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Preprocessing {
-    /// First step.
+    /// Step 1: the resize, if any.
     pub resize: Option<Resize>,
     /// Filter for `resize`.
     pub filter: Filter,
-    /// Second step: width and height of the center crop.
+    /// Step 2: the width and height of the center crop.
     pub crop: Option<(u32, u32)>,
-    /// Third step: multiplies the values 0..=255.
+    /// Step 3: the factor by which the byte values are multiplied.
     pub factor: f64,
-    /// Fourth step: is subtracted from each channel.
+    /// Step 4: the mean that is subtracted from each channel.
     pub mean: [f64; 3],
-    /// Last step: divides each channel. Never zero.
+    /// Step 5: the standard deviation by which each channel is divided. Never zero.
     pub std: [f64; 3],
 }
 

@@ -194,7 +194,7 @@ mod tests {
             let mut index = AttributeIndex::default();
             let mut live_rows = Vec::new();
             for (key, (id, old, new, operation)) in (1..).zip(&records) {
-                index.insert_image(key, id, crate::attributes::Inserted { position: 0, tie_break: 0 }, old);
+                index.insert_image(key, id, crate::attributes::Inserted { at: 0, tie_break: 0 }, old);
                 match operation {
                     0 => index.remove(key),
                     1 | 2 => index.update(key, old, new),

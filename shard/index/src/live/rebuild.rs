@@ -52,6 +52,9 @@ impl LiveIndex {
     }
 
     /// Replaces its codes by the embeddings; otherwise like [`LiveIndex::rebuild`].
+    ///
+    /// # Errors
+    /// Fails like [`LiveIndex::rebuild`].
     pub fn lengthen<E: From<IndexError>>(
         &self,
         stored: Stored<E>,
@@ -91,6 +94,9 @@ impl LiveIndex {
 
     /// Rebuilds the segments that gain most from it. Searches and writes continue. Calls `may_continue` often, which may do other work of
     /// this thread, also [`LiveIndex::link`] of this index. If that returns `false`, so does this.
+    ///
+    /// # Errors
+    /// Fails if `stored` cannot read the embeddings, or if the graph cannot be built.
     pub fn rebuild<E: From<IndexError>>(
         &self,
         stored: Stored<E>,

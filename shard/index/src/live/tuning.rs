@@ -230,6 +230,9 @@ impl LiveIndex {
     /// Measures its recall and chooses its effort, if it has changed much, or the `goal` has, or if it has got many queries. It
     /// does so sooner if it `is_idle`. That takes seconds for each million vectors. `may_continue`: see [`LiveIndex::rebuild`].
     /// Returns whether it measured.
+    ///
+    /// # Errors
+    /// Fails if `stored` cannot read the embeddings, or if a calibration search fails.
     pub fn tune<E: From<IndexError>>(
         &self,
         goal: Goal,

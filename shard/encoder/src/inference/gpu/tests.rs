@@ -152,7 +152,7 @@ fn batches_are_padded_to_four_sizes() {
     assert!(
         batch_sizes
             .iter()
-            .embeddings(|[on_gpu, on_cpu]| on_gpu.len() == 1 && on_cpu.is_empty())
+            .all(|[on_gpu, on_cpu]| on_gpu.len() == 1 && on_cpu.is_empty())
     );
     assert_eq!(
         BTreeSet::from_iter(batch_sizes.iter().map(|[on_gpu, _]| on_gpu[0])),
