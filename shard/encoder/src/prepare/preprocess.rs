@@ -1,0 +1,347 @@
+//! Converts RGB pixels to the input of a model: resize, crop, rescale, normalise; channels first.
+//!
+//! The arithmetic is that of Hugging Face's image processors on Pillow: resize with antialiasing, center crop (padded
+//! with black where the image is smaller), `(x · factor − mean) / std`. Resize and crop are one step: only the
+//! visible part is computed, so that even an image of 1 × 20,000 pixels is cheap. Images of a single color are
+//! darkened first: see `single_color`.
+
+use image::RgbImage;
+use omma_decode::{DecodedImage, Extent};
+use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
+use serde::{Deserialize, Serialize};
+
+use super::framing::View;
+use super::single_color;
+
+/// A resizer's buffers are freed after use if they are larger than this.
+const MAX_BUFFER_BYTES: usize = 8 << 20;
+
+/// The radius of the widest filter (Lanczos), in pixels of the source or the output, whichever has the lower
+/// resolution.
+const MAX_FILTER_RADIUS: f64 = 3.0;
+/// The unsharp mask strength for images that were decoded at a reduced size, which averages blocks of pixels and so
+/// blurs slightly. In measurements, 1/16 to 1/20 gave the embeddings closest to those of the full-size image.
+const SHARPENING: f64 = 1.0 / 18.0;
+/// The maximum number of pixels in the buffer between the horizontal and the vertical resize pass.
+const MAX_INTERMEDIATE_PIXELS: u64 = 32_000_000;
+
+/// How images are resized.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Resize {
+    /// Resizes the shorter side to this, and keeps the aspect ratio.
+    ShortestEdge(u32),
+    /// Ignores the aspect ratio.
+    Exact { width: u32, height: u32 },
+}
+
+/// Pillow's resampling filters, with Pillow's numbers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs)]
+pub(crate) enum Filter {
+    Nearest = 0,
+    Lanczos = 1,
+    Bilinear = 2,
+    Bicubic = 3,
+    Box = 4,
+    Hamming = 5,
+}
+
+/// The preprocessing of a model. Part of its vector space: see [`Preprocessing::canonical`].
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Preprocessing {
+    /// Step 1: the resize, if any.
+    pub resize: Option<Resize>,
+    /// Filter for `resize`.
+    pub filter: Filter,
+    /// Step 2: the width and height of the center crop.
+    pub crop: Option<(u32, u32)>,
+    /// Step 3: the factor by which the byte values are multiplied.
+    pub factor: f64,
+    /// Step 4: the mean that is subtracted from each channel.
+    pub mean: [f64; 3],
+    /// Step 5: the standard deviation by which each channel is divided. Never zero.
+    pub std: [f64; 3],
+}
+
+/// One axis of resize and crop: maps a part of the source to a part of the output.
+#[derive(Debug, Clone, Copy, PartialEq)]
+struct Axis {
+    /// First source coordinate, and length of the part.
+    start: f64,
+    length: f64,
+    /// First output pixel, and number of pixels; the others are padding.
+    offset: u32,
+    visible: u32,
+}
+
+impl Axis {
+    fn new(source: u32, resized: u32, output: u32) -> Self {
+        let scale = f64::from(source) / f64::from(resized);
+        let visible = resized.min(output);
+        // Both round as Hugging Face's `center_crop`: down when cropping, up when padding.
+        let start = f64::from((resized - visible) / 2) * scale;
+        let offset = (output - visible).div_ceil(2);
+        // Rounding must not exceed the source.
+        let length = (f64::from(visible) * scale).min(f64::from(source) - start);
+        Self {
+            start,
+            length,
+            offset,
+            visible,
+        }
+    }
+
+    /// Stretches a part of the source over the whole output. `start` and `length` are fractions of the source.
+    fn stretched(source: u32, start: f32, length: f32, output: u32) -> Self {
+        let [start, length] = [start, length.min(1.0 - start)].map(|fraction| f64::from(fraction) * f64::from(source));
+        Self {
+            start,
+            length: length.min(f64::from(source) - start),
+            offset: 0,
+            visible: output,
+        }
+    }
+
+    /// Adjusts the mapping for a source that was downscaled by `divisor`, and whose content begins at `start`.
+    fn reduced(self, divisor: u32, start: f64) -> Self {
+        let divisor = f64::from(divisor);
+        Self {
+            start: start + self.start / divisor,
+            length: self.length / divisor,
+            ..self
+        }
+    }
+
+    /// Returns the number of source lines that the filter may read, and the index of the first.
+    fn source_lines(&self, source: u32) -> (u32, u32) {
+        let radius = MAX_FILTER_RADIUS * (self.length / f64::from(self.visible)).max(1.0) + 1.0;
+        let first = (self.start - radius).floor().max(0.0) as u32;
+        let end = ((self.start + self.length + radius).ceil() as u32).min(source);
+        (end - first, first)
+    }
+}
+
+impl Preprocessing {
+    /// Width and height of the output; `None` if they depend on the image.
+    pub(crate) fn output(&self) -> Option<(u32, u32)> {
+        match (self.crop, self.resize) {
+            (Some(crop), _) => Some(crop),
+            (None, Some(Resize::Exact { width, height })) => Some((width, height)),
+            _ => None,
+        }
+    }
+
+    /// Returns the shorter side that an image needs to avoid upscaling, or `u32::MAX` if the full size is required.
+    pub(crate) fn min_side(&self) -> u32 {
+        match self.resize {
+            // This filter copies single pixels, whereas decoding at a reduced size would average them.
+            _ if self.filter == Filter::Nearest => u32::MAX,
+            None => u32::MAX,
+            Some(Resize::ShortestEdge(n)) => n,
+            Some(Resize::Exact { width, height }) => width.max(height),
+        }
+    }
+
+    /// Returns a canonical description, which is equal for equivalent configurations. The format must never change,
+    /// because its digest is part of the vector space ID.
+    pub(crate) fn canonical(&self) -> String {
+        let resize = match self.resize {
+            None => "none".to_owned(),
+            Some(Resize::ShortestEdge(n)) => format!("shortest:{n}:{}", self.filter as u8),
+            Some(Resize::Exact { width, height }) => format!("exact:{width}x{height}:{}", self.filter as u8),
+        };
+        let crop = self.crop.map_or("none".to_owned(), |(w, h)| format!("{w}x{h}"));
+        let list = |values: [f64; 3]| values.map(|x| format!("{x:e}")).join(",");
+        format!(
+            "v1;resize={resize};crop={crop};factor={:e};mean={};std={}",
+            self.factor,
+            list(self.mean),
+            list(self.std)
+        )
+    }
+
+    /// Width and height after the resize, rounded as Hugging Face does it.
+    fn resized(&self, width: u32, height: u32) -> (u32, u32) {
+        let scale_long_side = |short: u32, long: u32, n: u32| {
+            let long = u64::from(n) * u64::from(long) / u64::from(short);
+            u32::try_from(long).unwrap_or(u32::MAX)
+        };
+        match self.resize {
+            None => (width, height),
+            Some(Resize::Exact { width, height }) => (width, height),
+            Some(Resize::ShortestEdge(n)) if width <= height => (n, scale_long_side(width, height, n)),
+            Some(Resize::ShortestEdge(n)) => (scale_long_side(height, width, n), n),
+        }
+    }
+
+    /// Returns the length of the result of [`Preprocessing::pixels`].
+    pub(crate) fn bytes(&self) -> usize {
+        self.output()
+            .map_or(0, |(width, height)| 3 * width as usize * height as usize)
+    }
+
+    /// Returns the pixels of a view of an image, three bytes each, in sRGB. `resizer` keeps its buffers between
+    /// calls.
+    ///
+    /// # Errors
+    /// Returns the resizer's message if the image is empty. Also fails if the [output](Preprocessing::output) size is
+    /// not fixed.
+    pub(crate) fn pixels(&self, image: &DecodedImage, view: View, resizer: &mut Resizer) -> Result<Vec<u8>, String> {
+        let (width, height) = self.output().ok_or("the output size depends on the image")?;
+        let source_size = full_size(image);
+        let stretched = |[left, top, part_width, part_height]: [f32; 4]| {
+            (
+                Axis::stretched(source_size.0, left, part_width, width),
+                Axis::stretched(source_size.1, top, part_height, height),
+            )
+        };
+        let (mut x, mut y) = match view {
+            View::Standard => {
+                let (resized_width, resized_height) = self.resized(source_size.0, source_size.1);
+                (
+                    Axis::new(source_size.0, resized_width, width),
+                    Axis::new(source_size.1, resized_height, height),
+                )
+            }
+            View::Stretched => stretched([0.0, 0.0, 1.0, 1.0]),
+            View::Part(window) => stretched(window),
+        };
+        if let Some(Extent { divisor, start, .. }) = image.extent {
+            x = x.reduced(divisor, start.0);
+            y = y.reduced(divisor, start.1);
+        }
+
+        let mut part = self.resample(&image.pixels, x, y, resizer)?;
+        if image.extent.is_some() {
+            sharpen(&mut part, x, y);
+        }
+        if let Some(colors) = &image.color_conversion {
+            colors.apply(&mut part);
+        }
+        single_color::darken(&mut part);
+        resizer.free_buffers_above(MAX_BUFFER_BYTES);
+
+        let mut padded = vec![0; self.bytes()];
+        let rows = padded.chunks_exact_mut(3 * width as usize).skip(y.offset as usize);
+        for (row, visible) in rows.zip(part.chunks_exact(3 * x.visible as usize)) {
+            row[3 * x.offset as usize..][..visible.len()].copy_from_slice(visible);
+        }
+        Ok(padded)
+    }
+
+    /// Resizes the visible part, first along x, then along y, as Pillow does it. The order matters, because a filter's
+    /// overshoot is clamped to 0 and 255 after each pass.
+    fn resample(&self, image: &RgbImage, x: Axis, y: Axis, resizer: &mut Resizer) -> Result<Vec<u8>, String> {
+        let (rows, first_row) = y.source_lines(image.height());
+        let source = Pixels {
+            width: image.width(),
+            height: image.height(),
+            bytes: image.as_raw(),
+        };
+        let algorithm = self.filter.algorithm();
+        if self.filter == Filter::Nearest || u64::from(x.visible) * u64::from(rows) > MAX_INTERMEDIATE_PIXELS {
+            // Resize in a single call, in which the resizer may do the vertical pass first.
+            let whole = CropBox {
+                left: x.start,
+                top: y.start,
+                width: x.length,
+                height: y.length,
+            };
+            return resizer.resize(source, whole, (x.visible, y.visible), algorithm);
+        }
+
+        let along_x = CropBox {
+            left: x.start,
+            top: first_row.into(),
+            width: x.length,
+            height: rows.into(),
+        };
+        let intermediate = resizer.resize(source, along_x, (x.visible, rows), algorithm)?;
+        let intermediate = Pixels {
+            width: x.visible,
+            height: rows,
+            bytes: &intermediate,
+        };
+        let along_y = CropBox {
+            left: 0.0,
+            top: y.start - f64::from(first_row),
+            width: x.visible.into(),
+            height: y.length,
+        };
+        resizer.resize(intermediate, along_y, (x.visible, y.visible), algorithm)
+    }
+
+    /// Normalizes the result of [`Preprocessing::pixels`], and appends it to `out` as a 3 × height × width tensor.
+    pub(crate) fn normalise(&self, pixels: &[u8], out: &mut Vec<f32>) {
+        for channel in 0..3 {
+            // Precompute the result for each of the 256 byte values.
+            let scale = |value: usize| ((value as f64 * self.factor - self.mean[channel]) / self.std[channel]) as f32;
+            let table: [f32; 256] = std::array::from_fn(scale);
+            out.extend(
+                pixels
+                    .as_chunks::<3>()
+                    .0
+                    .iter()
+                    .map(|pixel| table[usize::from(pixel[channel])]),
+            );
+        }
+    }
+}
+
+/// Returns the original width and height of an image, even if it was decoded at a reduced size.
+pub(crate) fn full_size(image: &DecodedImage) -> (u32, u32) {
+    image.extent.map_or(image.pixels.dimensions(), |extent| extent.size)
+}
+
+/// Compensates for the blur that results from decoding at a reduced size.
+fn sharpen(pixels: &mut [u8], x: Axis, y: Axis) {
+    const ONE: i32 = 1 << 16;
+    // The fewer reduced pixels there are per output pixel, the more of the blur remains.
+    let strength =
+        |axis: Axis| (SHARPENING * (f64::from(axis.visible) / axis.length).min(2.0).powi(2) * f64::from(ONE)) as i32;
+    let x_strength = strength(x);
+    let y_strength = strength(y);
+
+    let width = 3 * x.visible as usize;
+    let original = pixels.to_vec();
+    let rows: Vec<&[u8]> = original.chunks_exact(width).collect();
+    for (row, output) in pixels.chunks_exact_mut(width).enumerate() {
+        let center = rows[row];
+        let above = rows[row.saturating_sub(1)];
+        let below = rows[(row + 1).min(rows.len() - 1)];
+        // A pixel at the edge is its own neighbor.
+        let padded = [&center[..3], center, &center[width - 3..]].concat();
+        let neighbors = padded.iter().zip(&padded[6..]).zip(above.iter().zip(below));
+        for ((output, center), ((left, right), (above, below))) in output.iter_mut().zip(center).zip(neighbors) {
+            let [center, left, right, above, below] =
+                [center, left, right, above, below].map(|value| i32::from(*value));
+            let correction = x_strength * (2 * center - left - right) + y_strength * (2 * center - above - below);
+            *output = ((center * ONE + correction + ONE / 2) >> 16).clamp(0, 255) as u8;
+        }
+    }
+}
+
+impl Filter {
+    /// The filter with this number in Pillow.
+    pub(crate) fn from_pillow(number: u64) -> Option<Self> {
+        use Filter::*;
+        [Nearest, Lanczos, Bilinear, Bicubic, Box, Hamming]
+            .into_iter()
+            .find(|f| *f as u64 == number)
+    }
+
+    fn algorithm(self) -> Algorithm {
+        match self {
+            Filter::Nearest => Algorithm::Nearest,
+            Filter::Lanczos => Algorithm::Convolution(FilterType::Lanczos3),
+            Filter::Bilinear => Algorithm::Convolution(FilterType::Bilinear),
+            // The cubic with a = -0.5, as in Pillow.
+            Filter::Bicubic => Algorithm::Convolution(FilterType::CatmullRom),
+            Filter::Box => Algorithm::Convolution(FilterType::Box),
+            Filter::Hamming => Algorithm::Convolution(FilterType::Hamming),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

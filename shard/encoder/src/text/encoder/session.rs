@@ -1,0 +1,158 @@
+//! Runs the graph of a text encoder, which turns tokens into a vector. Its inputs are detected from the graph.
+
+use ort::session::{Session, SessionInputValue};
+use ort::value::{Tensor, TensorElementType};
+
+use super::settings::TokenPooling;
+use super::tokens::Tokens;
+use crate::error::BoxError;
+use crate::inference::readout::{Pooling, Readout, TEXT_NAMES};
+use crate::inference::session::{float_outputs, floats, integers, is_integer, shape};
+use crate::transformer::TokenTable;
+
+/// A text encoder on its device.
+pub(super) struct TextSession {
+    session: Session,
+    inputs: Vec<Input>,
+    readout: Readout,
+    pooling: TokenPooling,
+    /// The token embedding table, for a graph that takes token embeddings instead of token IDs.
+    table: Option<TokenTable>,
+    /// Number of tokens that the graph needs, if it is fixed.
+    pub length: Option<usize>,
+}
+
+struct Input {
+    name: String,
+    kind: TensorElementType,
+    role: InputRole,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum InputRole {
+    Ids,
+    /// The token embeddings.
+    Vectors,
+    Mask,
+    /// The token type IDs, which distinguish the texts of a pair. They are always 0.
+    Types,
+    /// The input of an image encoder in the same graph, with its channels, height and width. It is fed an empty batch.
+    Images([usize; 3]),
+}
+
+impl TextSession {
+    /// Detects the inputs and the output of `session`. `image_shape` is the model's channels, height and width.
+    ///
+    /// # Errors
+    /// Fails if the graph needs an unknown input, or has no output that is an embedding.
+    pub(super) fn new(
+        session: Session,
+        pooling: TokenPooling,
+        image_shape: [usize; 3],
+        table: Option<TokenTable>,
+    ) -> Result<Self, BoxError> {
+        let mut inputs = Vec::new();
+        let mut length = None;
+        for outlet in session.inputs() {
+            let name = outlet.name();
+            let shape = shape(outlet);
+            let role = match name {
+                _ if table.is_some() => InputRole::Vectors,
+                _ if !is_integer(outlet) && shape.len() == 4 => InputRole::Images(image_shape),
+                _ if !is_integer(outlet) || shape.len() != 2 => {
+                    let kind = outlet.dtype();
+                    return Err(format!("it has an input {name} of {kind:?}, which is not for texts").into());
+                }
+                _ if name.contains("mask") => InputRole::Mask,
+                _ if name.contains("type") => InputRole::Types,
+                _ if inputs.iter().any(|input: &Input| input.role == InputRole::Ids) => {
+                    return Err(format!("it has an unknown input {name}").into());
+                }
+                _ => InputRole::Ids,
+            };
+            if role == InputRole::Ids {
+                length = usize::try_from(shape[1]).ok().filter(|&length| length > 0);
+            }
+            let kind = outlet.dtype().tensor_type().unwrap_or(TensorElementType::Int64);
+            inputs.push(Input {
+                name: name.to_owned(),
+                kind,
+                role,
+            });
+        }
+        if !inputs
+            .iter()
+            .any(|input| matches!(input.role, InputRole::Ids | InputRole::Vectors))
+        {
+            return Err("it has no input for tokens".into());
+        }
+
+        let outputs = float_outputs(&session);
+        let readout = Readout::choose(&TEXT_NAMES, &outputs)
+            .ok_or_else(|| format!("none of its outputs is an embedding: {outputs:?}"))?;
+        Ok(Self {
+            session,
+            inputs,
+            readout,
+            pooling,
+            table,
+            length,
+        })
+    }
+
+    /// Whether the graph knows which tokens are padding.
+    pub(super) fn takes_mask(&self) -> bool {
+        self.inputs
+            .iter()
+            .any(|input| matches!(input.role, InputRole::Mask | InputRole::Vectors))
+    }
+
+    /// Embeds one text. The vector is not normalized.
+    pub(super) fn run(&mut self, tokens: &Tokens) -> Result<Vec<f32>, BoxError> {
+        let value = |input: &Input| -> Result<SessionInputValue<'static>, BoxError> {
+            match input.role {
+                InputRole::Ids => integers(input.kind, &tokens.ids),
+                InputRole::Vectors => {
+                    let table = self.table.as_ref().ok_or("it has no table of tokens")?;
+                    Ok(Tensor::from_array(table.input(&tokens.ids, &tokens.mask)?)?.into())
+                }
+                InputRole::Mask => integers(input.kind, &tokens.mask),
+                InputRole::Types => integers(input.kind, &vec![0; tokens.ids.len()]),
+                InputRole::Images([channels, height, width]) => {
+                    Ok(Tensor::from_array(([0, channels, height, width], Vec::<f32>::new()))?.into())
+                }
+            }
+        };
+        let inputs: Result<Vec<_>, BoxError> = self
+            .inputs
+            .iter()
+            .map(|input| Ok((input.name.as_str(), value(input)?)))
+            .collect();
+
+        let outputs = self.session.run(inputs?)?;
+        let (shape, values) = floats(outputs.get(&self.readout.output).ok_or("the output is missing")?)?;
+        if let (Pooling::FirstToken, TokenPooling::Mean) = (self.readout.pooling, self.pooling) {
+            return masked_sum(&values, &tokens.mask);
+        }
+        self.readout
+            .read(shape, &values, 1)?
+            .pop()
+            .ok_or_else(|| "the output is empty".into())
+    }
+}
+
+/// Sums the vectors of all non-padding tokens. This is mean pooling without the division, since the caller normalizes
+/// the result.
+fn masked_sum(values: &[f32], mask: &[i64]) -> Result<Vec<f32>, BoxError> {
+    let dimension = values.len() / mask.len().max(1);
+    if dimension == 0 || values.len() != dimension * mask.len() {
+        return Err(format!("the output has {} numbers for {} tokens", values.len(), mask.len()).into());
+    }
+    let mut sum = vec![0.0; dimension];
+    for (vector, _) in values.chunks_exact(dimension).zip(mask).filter(|(_, mask)| **mask == 1) {
+        for (sum, value) in sum.iter_mut().zip(vector) {
+            *sum += value;
+        }
+    }
+    Ok(sum)
+}

@@ -1,0 +1,59 @@
+//! Builds the text encoders. Their input is the token embeddings of one text, `[1, tokens, width]`, and their output is
+//! taken from the last token.
+//!
+//! The token embedding table stays on disk. For SigLIP 2 it takes 786 MB, of which a query reads only 64 rows.
+
+use std::sync::Arc;
+
+use super::Transformer;
+use super::config::Architecture;
+use super::graph::BuiltGraph;
+use super::layers::{CLIP_BLOCK, Layers, Output};
+use super::quantize::Operand;
+use crate::error::BoxError;
+
+pub(super) const TOKENS: &str = "text_model.embeddings.token_embedding.weight";
+const POSITIONS: &str = "text_model.embeddings.position_embedding.weight";
+
+pub(super) fn graph(mut layers: Layers<'_>, architecture: Architecture) -> Result<BuiltGraph, BoxError> {
+    let is_clip = architecture == Architecture::Clip;
+    let [_, width] = layers.tensors.shape(TOKENS)?;
+    let x = layers.graph.input("inputs_embeds", &[Some(1), None, Some(width)]);
+    let x = layers.blocks(x, "text_model.encoder.layers", &CLIP_BLOCK, Output::Last)?;
+    let x = layers.norm(&x, "text_model.final_layer_norm")?;
+    let x = layers.linear(
+        &Operand::Floats(x),
+        if is_clip { "text_projection" } else { "text_model.head" },
+    )?;
+    Ok(layers.graph.finish(&x))
+}
+
+/// Looks up the token and position embeddings that form the input of a text encoder.
+pub(crate) struct TokenTable(pub(crate) Arc<Transformer>);
+
+impl TokenTable {
+    /// Returns the maximum number of tokens in a text.
+    pub(crate) fn positions(&self) -> Result<usize, BoxError> {
+        self.0.tensors.shape(POSITIONS).map(|[positions, _]| positions)
+    }
+
+    /// Returns the shape and the values of the input tensor. `mask` is 0 for padding. Blocks.
+    pub(crate) fn input(&self, ids: &[i64], mask: &[i64]) -> Result<([usize; 3], Vec<f32>), BoxError> {
+        // CLIP's output is taken from the end token, and SigLIP's from the last padding token.
+        let reads_padding = self.0.architecture() == Architecture::Siglip;
+        let tokens = if reads_padding {
+            ids.len()
+        } else {
+            mask.iter().take_while(|mask| **mask == 1).count()
+        };
+
+        let tensors = &self.0.tensors;
+        let mut values = Vec::new();
+        for (position, id) in ids.iter().take(tokens).enumerate() {
+            let token = tensors.row(TOKENS, usize::try_from(*id)?)?;
+            let position = tensors.row(POSITIONS, position)?;
+            values.extend(token.iter().zip(position).map(|(token, position)| token + position));
+        }
+        Ok(([1, tokens, values.len() / tokens.max(1)], values))
+    }
+}
