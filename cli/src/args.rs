@@ -1,4 +1,4 @@
-//! Flags that several commands have.
+//! Command-line options that several commands share.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -6,10 +6,10 @@ use std::time::Duration;
 use clap::Args;
 pub(crate) use omma_cli_common::flags::{InCollection, parse_timeout};
 
-/// Options of every command. They may stand before or after its name.
+/// Options that every command accepts, before or after the command name.
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Global options")]
-pub(crate) struct Global {
+pub(crate) struct GlobalArgs {
     /// URL of the coordinator.
     #[arg(
         long,
@@ -19,10 +19,10 @@ pub(crate) struct Global {
         default_value = "http://127.0.0.1:7700"
     )]
     pub(crate) endpoint: String,
-    /// Certificate authorities to trust for an https endpoint, as a PEM file; those of the system if left out.
+    /// PEM file with the CA certificates to trust for an HTTPS endpoint. Defaults to the system's certificates.
     #[arg(long, global = true, value_name = "FILE", env = "OMMA_CA")]
     pub(crate) ca: Option<PathBuf>,
-    /// API key or token. Better set the environment variable: other users of this machine can see command lines.
+    /// API key or token. Prefer the environment variable, because other users of this machine can see command lines.
     #[arg(
         long,
         global = true,
@@ -33,26 +33,27 @@ pub(crate) struct Global {
     pub(crate) api_key: Option<String>,
     /// Print results as JSON on standard output.
     ///
-    /// Field names are those of the protocol. Node ids are strings, digests are hexadecimal, durations are in seconds.
+    /// Field names match the API. Node IDs are strings, digests are hexadecimal, and durations are in seconds.
     #[arg(long, global = true)]
     pub(crate) json: bool,
-    /// Time limit of each request that this command sends, including its retries.
+    /// Timeout for each request, including its retries.
     #[arg(long, global = true, value_name = "DURATION", default_value = "30s", value_parser = parse_timeout)]
     pub(crate) timeout: Duration,
 }
 
-/// Settings of the encoder.
+/// Options that select the embedding model and how it is run.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct EncoderArgs {
-    /// The model that new collections begin with: a name of `omma model list`, which is downloaded once; or a model's
-    /// folder. If left out: the built-in model. It is fixed at the first start; `omma collection add-model` adds others
-    /// at any time.
+    /// Default model for new collections: a name from `omma model list`, or a model folder.
+    ///
+    /// Named models are downloaded on first use. Defaults to the built-in model. This setting cannot be changed after
+    /// the first start, but you can add other models at any time with `omma collection add-model`.
     #[arg(long, value_name = "NAME|FOLDER", env = "OMMA_MODEL")]
     pub(crate) model: Option<PathBuf>,
-    /// Device that runs the model: auto, cpu, or cuda:N.
+    /// Device to run the model on: auto, cpu, or cuda:N.
     #[arg(long, default_value = "auto")]
     pub(crate) device: String,
-    /// The ONNX Runtime library. If left out: OMMA_ONNXRUNTIME, or else a copy that is downloaded from PyPI once.
+    /// Path to the ONNX Runtime library. Defaults to OMMA_ONNXRUNTIME, or to a copy downloaded from PyPI on first use.
     #[arg(long, value_name = "FILE")]
     pub(crate) onnxruntime: Option<PathBuf>,
 }

@@ -1,4 +1,4 @@
-//! Parses the command line, and calls the command.
+//! Parses the command line and dispatches to the selected command.
 
 use std::ffi::OsString;
 
@@ -7,7 +7,7 @@ use clap::parser::ValueSource;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 
-use crate::args::Global;
+use crate::args::GlobalArgs;
 use crate::commands::{
     Context, alias, certs, cluster, collection, delete, duplicates, embed, get, index, jobs, keys, learn, list, model,
     recommend, search, serve, status, subscription, update,
@@ -16,42 +16,49 @@ use crate::exit::{CliError, EXIT_CODES};
 use crate::output::{Output, print};
 use crate::{backup, demo, eval, processes, runtime_library};
 
-/// Omma finds pictures by a sentence, by another picture, or by a detail.
+/// Omma is an image search engine. Search by text, by example image, or by part of an image.
 ///
-/// `omma serve` runs it on this machine; `omma demo` shows what a cluster can do.
+/// Run `omma serve` to start a local server, or `omma demo` for a tour of a cluster.
 #[derive(Debug, Parser)]
 #[command(name = "omma", version, after_help = EXIT_CODES, mut_subcommands = hide_client_flags)]
 pub(crate) struct Cli {
     #[command(flatten)]
-    pub(crate) global: Global,
+    pub(crate) global: GlobalArgs,
     #[command(subcommand)]
     pub(crate) command: Command,
 }
 
-/// Commands that run servers, and the ids of the flags that are not for them.
+/// The commands that run servers.
 const SERVER_COMMANDS: [&str; 5] = ["serve", "shard", "coordinator", "encoder", "demo"];
+/// The clap IDs of the global flags that only apply to client commands.
 const CLIENT_FLAGS: [&str; 3] = ["endpoint", "ca", "api_key"];
 
 impl Cli {
-    /// Parses a command line. Servers refuse the flags of clients: one that accepted `--api-key` would seem to be protected.
-    pub(crate) fn read<T: Into<OsString> + Clone>(arguments: impl IntoIterator<Item = T>) -> Result<Self, clap::Error> {
+    /// Parses a command line. Server commands reject client flags, because a server that silently accepted `--api-key`
+    /// would appear to require authentication.
+    pub(crate) fn from_args<T: Into<OsString> + Clone>(
+        arguments: impl IntoIterator<Item = T>,
+    ) -> Result<Self, clap::Error> {
         let matches = Self::command().try_get_matches_from(arguments)?;
-        if let Some((name, own)) = matches.subcommand().filter(|(name, _)| SERVER_COMMANDS.contains(name)) {
-            let is_given = |id: &&str| {
-                [&matches, own]
+        if let Some((name, subcommand_matches)) = matches.subcommand()
+            && SERVER_COMMANDS.contains(&name)
+        {
+            for id in CLIENT_FLAGS {
+                let is_present = [&matches, subcommand_matches]
                     .iter()
-                    .any(|at| at.value_source(id) == Some(ValueSource::CommandLine))
-            };
-            if let Some(flag) = CLIENT_FLAGS.into_iter().find(is_given).map(|id| id.replace('_', "-")) {
-                let text = format!("--{flag} is for commands that call a running Omma: see `omma {name} --help`\n");
-                return Err(clap::Error::raw(ErrorKind::ArgumentConflict, text));
+                    .any(|matches| matches.value_source(id) == Some(ValueSource::CommandLine));
+                if is_present {
+                    let flag = id.replace('_', "-");
+                    let message = format!("--{flag} only applies to client commands: see `omma {name} --help`\n");
+                    return Err(clap::Error::raw(ErrorKind::ArgumentConflict, message));
+                }
             }
         }
         Self::from_arg_matches(&matches)
     }
 }
 
-/// Keeps the flags of clients out of the help of servers.
+/// Hides client flags from the help of server commands.
 fn hide_client_flags(command: clap::Command) -> clap::Command {
     let hidden = CLIENT_FLAGS.map(|id| {
         clap::Arg::new(id)
@@ -67,68 +74,68 @@ fn hide_client_flags(command: clap::Command) -> clap::Command {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run Omma on this machine: one process, with all data in one folder
+    /// Run a single-process server that keeps all data in one folder
     Serve(Box<serve::ServeArgs>),
-    /// Add the pictures of a folder, or single pictures, to a collection
+    /// Add image files or folders to a collection
     ///
-    /// Run it again after changes or errors: it reads and sends only what is new.
+    /// Indexing is incremental. Run the command again after changes or errors to upload only new and changed files.
     Index(Box<omma_sync::Options>),
-    /// Find the images that look most like a picture, or match words
+    /// Search a collection by image or text
     Search(search::SearchArgs),
-    /// Find images for somebody who has liked some, and disliked others
+    /// Recommend images based on liked and disliked examples
     ///
-    /// The likes are clustered into interests, and each gets its share of the hits.
+    /// The liked images are clustered into interests, and the results are divided among the interests.
     Recommend(recommend::RecommendArgs),
-    /// Print the embedding of a picture or a text, without storing it
+    /// Print the embedding of an image or text without storing it
     Embed(embed::EmbedArgs),
-    /// Tune the search of a collection to its labels
+    /// Improve a collection's search results by learning from its labels
     ///
-    /// It fits a linear projection to the stored embeddings, and tries it on images and classes that it has held back. If
-    /// that is better, it becomes the collection's default field; `omma collection drop-model` undoes that.
+    /// Trains a linear projection of the stored embeddings, and evaluates it on held-out images and classes. If it
+    /// improves the results, it becomes the collection's default field. Use `omma collection drop-model` to undo this.
     Learn(learn::LearnArgs),
-    /// Store a query, and learn of each new image that matches it
+    /// Save a query and get notified when new images match it
     #[command(subcommand)]
     Subscription(subscription::SubscriptionCommand),
-    /// Find the duplicates of a collection, decide about them, and free the disk of them
+    /// Find, review and remove duplicate images
     ///
-    /// A job of the cluster puts them into groups, and proposes which to keep. Later runs look only at what is new.
+    /// A background job groups the duplicates and suggests which copy to keep. Later runs only scan new images.
     Duplicates(duplicates::DuplicatesArgs),
-    /// Show what a cluster does: add pictures, search, kill a node, keep searching
+    /// Run a local demo cluster: index images, search, kill a node, and keep searching
     Demo(demo::DemoArgs),
-    /// Show nodes, models, shard groups, their leaders, and whether replicas agree
+    /// Show the status of nodes, models, shard groups and replicas
     Status,
-    /// List a collection's images, ordered by id, by age or by an attribute
+    /// List a collection's images, sorted by ID, time or an attribute
     List(list::ListArgs),
     /// Count images, in total and for each value of an attribute
     Count(list::CountArgs),
     /// Show stored images
     Get(get::GetArgs),
-    /// Set and remove attributes of images, by id or by a filter
+    /// Set and remove attributes of images, by ID or by filter
     Update(Box<update::UpdateArgs>),
-    /// Delete images, by id or by a filter
+    /// Delete images by ID or by filter
     Delete(delete::DeleteArgs),
     /// Back up a collection, or all collections and aliases, to a folder or an object store
     Backup(backup::BackupArgs),
     /// Restore the collections and aliases of a backup
     Restore(backup::RestoreArgs),
-    /// Drain and remove nodes, set the number of shard groups, show and pause moves
+    /// Manage nodes, shard groups and rebalancing
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
-    /// Create, show, list, change and delete collections; add and drop their models
+    /// Manage collections and their models and fields
     #[command(subcommand)]
     Collection(collection::CollectionCommand),
-    /// List long work, such as adding a model; wait for it, pause, resume or cancel it
+    /// List, wait for, pause, resume and cancel background jobs
     Jobs(jobs::JobsArgs),
-    /// Give collections other names, and switch these in one step
+    /// Manage collection aliases
     #[command(subcommand)]
     Alias(alias::AliasCommand),
-    /// Measure how well a collection, with each of its models, finds images of the same class
+    /// Evaluate the search quality of each model on a labeled collection
     ///
-    /// Each labeled image is a query, and is left out of its answer. Precision is the share of the first K hits that
-    /// are of its class. Recall is the share of its class that is among them. Average precision also depends on the
-    /// order of the first 1,000 hits. Hits without a label are ignored.
+    /// Each labeled image is used as a query and excluded from its own results. Precision is the fraction of the top K
+    /// hits that have the query's label. Recall is the fraction of images with that label that are in the top K.
+    /// Average precision is computed over the top 1,000 hits. Unlabeled hits are ignored.
     Eval(eval::EvalArgs),
-    /// List and fetch models; hand them to the cluster, and delete them there
+    /// List, download, upload and delete models
     #[command(subcommand)]
     Model(model::ModelCommand),
     /// Create API keys
@@ -136,36 +143,37 @@ pub(crate) enum Command {
     Keys(keys::KeysCommand),
     /// Create a certificate authority and certificates for a cluster
     ///
-    /// The authority is ca.pem and ca.key in FOLDER; existing ones are kept. It signs new certificates for shard nodes
-    /// (shard.pem), coordinators (coordinator.pem), encoder nodes (encoder.pem) and the public port (public.pem),
-    /// each with a .key file.
+    /// The certificate authority is stored in FOLDER as ca.pem and ca.key, and is reused if it exists. It signs new
+    /// certificates for shard nodes (shard.pem), coordinators (coordinator.pem), encoder nodes (encoder.pem) and the
+    /// public port (public.pem), each with a .key file.
     Certs(certs::CertsArgs),
-    /// Print a script with which a shell completes commands and options
+    /// Generate a shell completion script
     ///
     /// For bash, add `eval "$(omma completions bash)"` to ~/.bashrc; for zsh, add the same with `zsh` to ~/.zshrc. For fish,
     /// run `omma completions fish > ~/.config/fish/completions/omma.fish`.
     Completions {
-        /// The shell that reads the script.
+        /// Shell to generate the script for.
         shell: Shell,
     },
-    /// Print the path of the ONNX Runtime library; downloads it if it is missing
+    /// Print the path of the ONNX Runtime library, downloading it if necessary
     RuntimeLibrary,
-    /// Run a shard node, with the flags of omma-shard
+    /// Run a shard node (same as omma-shard)
     #[command(disable_help_flag = true)]
-    Shard(Forwarded),
-    /// Run a coordinator, with the flags of omma-coordinator
+    Shard(ForwardedArgs),
+    /// Run a coordinator (same as omma-coordinator)
     #[command(disable_help_flag = true)]
-    Coordinator(Forwarded),
-    /// Lend this machine's GPU to a cluster: run its models, without data and without a vote
+    Coordinator(ForwardedArgs),
+    /// Run an encoder node, which runs a cluster's models on this machine's GPU
     ///
-    /// The node gets the models from the cluster, needs no open port, and can be stopped at any moment.
+    /// The node stores no data and does not take part in Raft. It downloads the models from the cluster, needs no open
+    /// port, and can be stopped at any time.
     Encoder(Box<processes::EncoderCommand>),
 }
 
 /// Flags that are passed on to a server.
 #[derive(Debug, Args)]
-pub(crate) struct Forwarded {
-    /// Flags of the server; --help lists them.
+pub(crate) struct ForwardedArgs {
+    /// Server flags. Use --help to list them.
     #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "FLAGS")]
     pub(crate) flags: Vec<OsString>,
 }
@@ -209,7 +217,7 @@ pub(crate) async fn run(cli: Cli) -> Result<(), CliError> {
     }
 }
 
-/// The completion script. It is not written to standard output directly, where the generator would panic at a closed pipe.
+/// Returns the completion script. It is buffered because the generator panics if it writes to a closed pipe.
 fn completions(shell: Shell) -> String {
     let mut script = Vec::new();
     let mut command = Cli::command()
@@ -237,8 +245,10 @@ mod tests {
     }
 
     #[test]
-    fn servers_refuse_the_flags_of_clients() {
-        assert!(Cli::read(["omma", "serve"]).is_ok() && Cli::read(["omma", "--api-key", "k", "status"]).is_ok());
+    fn server_commands_reject_client_flags() {
+        assert!(
+            Cli::from_args(["omma", "serve"]).is_ok() && Cli::from_args(["omma", "--api-key", "k", "status"]).is_ok()
+        );
         for line in [
             "serve --api-key k",
             "--api-key k serve",
@@ -246,13 +256,10 @@ mod tests {
             "demo --ca a.pem",
             "--endpoint x serve",
         ] {
-            let error = Cli::read(["omma"].into_iter().chain(line.split(' ')))
+            let error = Cli::from_args(["omma"].into_iter().chain(line.split(' ')))
                 .unwrap_err()
                 .to_string();
-            assert!(
-                error.contains("for commands that call a running Omma"),
-                "{line}: {error}"
-            );
+            assert!(error.contains("only applies to client commands"), "{line}: {error}");
         }
         let help = Cli::try_parse_from(["omma", "serve", "--help"])
             .unwrap_err()
@@ -261,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn global_flags_stand_anywhere() {
+    fn global_flags_may_follow_the_command() {
         let cli = Cli::parse_from([
             "omma",
             "status",
@@ -280,14 +287,14 @@ mod tests {
     }
 
     #[test]
-    fn each_help_ends_its_options_with_the_global_ones() {
+    fn help_lists_global_options_last() {
         let mut commands = vec![Cli::command()];
         commands[0].build();
         while let Some(mut command) = commands.pop() {
             let help = command.render_help().to_string();
-            let (own, global) = help.split_once("Global options:").unwrap();
+            let (local, global) = help.split_once("Global options:").unwrap();
             for option in command.get_arguments().filter(|option| !option.is_hide_set()) {
-                let section = if option.is_global_set() { global } else { own };
+                let section = if option.is_global_set() { global } else { local };
                 assert!(
                     option
                         .get_long()
@@ -308,7 +315,7 @@ mod tests {
     fn bash_completes_commands_and_options() {
         let script = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&script, completions(Shell::Bash)).unwrap();
-        for (command, begun, whole) in [
+        for (command, prefix, expected) in [
             ("collection", "add-m", "add-model"),
             ("search", "--only", "--only-matches"),
             ("shard", "--adv", "--advertise"),
@@ -318,10 +325,10 @@ mod tests {
             let output = bash
                 .args(["-c", press_tab])
                 .arg(script.path())
-                .args([command, begun])
+                .args([command, prefix])
                 .output()
                 .unwrap();
-            assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), whole, "{output:?}");
+            assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), expected, "{output:?}");
         }
     }
 
@@ -335,7 +342,7 @@ mod tests {
                 "search",
                 "--text",
                 "a red bicycle",
-                "--less-id",
+                "--negative-id",
                 "a",
                 "--group-by",
                 "product",
@@ -347,9 +354,9 @@ mod tests {
                 "b.jpg",
                 "--id",
                 "a",
-                "--less",
+                "--negative",
                 "c.jpg",
-                "--less-weight",
+                "--negative-weight",
                 "2",
             ],
             &[
@@ -367,7 +374,7 @@ mod tests {
         }
         for bad in [
             &["omma", "search"][..],
-            &["omma", "search", "--less-text", "snow"],
+            &["omma", "search", "--negative-text", "snow"],
             &["omma", "search", "a.jpg", "-k", "0"],
             &["omma", "search", "a.jpg", "--model", "a:0"],
             &["omma", "search", "a.jpg", "--model", "a,"],
@@ -380,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn servers_read_their_own_flags() {
+    fn server_flags_are_forwarded() {
         let cli = Cli::parse_from(["omma", "shard", "--data", "x", "--help"]);
         let Command::Shard(forwarded) = cli.command else {
             panic!("not a shard")

@@ -1,4 +1,4 @@
-//! Errors of commands, their messages and exit codes.
+//! The CLI's error type and exit codes.
 
 use std::fmt::Display;
 use std::io::{ErrorKind, Write};
@@ -15,9 +15,9 @@ use crate::store::StoreError;
 pub(crate) const EXIT_CODES: &str = "\
 Exit codes:
   0    success
-  1    the request was refused or failed; of several images or files, at least one failed
-  2    the command line is wrong
-  3    the cluster, an object store, or the hub of a model is unreachable, unavailable, or did not answer in time
+  1    the request was rejected or failed, or at least one image or file failed
+  2    invalid command line
+  3    the cluster, an object store or the model hub is unavailable or timed out
   130  interrupted";
 
 /// Why a command failed.
@@ -25,33 +25,33 @@ Exit codes:
 pub(crate) enum CliError {
     #[error("{0}")]
     Usage(String),
-    /// An error of the cluster, or of the connection to it.
+    /// The cluster returned an error, or the connection to it failed.
     #[error("{0}")]
     Client(#[from] ClientError),
-    /// An error of a backup's folder or object store.
+    /// A backup folder or object store could not be accessed.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// A server other than the cluster cannot be reached, or is not available.
     #[error("{0}")]
     Unavailable(String),
-    /// Any other error, as a whole sentence.
+    /// Any other error, with a complete message.
     #[error("{0}")]
     Failed(String),
-    /// Some images or files failed. They have been printed already.
+    /// This number of images or files failed. Their errors have already been printed.
     #[error("{0} failed")]
-    Some(usize),
+    Incomplete(usize),
     /// SIGINT or SIGTERM.
     #[error("interrupted")]
     Interrupted,
-    /// The reader of the output has closed it.
+    /// Standard output is a pipe that was closed by its reader.
     #[error("the output was closed")]
     OutputClosed,
 }
 
 impl CliError {
-    /// `what` completes the sentence "cannot …".
-    pub(crate) fn io(what: impl Display) -> impl FnOnce(std::io::Error) -> Self {
-        move |error| Self::Failed(format!("cannot {what}: {error}"))
+    /// Returns a function for `map_err` that formats an I/O error as "cannot {action}: {error}".
+    pub(crate) fn io(action: impl Display) -> impl FnOnce(std::io::Error) -> Self {
+        move |error| Self::Failed(format!("cannot {action}: {error}"))
     }
 
     pub(crate) fn reading(path: &Path) -> impl FnOnce(std::io::Error) -> Self {
@@ -87,31 +87,33 @@ impl CliError {
 impl From<SyncError> for CliError {
     fn from(error: SyncError) -> Self {
         match error {
-            SyncError::Usage(text) => Self::Usage(text),
+            SyncError::Usage(message) => Self::Usage(message),
             SyncError::Client(error) => Self::Client(error),
             SyncError::Store(error) => Self::Store(error),
-            SyncError::Failed(text) => Self::Failed(text),
-            SyncError::Incomplete(failed) => Self::Some(failed),
+            SyncError::Failed(message) => Self::Failed(message),
+            SyncError::Incomplete(failure_count) => Self::Incomplete(failure_count),
             SyncError::Interrupted => Self::Interrupted,
-            SyncError::Observer(error) => error
-                .downcast()
-                .map_or_else(|e| Self::Failed(e.to_string()), |own| *own),
+            SyncError::Observer(error) => match error.downcast::<Self>() {
+                Ok(cli_error) => *cli_error,
+                Err(other) => Self::Failed(other.to_string()),
+            },
         }
     }
 }
 
-/// Does blocking work on a thread of its own. `what` begins the sentence "… was interrupted".
+/// Runs `work` on the blocking thread pool. If it panics or is cancelled, the error is "{action} was interrupted".
 pub(crate) async fn blocking<T: Send + 'static>(
-    what: &str,
+    action: &str,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, CliError> {
     tokio::task::spawn_blocking(work)
         .await
-        .map_err(|_| CliError::Failed(format!("{what} was interrupted")))
+        .map_err(|_| CliError::Failed(format!("{action} was interrupted")))
 }
 
+/// Prints `error` unless it has already been reported, and returns its exit code.
 pub(crate) fn report(error: &CliError) -> ExitCode {
-    if !matches!(error, CliError::OutputClosed | CliError::Some(_)) {
+    if !matches!(error, CliError::OutputClosed | CliError::Incomplete(_)) {
         // If standard error is closed, there is nowhere left to report to.
         let _ = writeln!(std::io::stderr(), "omma: {error}");
     }
@@ -123,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn codes_are_those_of_the_help() {
+    fn exit_codes_match_the_help() {
         let io = |kind| CliError::output(std::io::Error::from(kind));
         assert_eq!(CliError::Usage("x".into()).code(), 2);
         assert_eq!(CliError::Client(tonic::Status::unavailable("x").into()).code(), 3);
@@ -132,7 +134,7 @@ mod tests {
             (io(ErrorKind::BrokenPipe).code(), io(ErrorKind::StorageFull).code()),
             (0, 1)
         );
-        assert_eq!((CliError::Some(3).code(), CliError::Interrupted.code()), (1, 130));
+        assert_eq!((CliError::Incomplete(3).code(), CliError::Interrupted.code()), (1, 130));
         assert_eq!(
             CliError::from(SyncError::Observer(io(ErrorKind::BrokenPipe).into())).code(),
             0

@@ -1,4 +1,4 @@
-//! Follows a job, and describes it.
+//! Waits for background jobs, and formats their progress and outcome.
 
 use std::time::Duration;
 
@@ -14,13 +14,13 @@ use crate::output::note;
 use crate::progress;
 use crate::text::{count, printable, proto_duration, thousands};
 
-/// Pause between two lines of progress where no bar can be shown, such as in a log.
-const LINE_EVERY: Duration = Duration::from_secs(30);
-/// Longest time that a waiting job gets to notice new pictures, and the pause between two looks at it.
-const WAKE_TIME: Duration = Duration::from_secs(10);
-const POLL: Duration = Duration::from_millis(250);
+/// The interval between progress lines when standard error is not a terminal.
+const LOG_INTERVAL: Duration = Duration::from_secs(30);
+/// The maximum time to wait for a job in the `Waiting` state to pick up recent writes.
+const WAKE_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Shows the progress of a job until it has ended or can do no more for now. A signal ends only the waiting.
+/// Shows a job's progress until it finishes or has no more work for now. Ctrl-C stops waiting, but not the job.
 pub(crate) async fn follow(omma: &Omma, job_id: u64) -> Result<Job, CliError> {
     let bar = progress::styled(0, "[{bar:32}] {msg}");
     let outcome = tokio::select! {
@@ -30,98 +30,95 @@ pub(crate) async fn follow(omma: &Omma, job_id: u64) -> Result<Job, CliError> {
     bar.finish_and_clear();
     if outcome.is_err() {
         note(format!(
-            "Job {job_id} goes on in the cluster. `omma jobs wait {job_id}` follows it, and `omma jobs cancel {job_id}` ends it."
+            "Job {job_id} continues in the background. Use `omma jobs wait {job_id}` or `omma jobs cancel {job_id}`."
         ));
     }
     outcome
 }
 
 async fn wait(omma: &Omma, job_id: u64, bar: &ProgressBar) -> Result<Job, ClientError> {
-    let mut last_line = Instant::now();
-    let mut last_obstacle = None;
-    let mut waits_since = None;
+    let mut last_log_time = Instant::now();
+    let mut last_stall_reason = None;
+    let mut waiting_since = None;
     let mut show = |job: &Job| {
         bar.set_length((job.done_count + job.remaining_count).max(1));
         bar.set_position(job.done_count);
         bar.set_message(printable(&progress_line(job)));
-        if bar.is_hidden() && last_line.elapsed() >= LINE_EVERY {
-            last_line = Instant::now();
+        if bar.is_hidden() && last_log_time.elapsed() >= LOG_INTERVAL {
+            last_log_time = Instant::now();
             note(format!("Job {job_id}: {}", progress_line(job)));
         }
-        if let Some(text) = obstacle(job).filter(|text| last_obstacle.as_ref() != Some(text)) {
+        if let Some(text) = stall_reason(job).filter(|text| last_stall_reason.as_ref() != Some(text)) {
             bar.suspend(|| note(&text));
-            last_obstacle = Some(text);
+            last_stall_reason = Some(text);
         }
     };
     loop {
         let job = omma.wait_for_job(job_id, &mut show).await?;
         let is_settled = job.state() != JobState::Waiting
-            || waits_since.get_or_insert_with(Instant::now).elapsed() >= WAKE_TIME
+            || waiting_since.get_or_insert_with(Instant::now).elapsed() >= WAKE_TIMEOUT
             || is_up_to_date(&job, &omma.get_collection(&job.collection).await?);
         if is_settled {
             return Ok(job);
         }
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Whether a waiting job has noticed the latest writes: only the images that it has skipped lack its field.
+/// Returns whether a waiting job has processed the latest writes, so that only skipped images are missing its field.
 fn is_up_to_date(job: &Job, collection: &Collection) -> bool {
     Schema::from(collection).named(&job.field).is_none_or(|field| {
-        let possible = field
+        let eligible_count = field
             .computed_from()
             .map_or(collection.image_count(), |input| input.image_count());
-        let lacking = possible.saturating_sub(field.image_count());
-        lacking == job.skipped_count && (lacking > 0 || field.state() == FieldState::Ready)
+        let missing_count = eligible_count.saturating_sub(field.image_count());
+        missing_count == job.skipped_count && (missing_count > 0 || field.state() == FieldState::Ready)
     })
 }
 
-/// Why a job makes no progress.
-pub(crate) fn obstacle(job: &Job) -> Option<String> {
-    let Job {
-        job_id,
-        last_error: problem,
-        ..
-    } = job;
+/// Explains why a job is not making progress, or returns `None` if it is.
+pub(crate) fn stall_reason(job: &Job) -> Option<String> {
+    let Job { job_id, last_error, .. } = job;
     match job.state() {
         JobState::Paused => Some(format!(
-            "Job {job_id} is paused: `omma jobs resume {job_id}` resumes it."
+            "Job {job_id} is paused. Run `omma jobs resume {job_id}` to continue."
         )),
-        JobState::Queued if problem.is_empty() => {
+        JobState::Queued if last_error.is_empty() => {
             Some(format!("Job {job_id} is queued behind job {}.", job.blocking_job_id))
         }
-        JobState::Queued => Some(format!("Job {job_id} is queued: {problem} with `omma jobs`.")),
-        _ => (!problem.is_empty()).then(|| format!("Job {job_id} has a problem, and tries again: {problem}")),
+        JobState::Queued => Some(format!("Job {job_id} is queued: {last_error} with `omma jobs`.")),
+        _ if last_error.is_empty() => None,
+        _ => Some(format!("Job {job_id} is retrying after an error: {last_error}")),
     }
 }
 
-/// "7 has failed: …", and how to go on.
-pub(crate) fn failure(Job { job_id, last_error, .. }: &Job) -> String {
+/// Describes a failed job and how to resume it. The message starts with the job ID, so callers prefix it with "job".
+pub(crate) fn describe_failure(Job { job_id, last_error, .. }: &Job) -> String {
     format!(
-        "{job_id} has failed: {}. `omma jobs resume {job_id}` starts it again.",
+        "{job_id} has failed: {}. Run `omma jobs resume {job_id}` to retry.",
         printable(last_error)
     )
 }
 
-/// "1,200 of 5,000 images, 35/s, 2 min left"
+/// Formats a job's progress, such as "1,200 of 5,000 images, 35/s, 2 min left".
 fn progress_line(job: &Job) -> String {
     if job.state() == JobState::Queued {
         return "queued".into();
     }
     if job.kind() == JobKind::FindDuplicates && job.remaining_count == 0 && job.done_count > 0 {
-        return "forming the groups".into();
+        return "grouping duplicates".into();
     }
-    let all = count(job.done_count + job.remaining_count, "image", "images");
-    let parts = [Some(format!("{} of {all}", thousands(job.done_count))), rate(job)];
-    parts
-        .into_iter()
-        .chain([time_left(job).map(|time| time + " left")])
-        .flatten()
-        .collect::<Vec<_>>()
-        .join(", ")
+
+    let total = count(job.done_count + job.remaining_count, "image", "images");
+    let mut parts = vec![format!("{} of {total}", thousands(job.done_count))];
+    parts.extend(rate(job));
+    if let Some(time) = time_left(job) {
+        parts.push(format!("{time} left"));
+    }
+    parts.join(", ")
 }
 
-/// Images per second, if the job is running.
+/// Formats the job's throughput in images per second, if it is running.
 pub(crate) fn rate(job: &Job) -> Option<String> {
     match job.images_per_second {
         rate if rate >= 10.0 => Some(format!("{}/s", thousands(rate.round() as u64))),
@@ -129,7 +126,7 @@ pub(crate) fn rate(job: &Job) -> Option<String> {
     }
 }
 
-/// The estimate, as roughly as it deserves.
+/// Formats the estimated remaining time, rounded to a single unit.
 pub(crate) fn time_left(job: &Job) -> Option<String> {
     Some(match proto_duration(Some(job.time_left.as_ref()?)).as_secs().max(1) {
         seconds @ ..100 => format!("{seconds} s"),
@@ -138,7 +135,7 @@ pub(crate) fn time_left(job: &Job) -> Option<String> {
     })
 }
 
-/// Says what a job has come to that is no longer running. A cancelled or failed one is an error.
+/// Describes the result of a job that is no longer running. Returns an error if it was cancelled or failed.
 pub(crate) async fn outcome(omma: &Omma, job: &Job) -> Result<String, CliError> {
     let done = count(job.done_count, "image", "images");
     match (job.state(), job.kind()) {
@@ -146,20 +143,25 @@ pub(crate) async fn outcome(omma: &Omma, job: &Job) -> Result<String, CliError> 
             "job {} was cancelled after {done}",
             job.job_id
         ))),
-        (JobState::Failed, _) => Err(CliError::Failed(format!("job {}", failure(job)))),
+        (JobState::Failed, _) => Err(CliError::Failed(format!("job {}", describe_failure(job)))),
         (_, JobKind::Backfill) => {
-            // Only an answer tells which model takes words. There is none if no model does, or if the key may not search.
-            let answer = omma
+            // Run a text search to learn which field handles text queries. It fails if no model has a text encoder, or
+            // if the API key lacks permission to search.
+            let response = omma
                 .search(&job.collection, query::text("dog", 1), &SearchOptions::default())
                 .await;
-            let for_words = answer.ok().and_then(|answer| answer.fields.into_iter().next());
-            Ok(filled(job, &omma.get_collection(&job.collection).await?, for_words))
+            let text_query_field = response.ok().and_then(|response| response.fields.into_iter().next());
+            Ok(describe_backfill(
+                job,
+                &omma.get_collection(&job.collection).await?,
+                text_query_field,
+            ))
         }
         (_, JobKind::FindDuplicates) => Ok(match job.skipped_count {
-            0 => format!("Looked at {done}: all that were new or changed."),
+            0 => format!("Scanned {done} (new or changed)."),
             skipped => format!(
-                "Looked at {done}: all that were new or changed. {} could not be compared, so copies may be missing: \
-                 `omma jobs skipped {}` says why. Without a thumbnail, only identical ones are found.",
+                "Scanned {done} (new or changed). {} could not be compared, so copies may be missing. Run \
+                 `omma jobs skipped {}` for details. Without a thumbnail, only identical files are found.",
                 count(skipped, "image", "images"),
                 job.job_id
             ),
@@ -175,8 +177,8 @@ pub(crate) async fn outcome(omma: &Omma, job: &Job) -> Result<String, CliError> 
     }
 }
 
-/// `for_words`: the field that answers searches by words.
-fn filled(job: &Job, collection: &Collection, for_words: Option<String>) -> String {
+/// Summarizes a finished backfill and suggests next steps. `text_query_field` is the field that text queries use.
+fn describe_backfill(job: &Job, collection: &Collection, text_query_field: Option<String>) -> String {
     let name = &collection.name;
     let model = &job.field;
     let default = &collection.default_field;
@@ -184,63 +186,64 @@ fn filled(job: &Job, collection: &Collection, for_words: Option<String>) -> Stri
     let Some(field) = schema.named(model) else {
         return format!("Job {} is done, but {name} no longer has {model}.", job.job_id);
     };
-    let all = count(collection.image_count(), "image", "images");
+    let total = count(collection.image_count(), "image", "images");
     let mut lines = vec![match collection.image_count().saturating_sub(field.image_count()) {
         0 => format!(
-            "{model} has seen every image in {name} ({}).",
+            "{model} has processed every image in {name} ({}).",
             thousands(field.image_count())
         ),
         _ => format!(
-            "{model} has seen {} of {all} in {name}.",
+            "{model} has processed {} of {total} in {name}.",
             thousands(field.image_count())
         ),
     }];
     if job.skipped_count > 0 && field.is_text() {
         let skipped = count(
             job.skipped_count,
-            "image needs its picture",
-            "images need their pictures",
+            "image needs its original file",
+            "images need their original files",
         );
         lines.push(format!(
-            "{skipped}: text is too small in thumbnails. The next `omma index` sends just those again."
+            "{skipped}, because text is too small in thumbnails. The next `omma index` uploads those files again."
         ));
     } else if job.skipped_count > 0 {
         let skipped = count(job.skipped_count, "image has", "images have");
         lines.push(format!(
-            "{skipped} no thumbnail. The next `omma index` sends just those pictures again."
+            "{skipped} no thumbnail. The next `omma index` uploads those files again."
         ));
         lines.push(format!(
-            "`omma jobs skipped {}` lists them, also those whose thumbnail is unusable.",
+            "Run `omma jobs skipped {}` to list them, including images with an unusable thumbnail.",
             job.job_id
         ));
     }
     if field.background && job.state() == JobState::Waiting {
-        lines.push(format!("Job {} follows new pictures in the background.", job.job_id));
+        lines.push(format!("Job {} processes new images in the background.", job.job_id));
     }
-    let others: Vec<_> = schema
+    let other_models: Vec<_> = schema
         .added()
         .filter(|other| other.name != *model && other.is_vector() && other.has_model())
         .collect();
     if default == model && field.base().regions_field().is_none() && schema.added().any(FieldView::is_regions) {
         lines.push(format!(
-            "It has no regions yet: `omma collection update {name} --regions on` adds them."
+            "It has no regions yet. Run `omma collection update {name} --regions on` to add them."
         ));
     }
-    lines.push(match others.as_slice() {
-        _ if field.is_text() => format!("Searches find the words that it reads, and filters know them by the name {model}."),
-        _ if field.is_scalar() => format!("Filters and orders know it now by the name {model}."),
-        _ if !field.attributes.is_empty() => format!("Filters and orders know {} now.", field.attributes.join(", ")),
-        _ if field.is_regions() => "Searches by a picture now also find things inside the images, and say where.".to_owned(),
+    lines.push(match other_models.as_slice() {
+        _ if field.is_text() => format!("The recognized text is now searchable, and available to filters as {model}."),
+        _ if field.is_scalar() => format!("You can now filter and sort by {model}."),
+        _ if !field.attributes.is_empty() => format!("You can now filter and sort by {}.", field.attributes.join(", ")),
+        _ if field.is_regions() => "Image queries now also find and locate objects inside images.".to_owned(),
         _ if default != model && field.state() == FieldState::Backfilling => format!(
-            "Until then, {default} stays the default; `omma collection update {name} --default-model {model}` switches now."
+            "Until then, {default} stays the default. \
+             Run `omma collection update {name} --default-model {model}` to switch now."
         ),
-        _ if default != model => format!("The default is {default}; `omma search --model {model}` uses this one."),
-        _ if let Some(other) = for_words.filter(|other| other != model) => {
-            format!("It is the default now, but takes no words: those still go to {other}.")
+        _ if default != model => format!("The default is {default}. Use `omma search --model {model}` for this one."),
+        _ if let Some(other) = text_query_field.filter(|other| other != model) => {
+            format!("It is the default now. It has no text encoder, so text queries still use {other}.")
         }
         _ if field.projection.is_some() => "It is the default now.".into(),
         [old] if !field.background => format!(
-            "It is the default now. `omma collection drop-model {name} {}` frees the space of the other model.",
+            "It is the default now. Run `omma collection drop-model {name} {}` to free the old model's space.",
             old.name
         ),
         _ => "It is the default now.".into(),
@@ -255,23 +258,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn progress_has_what_is_known() {
+    fn progress_omits_unknown_rate_and_time() {
         let mut job = Job {
             done_count: 1200,
             remaining_count: 3800,
             ..Job::default()
         };
         assert_eq!(progress_line(&job), "1,200 of 5,000 images");
-        (job.images_per_second, job.time_left) = (35.2, Duration::from_secs(108).try_into().ok());
+        job.images_per_second = 35.2;
+        job.time_left = Duration::from_secs(108).try_into().ok();
         assert_eq!(progress_line(&job), "1,200 of 5,000 images, 35/s, 2 min left");
     }
 
     #[test]
-    fn a_waiting_job_that_has_not_seen_the_latest_writes_is_waited_for() {
-        let is_up_to_date = |seen, skipped_count, state: FieldState| {
+    fn job_with_unprocessed_writes_is_not_up_to_date() {
+        let is_up_to_date = |processed_count, skipped_count, state: FieldState| {
             let field = Field {
                 name: "a".into(),
-                image_count: Some(seen),
+                image_count: Some(processed_count),
                 state: state.into(),
                 ..Field::default()
             };

@@ -1,4 +1,4 @@
-//! `omma`: starts Omma, shows what it does, puts pictures in and finds them again.
+//! The `omma` command, which runs Omma's servers and is also their command-line client.
 
 #![forbid(unsafe_code)]
 
@@ -9,10 +9,10 @@ mod commands;
 mod demo;
 mod eval;
 mod exit;
-mod handover;
 mod hub;
 mod job_progress;
 mod json;
+mod model_upload;
 mod originals;
 mod output;
 mod processes;
@@ -28,17 +28,17 @@ use command_line::{Cli, Command};
 use omma_cli_common::{causes, http_client, store, text};
 
 fn main() -> ExitCode {
-    let cli = Cli::read(std::env::args_os()).unwrap_or_else(|error| error.exit());
-    let built = match cli.command {
+    let cli = Cli::from_args(std::env::args_os()).unwrap_or_else(|error| error.exit());
+    let runtime = match cli.command {
         Command::Serve(_) | Command::Shard(_) => omma_shard::runtime(),
         _ => tokio::runtime::Builder::new_multi_thread().enable_all().build(),
     };
-    let runtime = match built {
+    let runtime = match runtime {
         Ok(runtime) => runtime,
         Err(error) => return exit::report(&exit::CliError::io("start the runtime")(error)),
     };
     let outcome = runtime.block_on(command_line::run(cli));
-    // A blocking read that nobody waits for any more must not hold the process.
+    // Do not let an abandoned blocking read keep the process alive.
     runtime.shutdown_background();
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

@@ -1,4 +1,4 @@
-//! Prints results, for people or as JSON for programs.
+//! Prints results as human-readable text or as JSON.
 
 use std::fmt::Display;
 use std::io::Write;
@@ -8,14 +8,14 @@ use serde_json::Value;
 use crate::exit::CliError;
 use crate::text::printable;
 
-/// Where results go. A closed pipe is an error, never a panic.
+/// Prints to standard output in the selected format. Unlike `println!`, it does not panic if the pipe is closed.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Output {
     pub(crate) json: bool,
 }
 
 impl Output {
-    /// Prints the result of a command, in one of its two forms.
+    /// Prints the result of a command. Only the closure for the selected format is called.
     pub(crate) fn result(self, json: impl FnOnce() -> Value, human: impl FnOnce() -> String) -> Result<(), CliError> {
         let text = if self.json {
             format!("{:#}", json())
@@ -25,8 +25,8 @@ impl Output {
         print(&text)
     }
 
-    /// Prints a message: on standard output for people, on standard error if the result is JSON.
-    pub(crate) fn say(self, text: impl Display) -> Result<(), CliError> {
+    /// Prints a status message. With `--json` it goes to standard error, so that standard output remains valid JSON.
+    pub(crate) fn message(self, text: impl Display) -> Result<(), CliError> {
         if self.json {
             note(text);
             return Ok(());
@@ -35,7 +35,7 @@ impl Output {
     }
 }
 
-/// Prints a line on standard output at once.
+/// Prints a line to standard output and flushes it.
 pub(crate) fn print(text: &str) -> Result<(), CliError> {
     let mut out = std::io::stdout().lock();
     let end = if text.ends_with('\n') || text.is_empty() {

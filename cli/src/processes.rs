@@ -1,4 +1,4 @@
-//! Runs shard nodes and coordinators within this process, and makes the flags for separate processes.
+//! Runs servers in this process, and builds the command lines for server child processes.
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, ErrorKind};
@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 use crate::args::EncoderArgs;
 use crate::exit::CliError;
 
-/// Flags of omma-shard. Each of `peers`, the nodes that form the cluster, has a replica of each group.
+/// Builds the flags for `omma shard`. `peers` lists all nodes, each of which gets a replica of every shard group.
 pub(crate) fn shard_flags(
     data: &Path,
     address: &str,
@@ -23,12 +23,12 @@ pub(crate) fn shard_flags(
     encoder: &EncoderArgs,
     log: &str,
 ) -> Vec<OsString> {
-    let files = [
+    let path_flags = [
         ("--data", &Some(data.to_owned())),
         ("--onnxruntime", &encoder.onnxruntime),
         ("--model", &encoder.model),
     ];
-    let others = [
+    let other_flags = [
         format!("--listen={address}"),
         format!("--advertise={address}"),
         format!("--peers={}", peers.join(",")),
@@ -38,7 +38,10 @@ pub(crate) fn shard_flags(
         format!("--log={log}"),
         format!("--admin-listen={}", admin::OFF),
     ];
-    given(&files).into_iter().chain(others.map(OsString::from)).collect()
+    optional_flags(&path_flags)
+        .into_iter()
+        .chain(other_flags.map(OsString::from))
+        .collect()
 }
 
 pub(crate) fn coordinator_flags(listen: &str, shard_nodes: &[String], log: &str) -> Vec<OsString> {
@@ -51,21 +54,25 @@ pub(crate) fn coordinator_flags(listen: &str, shard_nodes: &[String], log: &str)
     flags.map(OsString::from).into()
 }
 
-/// Turns flags that have a value into arguments.
-pub(crate) fn given<T: AsRef<OsStr>>(flags: &[(&str, &Option<T>)]) -> Vec<OsString> {
-    let given = flags.iter().filter_map(|(name, value)| Some((*name, value.as_ref()?)));
-    given
-        .flat_map(|(name, value)| [OsString::from(name), value.as_ref().to_owned()])
-        .collect()
+/// Converts flags to arguments, skipping the flags that have no value.
+pub(crate) fn optional_flags<T: AsRef<OsStr>>(flags: &[(&str, &Option<T>)]) -> Vec<OsString> {
+    let mut arguments = Vec::new();
+    for (name, value) in flags {
+        if let Some(value) = value {
+            arguments.push(OsString::from(name));
+            arguments.push(value.as_ref().to_owned());
+        }
+    }
+    arguments
 }
 
-/// Runs a shard node: stores and replicates images, searches them, and turns pictures into embeddings.
+/// Run a shard node, which embeds, stores, replicates and searches images.
 #[derive(Debug, Parser)]
 #[command(name = "omma shard", version)]
 pub(crate) struct ShardCommand {
     #[command(flatten)]
     shard: omma_shard::ShardArgs,
-    /// Address for metrics and probes over HTTP; off for none. Port 0 takes a free port.
+    /// HTTP address for metrics and health probes, or "off" to disable them. Port 0 picks a free port.
     #[arg(
         long,
         env = "OMMA_ADMIN_LISTEN",
@@ -77,13 +84,13 @@ pub(crate) struct ShardCommand {
     telemetry: TelemetryArgs,
 }
 
-/// Runs a coordinator: serves the public API of a cluster of shard nodes.
+/// Run a coordinator, which serves a cluster's public API.
 #[derive(Debug, Parser)]
 #[command(name = "omma coordinator", version)]
 pub(crate) struct CoordinatorCommand {
     #[command(flatten)]
     args: omma_coordinator::Args,
-    /// Address for metrics and probes over HTTP; off for none. Port 0 takes a free port.
+    /// HTTP address for metrics and health probes, or "off" to disable them. Port 0 picks a free port.
     #[arg(
         long,
         env = "OMMA_ADMIN_LISTEN",
@@ -99,38 +106,38 @@ pub(crate) struct CoordinatorCommand {
 pub(crate) struct EncoderCommand {
     #[command(flatten)]
     node: omma_shard::EncoderNodeArgs,
-    /// Address for metrics and probes over HTTP; off for none. Port 0 takes a free port.
+    /// HTTP address for metrics and health probes, or "off" to disable them. Port 0 picks a free port.
     #[arg(long, env = "OMMA_ADMIN_LISTEN", value_name = "HOST:PORT", default_value = admin::OFF)]
     admin_listen: String,
     #[command(flatten)]
     telemetry: TelemetryArgs,
 }
 
-/// `omma encoder`: runs an encoder node until a signal ends it.
+/// `omma encoder`: runs an encoder node until SIGINT or SIGTERM.
 pub(crate) async fn encoder_command(
     EncoderCommand {
         mut node,
         admin_listen,
-        telemetry: logs,
+        telemetry: telemetry_args,
     }: EncoderCommand,
 ) -> Result<(), CliError> {
-    let _telemetry = telemetry("omma-encoder", &logs)?;
+    let _telemetry = telemetry("omma-encoder", &telemetry_args)?;
     node.onnxruntime = Some(crate::runtime_library::locate(node.onnxruntime).await?);
     let shutdown = Shutdown::on_signals();
     let probes = Probes::default();
     let _admin = Admin::serve(&admin_listen, vec![probes.clone()]).await?;
-    let ended = omma_shard::run_encoder_node(node, probes, shutdown).await;
-    ended.map_err(|e| CliError::Failed(format!("the encoder node ended: {e}")))
+    let result = omma_shard::run_encoder_node(node, probes, shutdown).await;
+    result.map_err(|error| CliError::Failed(format!("the encoder node ended: {error}")))
 }
 
-/// Parses a server's flags. Like clap, ends the process after --help and after errors.
-fn read<T: Parser>(name: &str, flags: Vec<OsString>) -> T {
+/// Parses a server's flags. Exits the process on `--help` and on errors.
+fn parse_flags<T: Parser>(name: &str, flags: Vec<OsString>) -> T {
     T::parse_from(std::iter::once(OsString::from(name)).chain(flags))
 }
 
-/// `omma shard FLAGS`: runs a shard node until a signal ends it.
+/// `omma shard FLAGS`: runs a shard node until SIGINT or SIGTERM.
 pub(crate) async fn shard_command(flags: Vec<OsString>) -> Result<(), CliError> {
-    let command: ShardCommand = read("omma shard", flags.clone());
+    let command: ShardCommand = parse_flags("omma shard", flags.clone());
     let _telemetry = telemetry("omma-shard", &command.telemetry)?;
     let shutdown = Shutdown::on_signals();
     let probes = Probes::default();
@@ -138,9 +145,9 @@ pub(crate) async fn shard_command(flags: Vec<OsString>) -> Result<(), CliError> 
     run_shard(flags, probes, None, shutdown).await
 }
 
-/// `omma coordinator FLAGS`: runs a coordinator until a signal ends it.
+/// `omma coordinator FLAGS`: runs a coordinator until SIGINT or SIGTERM.
 pub(crate) async fn coordinator_command(flags: Vec<OsString>) -> Result<(), CliError> {
-    let command: CoordinatorCommand = read("omma coordinator", flags.clone());
+    let command: CoordinatorCommand = parse_flags("omma coordinator", flags.clone());
     let _telemetry = telemetry("omma-coordinator", &command.telemetry)?;
     let shutdown = Shutdown::on_signals();
     let probes = Probes::default();
@@ -152,15 +159,15 @@ pub(crate) async fn coordinator_command(flags: Vec<OsString>) -> Result<(), CliE
     run_coordinator(flags, probes, None, None, http, shutdown).await
 }
 
-/// Runs a shard node in this process until `shutdown`. Opens no admin port: the caller may. A coordinator in the same
-/// process connects through `in_process`.
+/// Runs a shard node in this process until `shutdown`. The caller is responsible for the admin port. A coordinator in
+/// the same process connects through `in_process`.
 pub(crate) async fn run_shard(
     flags: Vec<OsString>,
     probes: Probes,
     in_process: Option<InProcess>,
     shutdown: Shutdown,
 ) -> Result<(), CliError> {
-    let args = read::<ShardCommand>("omma shard", flags).shard;
+    let args = parse_flags::<ShardCommand>("omma shard", flags).shard;
     let listener = bind(&args.listen).await?;
     let config = omma_shard::ShardConfig {
         probes,
@@ -169,11 +176,11 @@ pub(crate) async fn run_shard(
     };
     omma_shard::run(listener, config, shutdown)
         .await
-        .map_err(|e| CliError::Failed(format!("the shard node ended: {e}")))
+        .map_err(|error| CliError::Failed(format!("the shard node ended: {error}")))
 }
 
-/// Runs a coordinator in this process until `shutdown`. Opens no admin port: the caller may. `in_process` connects to a
-/// shard node in the same process; `http` is the port of the REST API.
+/// Runs a coordinator in this process until `shutdown`. The caller is responsible for the admin port. `in_process`
+/// connects to a shard node in the same process, and `http` is the listener for the REST API.
 pub(crate) async fn run_coordinator(
     flags: Vec<OsString>,
     probes: Probes,
@@ -182,7 +189,7 @@ pub(crate) async fn run_coordinator(
     http: Option<TcpListener>,
     shutdown: Shutdown,
 ) -> Result<(), CliError> {
-    let args = read::<CoordinatorCommand>("omma coordinator", flags).args;
+    let args = parse_flags::<CoordinatorCommand>("omma coordinator", flags).args;
     let grpc = bind(&args.listen).await?;
     omma_coordinator::run(
         grpc,
@@ -196,25 +203,25 @@ pub(crate) async fn run_coordinator(
         shutdown,
     )
     .await
-    .map_err(|e| CliError::Failed(format!("the coordinator ended: {e}")))
+    .map_err(|error| CliError::Failed(format!("the coordinator ended: {error}")))
 }
 
 pub(crate) async fn bind(address: &str) -> Result<TcpListener, CliError> {
-    let binding = |source: io::Error| {
-        let taken = "another program does; --listen, --shard-listen and --http of `omma serve` choose other ports";
+    let to_cli_error = |source: io::Error| {
+        let hint = "the address is in use; pass --listen, --shard-listen or --http to `omma serve` to change ports";
         let source = if source.kind() == ErrorKind::AddrInUse {
-            io::Error::new(source.kind(), taken)
+            io::Error::new(source.kind(), hint)
         } else {
             source
         };
         CliError::io(format!("listen on {address}"))(source)
     };
-    TcpListener::bind(address).await.map_err(binding)
+    TcpListener::bind(address).await.map_err(to_cli_error)
 }
 
-/// Starts logging, and tracing if there is an endpoint. The caller keeps the result until the process ends.
+/// Initializes logging, and tracing if an endpoint is configured. Keep the returned guard until the process exits.
 pub(crate) fn telemetry(service: &'static str, args: &TelemetryArgs) -> Result<Telemetry, CliError> {
-    args.init(service).map_err(|e| CliError::Usage(e.to_string()))
+    args.init(service).map_err(|error| CliError::Usage(error.to_string()))
 }
 
 impl From<AdminError> for CliError {
@@ -228,7 +235,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_servers_know_the_flags_that_they_are_given() {
+    fn servers_accept_the_generated_flags() {
         use clap::CommandFactory;
 
         ShardCommand::command().debug_assert();
@@ -239,7 +246,7 @@ mod tests {
             onnxruntime: Some("lib.so".into()),
         };
         let peers = ["127.0.0.1:1".to_owned(), "127.0.0.1:2".to_owned()];
-        let shard: ShardCommand = read(
+        let shard: ShardCommand = parse_flags(
             "omma shard",
             shard_flags(Path::new("d"), &peers[0], &peers, 3, &encoder, "warn"),
         );
@@ -256,8 +263,8 @@ mod tests {
             ("127.0.0.1:1", Path::new("d"))
         );
         let flags = coordinator_flags("127.0.0.1:0", &["a:1".into(), "b:2".into()], "warn");
-        assert_eq!(shard.admin_listen, "off", "many on one machine must not collide");
-        let coordinator: CoordinatorCommand = read("omma coordinator", flags);
+        assert_eq!(shard.admin_listen, "off", "admin ports of local nodes must not collide");
+        let coordinator: CoordinatorCommand = parse_flags("omma coordinator", flags);
         assert_eq!(coordinator.args.shard_nodes, ["a:1", "b:2"]);
     }
 }

@@ -1,13 +1,13 @@
-//! Progress bars on standard error, if that is a terminal.
+//! Progress bars, which are drawn on standard error if it is a terminal.
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-/// A progress bar for `total` items.
-pub(crate) fn bar(total: u64, what: &'static str) -> ProgressBar {
-    styled(total, "{prefix} [{bar:32}] {pos}/{len} ({per_sec}, {eta} left) {msg}").with_prefix(what)
+/// Creates a progress bar for `total` items.
+pub(crate) fn bar(total: u64, label: &'static str) -> ProgressBar {
+    styled(total, "{prefix} [{bar:32}] {pos}/{len} ({per_sec}, {eta} left) {msg}").with_prefix(label)
 }
 
-/// A progress bar for `total` bytes.
+/// Creates a progress bar for `total` bytes.
 pub(crate) fn bytes(total: u64) -> ProgressBar {
     styled(
         total,
@@ -15,7 +15,7 @@ pub(crate) fn bytes(total: u64) -> ProgressBar {
     )
 }
 
-/// A progress bar with a template of indicatif.
+/// Creates a progress bar from an indicatif template.
 pub(crate) fn styled(total: u64, template: &str) -> ProgressBar {
     let bar = ProgressBar::new(total);
     if let Ok(style) = ProgressStyle::with_template(template) {

@@ -13,51 +13,46 @@ pub(crate) async fn run(output: Output) -> Result<(), CliError> {
     output.result(|| serde_json::json!({ "path": path }), || path.display().to_string())
 }
 
-/// The library's path: the given one, that of the environment variable, the one that was installed with this
-/// program, or the cached one, which is downloaded if missing.
-pub(crate) async fn locate(given: Option<PathBuf>) -> Result<PathBuf, CliError> {
-    let by_hand = given.or_else(|| {
+/// Returns the library's path. Tries `explicit_path`, `OMMA_ONNXRUNTIME`, a copy installed with this program, and
+/// finally the cache. If the library is not cached, it is downloaded.
+pub(crate) async fn locate(explicit_path: Option<PathBuf>) -> Result<PathBuf, CliError> {
+    let configured_path = explicit_path.or_else(|| {
         std::env::var_os("OMMA_ONNXRUNTIME")
-            .filter(|v| !v.is_empty())
+            .filter(|value| !value.is_empty())
             .map(PathBuf::from)
     });
-    if let Some(path) = by_hand {
-        return match path.is_file() {
-            true => Ok(path),
-            false => Err(CliError::Usage(format!(
+    if let Some(path) = configured_path {
+        if !path.is_file() {
+            return Err(CliError::Usage(format!(
                 "there is no ONNX Runtime library at {}",
                 path.display()
-            ))),
-        };
+            )));
+        }
+        return Ok(path);
     }
-    // On macOS the program's path may be that of a link.
+    // On macOS, `current_exe` can return a symlink.
     if let Ok(program) = std::env::current_exe().and_then(std::fs::canonicalize)
-        && let Some(path) = in_archive(&program).or_else(|| in_python_environment(&program))
+        && let Some(path) = find_in_release(&program).or_else(|| find_in_python_environment(&program))
     {
         return Ok(path);
     }
     if !cache::onnxruntime().is_some_and(|path| path.is_file()) {
         note("Downloading the ONNX Runtime library (28 MB, once) from PyPI …");
     }
-    let fetched = blocking("downloading the ONNX Runtime library", fetch::onnxruntime).await?;
-    fetched.map_err(|e| CliError::Failed(e.to_string()))
+    let result = blocking("downloading the ONNX Runtime library", fetch::onnxruntime).await?;
+    result.map_err(|error| CliError::Failed(error.to_string()))
 }
 
-/// Finds the library in `lib` of an unpacked release. `program` is its `bin/omma`.
-fn in_archive(program: &Path) -> Option<PathBuf> {
-    Some(
-        program
-            .parent()?
-            .parent()?
-            .join("lib")
-            .join(cache::onnxruntime_file_name()),
-    )
-    .filter(|path| path.is_file())
+/// Finds the library in the `lib` folder of an unpacked release. `program` is the release's `bin/omma`.
+fn find_in_release(program: &Path) -> Option<PathBuf> {
+    let root = program.parent()?.parent()?;
+    let path = root.join("lib").join(cache::onnxruntime_file_name());
+    path.is_file().then_some(path)
 }
 
 /// Finds the library of the Python package `onnxruntime`, which pip installs together with `omma`. `program` is
 /// `bin/omma` of the environment; its packages are in `lib/python3.13/site-packages`.
-fn in_python_environment(program: &Path) -> Option<PathBuf> {
+fn find_in_python_environment(program: &Path) -> Option<PathBuf> {
     let entries = |folder: &Path| {
         std::fs::read_dir(folder)
             .into_iter()
@@ -65,13 +60,13 @@ fn in_python_environment(program: &Path) -> Option<PathBuf> {
             .flatten()
             .map(|entry| entry.path())
     };
-    let begins = |path: &PathBuf, with: &str| {
+    let has_prefix = |path: &PathBuf, prefix: &str| {
         path.file_name()
-            .is_some_and(|name| name.to_string_lossy().starts_with(with))
+            .is_some_and(|name| name.to_string_lossy().starts_with(prefix))
     };
-    let pythons = entries(&program.parent()?.parent()?.join("lib")).filter(|path| begins(path, "python3"));
+    let pythons = entries(&program.parent()?.parent()?.join("lib")).filter(|path| has_prefix(path, "python3"));
     let libraries = pythons.flat_map(|python| entries(&python.join("site-packages/onnxruntime/capi")));
-    libraries.filter(|path| begins(path, "libonnxruntime.")).max()
+    libraries.filter(|path| has_prefix(path, "libonnxruntime.")).max()
 }
 
 #[cfg(test)]
@@ -82,13 +77,13 @@ mod tests {
     fn finds_the_library_of_the_python_environment() {
         let folder = tempfile::tempdir().unwrap();
         let program = folder.path().join("bin/omma");
-        assert_eq!(in_python_environment(&program), None);
+        assert_eq!(find_in_python_environment(&program), None);
         let capi = folder.path().join("lib/python3.13/site-packages/onnxruntime/capi");
         std::fs::create_dir_all(&capi).unwrap();
         std::fs::write(capi.join("libonnxruntime_providers_shared.so"), "").unwrap();
-        assert_eq!(in_python_environment(&program), None);
+        assert_eq!(find_in_python_environment(&program), None);
         let library = capi.join("libonnxruntime.so.1.32.0");
         std::fs::write(&library, "").unwrap();
-        assert_eq!(in_python_environment(&program), Some(library));
+        assert_eq!(find_in_python_environment(&program), Some(library));
     }
 }

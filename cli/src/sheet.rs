@@ -12,16 +12,16 @@ use crate::exit::CliError;
 pub(crate) struct Tile {
     pub(crate) caption: String,
     pub(crate) score: f32,
-    /// `None` if there is no picture to show.
+    /// `None` if the image has no thumbnail.
     pub(crate) thumbnail: Option<Vec<u8>>,
-    /// Whether this is what the query should find.
-    pub(crate) is_framed: bool,
+    /// Whether this hit is a correct result for the query. Relevant hits are highlighted.
+    pub(crate) is_relevant: bool,
 }
 
 /// What was searched for.
 #[derive(Debug, Clone)]
 pub(crate) enum Query {
-    Picture {
+    Image {
         caption: String,
         thumbnail: Option<Vec<u8>>,
     },
@@ -41,11 +41,10 @@ pub(crate) struct Row {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Sheet {
     pub(crate) title: String,
-    /// Introduction, in a few sentences.
-    pub(crate) lead: String,
+    pub(crate) introduction: String,
     pub(crate) rows: Vec<Row>,
-    /// Observations, in sentences; may be empty.
-    pub(crate) facts: Vec<String>,
+    /// Sentences for the summary at the end of the page. May be empty.
+    pub(crate) observations: Vec<String>,
 }
 
 const STYLE: &str = "
@@ -87,33 +86,34 @@ impl Sheet {
 }
 
 fn render(sheet: &Sheet) -> String {
-    let rows: String = sheet.rows.iter().map(row).collect();
-    let facts: String = sheet
-        .facts
+    let rows: String = sheet.rows.iter().map(render_row).collect();
+    let observations: String = sheet
+        .observations
         .iter()
-        .map(|fact| format!("<li>{}</li>\n", escape(fact)))
+        .map(|observation| format!("<li>{}</li>\n", escape(observation)))
         .collect();
-    let facts = match facts.as_str() {
-        "" => facts,
-        facts => format!("<section><h2>What was seen</h2>\n<ul>\n{facts}</ul></section>\n"),
+    let summary = if observations.is_empty() {
+        String::new()
+    } else {
+        format!("<section><h2>Summary</h2>\n<ul>\n{observations}</ul></section>\n")
     };
     let title = escape(&sheet.title);
-    let lead = escape(&sheet.lead);
+    let introduction = escape(&sheet.introduction);
     format!(
         "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n<title>{title}</title>\n\
-         <style>{STYLE}</style>\n</head>\n<body>\n<h1>{title}</h1>\n<p class=\"lead\">{lead}</p>\n\
-         {rows}{facts}</body>\n</html>\n"
+         <style>{STYLE}</style>\n</head>\n<body>\n<h1>{title}</h1>\n<p class=\"lead\">{introduction}</p>\n\
+         {rows}{summary}</body>\n</html>\n"
     )
 }
 
-fn row(row: &Row) -> String {
-    let hits: String = row.hits.iter().map(tile).collect();
+fn render_row(row: &Row) -> String {
+    let hits: String = row.hits.iter().map(render_tile).collect();
     let query = match &row.query {
-        Query::Picture { caption, thumbnail } => {
+        Query::Image { caption, thumbnail } => {
             format!(
                 "{}<figcaption>{}</figcaption>",
-                picture(thumbnail.as_deref(), &row.title),
+                render_image(thumbnail.as_deref(), &row.title),
                 escape(caption)
             )
         }
@@ -127,17 +127,17 @@ fn row(row: &Row) -> String {
     )
 }
 
-fn tile(tile: &Tile) -> String {
-    let class = if tile.is_framed { " class=\"framed\"" } else { "" };
+fn render_tile(tile: &Tile) -> String {
+    let class = if tile.is_relevant { " class=\"framed\"" } else { "" };
     format!(
         "<figure{class}>{}<figcaption><span class=\"score\">{:.3}</span>{}</figcaption></figure>\n",
-        picture(tile.thumbnail.as_deref(), &tile.caption),
+        render_image(tile.thumbnail.as_deref(), &tile.caption),
         tile.score,
         escape(&tile.caption),
     )
 }
 
-fn picture(jpeg: Option<&[u8]>, text: &str) -> String {
+fn render_image(jpeg: Option<&[u8]>, text: &str) -> String {
     match jpeg {
         Some(jpeg) => {
             format!(
@@ -150,7 +150,7 @@ fn picture(jpeg: Option<&[u8]>, text: &str) -> String {
     }
 }
 
-/// File names may contain anything.
+/// Escapes HTML special characters, which file names may contain.
 fn escape(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
@@ -171,16 +171,16 @@ mod tests {
     use super::*;
 
     fn sheet(id: &str) -> Sheet {
-        let tile = |is_framed| Tile {
+        let tile = |is_relevant| Tile {
             caption: id.into(),
             score: 0.98765,
             thumbnail: Some(vec![1, 2, 3]),
-            is_framed,
+            is_relevant,
         };
         let row = Row {
             title: "mirrored".into(),
             note: "Took 3 ms.".into(),
-            query: Query::Picture {
+            query: Query::Image {
                 caption: id.into(),
                 thumbnail: Some(vec![9]),
             },
@@ -192,34 +192,34 @@ mod tests {
                 },
             ],
         };
-        let sentence = Row {
+        let text_row = Row {
             query: Query::Text(id.into()),
             hits: Vec::new(),
             ..row.clone()
         };
         Sheet {
             title: id.into(),
-            lead: id.into(),
-            rows: vec![row, sentence],
-            facts: vec![format!("saw {id}")],
+            introduction: id.into(),
+            rows: vec![row, text_row],
+            observations: vec![format!("saw {id}")],
         }
     }
 
     #[test]
-    fn names_cannot_add_html() {
+    fn file_names_are_escaped() {
         let html = render(&sheet("<script>\"'&.jpg"));
         assert!(!html.contains("<script"));
         assert!(html.contains("&lt;script&gt;&quot;&#39;&amp;.jpg"));
     }
 
     #[test]
-    fn the_file_refers_to_no_others() {
+    fn html_is_self_contained() {
         let html = render(&sheet("a.jpg"));
         for reference in ["http", "url(", "@import", "<script", "<link"] {
             assert!(!html.contains(reference), "{reference}");
         }
         assert_eq!(html.matches("src=\"data:image/jpeg;base64,").count(), 2);
-        assert!(html.contains("0.988") && html.contains("What was seen"));
+        assert!(html.contains("0.988") && html.contains("Summary"));
         assert_eq!(html.matches("<figure class=\"framed\">").count(), 1);
     }
 }

@@ -4,7 +4,7 @@ use unicode_width::UnicodeWidthStr;
 
 use crate::text::printable;
 
-/// Rows under headings, with two spaces between columns.
+/// A text table with a header row and two spaces between columns.
 #[derive(Debug)]
 pub(crate) struct Table {
     columns: Vec<&'static str>,
@@ -12,7 +12,7 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    /// `columns`: their names. One that begins with '>' is aligned to the right, as in `format!`.
+    /// Creates a table with these column names. A name that starts with '>' makes its column right-aligned.
     pub(crate) fn new(columns: &[&'static str]) -> Self {
         Self {
             columns: columns.to_vec(),
@@ -52,9 +52,10 @@ impl Table {
             let mut line = String::new();
             for ((cell, &width), column) in row.iter().zip(&widths).zip(&self.columns) {
                 let pad = " ".repeat(width - cell.width());
-                match column.starts_with('>') {
-                    true => line.extend([pad.as_str(), cell, "  "]),
-                    false => line.extend([cell.as_str(), &pad, "  "]),
+                if column.starts_with('>') {
+                    line.extend([pad.as_str(), cell, "  "]);
+                } else {
+                    line.extend([cell.as_str(), &pad, "  "]);
                 }
             }
             out.push_str(line.trim_end());
@@ -88,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_without_rows_is_its_headings() {
+    fn empty_table_renders_only_headings() {
         assert_eq!(Table::new(&[">a", "b"]).render(), "A  B\n");
     }
 }

@@ -1,4 +1,4 @@
-//! Gives the cluster the models of a backup's fields, and has it compute the values that the backup lacks.
+//! Provides the models that a backup's fields need, and backfills the values that are missing from the backup.
 
 use omma_client::Omma;
 use omma_client::proto::{BackupMetadata, Collection, Field, FieldState, Model};
@@ -6,38 +6,45 @@ use omma_common::error::Reason;
 use omma_common::models::{computes, own_space_id, reads_text, recommended};
 use omma_common::schema::{Schema, source};
 
-use super::manifest::collection_of;
+use super::manifest::collection_or_empty;
 use crate::exit::CliError;
-use crate::handover;
+use crate::model_upload;
 use crate::output::note;
 
-/// The metadata with the names that their models have in this cluster. Hands over the models that it lacks, if this machine has
-/// them. Others are an error, unless their fields may be restored `without_models`: they are then supplied ones.
-pub(super) async fn with_models(
+/// Returns a copy of `metadata` in which each model has the name that it has in this cluster.
+///
+/// Models that the cluster lacks are uploaded from the local cache, and it is an error if they are not cached. With
+/// `without_models`, their fields are converted to client-supplied fields instead.
+pub(super) async fn resolve_models(
     omma: &Omma,
     metadata: &BackupMetadata,
     without_models: bool,
 ) -> Result<BackupMetadata, CliError> {
-    let mut known = omma.list_models().await?.models;
+    let mut cluster_models = omma.list_models().await?.models;
     let mut metadata = metadata.clone();
-    let saved = collection_of(Some(&metadata)).clone();
-    for (was, field) in Schema::from(&saved)
-        .added()
-        .zip(metadata.collection.iter_mut().flat_map(|own| &mut own.fields))
-    {
-        if was.is_text() {
-            field.model = reader(omma, &was.model, &mut known, without_models).await?;
+    let saved = collection_or_empty(Some(&metadata)).clone();
+    for (saved_field, field) in Schema::from(&saved).added().zip(
+        metadata
+            .collection
+            .iter_mut()
+            .flat_map(|collection| &mut collection.fields),
+    ) {
+        if saved_field.is_text() {
+            field.model = resolve_ocr_model(omma, &saved_field.model, &mut cluster_models, without_models).await?;
             continue;
         }
-        let is_its = |model: &Model| was.vector_space.iter().all(|space| computes(model, space));
-        if was.has_model() && !without_models && !known.iter().any(is_its) {
-            known.push(hand_over(omma, &was, &known).await?);
+        if !saved_field.has_model() {
+            continue;
         }
-        match known.iter().find(|model| is_its(model)) {
-            _ if !was.has_model() => {}
+
+        let is_compatible = |model: &Model| saved_field.vector_space.iter().all(|space| computes(model, space));
+        if !without_models && !cluster_models.iter().any(is_compatible) {
+            cluster_models.push(upload_field_model(omma, &saved_field, &cluster_models).await?);
+        }
+        match cluster_models.iter().find(|model| is_compatible(model)) {
             Some(model) => field.model.clone_from(&model.name),
             None => {
-                let source = if was.is_regions() {
+                let source = if saved_field.is_regions() {
                     source::REGIONS
                 } else {
                     source::SUPPLIED
@@ -56,76 +63,83 @@ pub(super) async fn with_models(
     Ok(metadata)
 }
 
-/// The name in this cluster for a model that reads text. Any other one will do, since it only reads further pictures.
-async fn reader(omma: &Omma, name: &str, known: &mut Vec<Model>, without_models: bool) -> Result<String, CliError> {
-    if !name.is_empty() && !without_models && !known.iter().any(reads_text) {
-        known.extend(handover::if_at_hand(omma, name, name).await?);
+/// Returns the name of the OCR model to use in this cluster. Prefers `name`, but any OCR model works, because the
+/// restored text does not depend on it. Returns an empty string if the field is restored without a model.
+async fn resolve_ocr_model(
+    omma: &Omma,
+    name: &str,
+    cluster_models: &mut Vec<Model>,
+    without_models: bool,
+) -> Result<String, CliError> {
+    if !name.is_empty() && !without_models && !cluster_models.iter().any(reads_text) {
+        cluster_models.extend(model_upload::upload_if_cached(omma, name, name).await?);
     }
-    match known
+    match cluster_models
         .iter()
         .filter(|model| reads_text(model))
         .max_by_key(|model| model.name == name)
     {
         Some(model) if !name.is_empty() => Ok(model.name.clone()),
         None if !name.is_empty() && !without_models => Err(CliError::Failed(format!(
-            "the backup needs a model that reads text, like {name}. Nothing was restored. Run `omma model add ocr` first, or \
+            "the backup needs an OCR model, such as {name}. Nothing was restored. Run `omma model add ocr` first, or \
              restore with --without-models"
         ))),
         _ => Ok(String::new()),
     }
 }
 
-async fn hand_over(omma: &Omma, field: &Field, known: &[Model]) -> Result<Model, CliError> {
+/// Uploads the model for `field` from the local cache, and checks that it produces the field's vector space.
+async fn upload_field_model(omma: &Omma, field: &Field, cluster_models: &[Model]) -> Result<Model, CliError> {
     let name = &field.model;
-    let wanted = field.vector_space.clone().unwrap_or_default();
-    let space = &wanted.id;
-    let why = match handover::if_at_hand(omma, name, own_space_id(space)).await? {
-        Some(model) if computes(&model, &wanted) => return Ok(model),
+    let vector_space = field.vector_space.clone().unwrap_or_default();
+    let space = &vector_space.id;
+    let reason = match model_upload::upload_if_cached(omma, name, own_space_id(space)).await? {
+        Some(model) if computes(&model, &vector_space) => return Ok(model),
         Some(other) => {
-            // Only loading it could show its vector space.
-            if known.iter().all(|model| model.name != other.name) {
+            // The vector space is only known after loading, so undo the upload.
+            if cluster_models.iter().all(|model| model.name != other.name) {
                 omma.delete_model(&other.name).await?;
             }
-            "the one of this name on this machine is another"
+            "the local model with this name has a different vector space"
         }
         None => "this machine has not fetched it",
     };
     let source = if recommended(name).is_some() { name } else { "FOLDER" };
     Err(CliError::Failed(format!(
-        "the backup needs the model {name} with the vector space {space}. The cluster lacks it, and {why}. Nothing was \
+        "the backup needs the model {name} with the vector space {space}. The cluster lacks it, and {reason}. Nothing saved_field \
          restored. Run `omma model add {source}` first, or restore with --without-models"
     )))
 }
 
-/// Says which fields of the `saved` collection have no model in the `restored` one.
-pub(super) fn tell_of_lost_models(saved: &Collection, restored: &Collection) {
-    for (was, is) in Schema::from(saved).added().zip(Schema::from(restored).added()) {
-        if was.is_text() && was.is_computed() && !is.is_computed() {
+/// Warns about each field that has a model in the `saved` collection, but not in the `restored` one.
+pub(super) fn warn_about_missing_models(saved: &Collection, restored: &Collection) {
+    for (saved_field, restored_field) in Schema::from(saved).added().zip(Schema::from(restored).added()) {
+        if saved_field.is_text() && saved_field.is_computed() && !restored_field.is_computed() {
             note(format!(
-                "omma: the cluster has no model for the field {}, so the text in further pictures is not read",
-                is.name
+                "omma: the cluster has no model for the field {}, so OCR will not run on new images",
+                restored_field.name
             ));
-        } else if was.is_vector() && was.has_model() && !is.has_model() {
+        } else if saved_field.is_vector() && saved_field.has_model() && !restored_field.has_model() {
             note(format!(
-                "omma: the cluster has no model for the field {} of {}, so that takes only embeddings, and neither \
-                 pictures nor words. To get the model back, restore again without --without-models",
-                is.name, restored.name
+                "omma: the cluster has no model for the field {} of {}, so it only accepts embeddings, not images or \
+                 text. To get the model back, restore again without --without-models",
+                restored_field.name, restored.name
             ));
         }
     }
 }
 
-/// Starts a job for each computed field that is not ready, or that restored images lack. Returns the field names with the job ids.
+/// Starts a backfill for each computed field that is incomplete. Returns the field names and their job IDs.
 ///
-/// A backup can have more unfinished fields than the cluster may have jobs. Such a field is restored as it was, with a warning.
+/// If the job quota is exceeded, the remaining fields stay incomplete, and a warning is printed.
 pub(super) async fn backfill(omma: &Omma, name: &str) -> Result<Vec<(String, u64)>, CliError> {
     let collection = omma.get_collection(name).await?;
     let mut jobs = Vec::new();
     for field in Schema::from(&collection).added().filter(|field| field.is_computed()) {
-        let possible_count = field
+        let eligible_count = field
             .computed_from()
             .map_or(collection.image_count(), |input| input.image_count());
-        if field.is_ready() && field.image_count() >= possible_count {
+        if field.is_ready() && field.image_count() >= eligible_count {
             continue;
         }
 
@@ -134,10 +148,10 @@ pub(super) async fn backfill(omma: &Omma, name: &str) -> Result<Vec<(String, u64
             *projection = omma.get_projection(name, &field.name).await?;
         }
         match omma.add_field(name, settings).await {
-            Ok(added) => jobs.push((field.name.clone(), added.job_id)),
+            Ok(response) => jobs.push((field.name.clone(), response.job_id)),
             Err(error) if error.reason() == Some(Reason::QuotaExceeded) => note(format!(
-                "omma: some images of {name} lack the field {}, and its backfill could not be started: {error}. Add the field \
-                 again to start it",
+                "omma: some images of {name} lack the field {}, and its backfill could not be started: {error}. Add \
+                 the field again to start it",
                 field.name
             )),
             Err(error) => return Err(error.into()),

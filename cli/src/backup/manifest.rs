@@ -1,4 +1,5 @@
-//! Manifests of a backup. A group's manifest is written after all its parts, the manifest of the whole backup last.
+//! Backup manifests. A shard group's manifest is written after all its parts, and the top-level manifest is written
+//! last, so the presence of a manifest means that everything it lists is complete.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -12,19 +13,18 @@ use crate::exit::CliError;
 use crate::store::Store;
 use crate::store::layout::MANIFEST;
 
-/// Manifests of other formats are refused.
+/// The version of the backup format. Manifests with any other version are rejected.
 pub(crate) const FORMAT: u32 = 3;
 
-/// Largest accepted manifest. A backup of a billion images has about 4,000 parts.
-const LARGEST: u64 = 64 << 20;
+/// The maximum size of a manifest. A backup of a billion images has about 4,000 parts.
+const MAX_MANIFEST_BYTES: u64 = 64 << 20;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct GroupManifest {
     pub(crate) format: u32,
     pub(crate) cluster_id: String,
-    /// Id of the collection. Its cluster never reuses it.
+    /// The collection's unique ID, which its cluster never reuses.
     pub(crate) collection_uid: u64,
-    /// Ids of the collection's fields.
     pub(crate) field_ids: Vec<u32>,
     /// Epoch of the cluster map that assigned the slots to the groups.
     pub(crate) map_epoch: u64,
@@ -32,14 +32,14 @@ pub(crate) struct GroupManifest {
     /// Log index at which the images were read.
     pub(crate) applied_index: u64,
     pub(crate) images: u64,
-    /// Digest of these images, hexadecimal.
+    /// The hex-encoded `SetDigest` of the group's images.
     pub(crate) digest: String,
     pub(crate) parts: Vec<Part>,
 }
 
 impl GroupManifest {
-    /// Whether the images are known to be of this collection of this cluster.
-    pub(crate) fn is_of(&self, cluster_id: &str, collection_uid: u64) -> bool {
+    /// Returns whether this is a backup of the given collection in the given cluster.
+    pub(crate) fn belongs_to(&self, cluster_id: &str, collection_uid: u64) -> bool {
         self.cluster_id == cluster_id && self.collection_uid == collection_uid
     }
 }
@@ -48,17 +48,17 @@ impl GroupManifest {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Manifest {
     pub(crate) format: u32,
-    /// With the weights of its projections.
+    /// The collection's settings and subscriptions, including the weights of its fields.
     pub(crate) metadata: BackupMetadata,
     pub(crate) images: u64,
-    /// Digest of all images, whatever group they are in.
+    /// The digest of all images, which does not depend on how they are divided into groups.
     pub(crate) digest: String,
     pub(crate) groups: Vec<GroupManifest>,
 }
 
 impl Manifest {
     pub(crate) fn collection(&self) -> &Collection {
-        collection_of(Some(&self.metadata))
+        collection_or_empty(Some(&self.metadata))
     }
 
     pub(crate) fn parts(&self) -> impl Iterator<Item = &Part> {
@@ -70,28 +70,28 @@ impl Manifest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ClusterManifest {
     pub(crate) format: u32,
-    /// The digest of each collection, by its name.
+    /// Maps each collection name to the digest of its images.
     pub(crate) collections: BTreeMap<String, String>,
-    /// The collection of each alias.
+    /// Maps each alias to its collection's name.
     pub(crate) aliases: BTreeMap<String, String>,
 }
 
 /// The manifest of a finished backup.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(untagged, expecting = "it is not the manifest of a backup")]
-pub(crate) enum Finished {
+pub(crate) enum RootManifest {
     Collection(Box<Manifest>),
     Cluster(ClusterManifest),
 }
 
-/// Reads the manifest of a whole backup; `None` if there is no finished backup.
-pub(crate) async fn finished(store: &Store) -> Result<Option<Finished>, CliError> {
+/// Reads the top-level manifest. Returns `None` if `store` holds no finished backup.
+pub(crate) async fn read_root(store: &Store) -> Result<Option<RootManifest>, CliError> {
     read(store, MANIFEST).await
 }
 
-/// Reads a manifest; `None` if there is none.
+/// Reads the manifest `name`. Returns `None` if it does not exist.
 pub(crate) async fn read<T: DeserializeOwned>(store: &Store, name: &str) -> Result<Option<T>, CliError> {
-    let Some(bytes) = store.read(name, LARGEST).await? else {
+    let Some(bytes) = store.read(name, MAX_MANIFEST_BYTES).await? else {
         return Ok(None);
     };
     decode(&bytes)
@@ -104,7 +104,7 @@ pub(crate) async fn write(store: &Store, name: &str, manifest: &impl Serialize) 
     Ok(store.write(name, encode(manifest).map_err(CliError::Failed)?).await?)
 }
 
-/// Writes the manifest of a whole backup. Of two runs in one place, only the first to get here succeeds.
+/// Completes a backup by creating its top-level manifest. If two runs share a destination, only the first succeeds.
 pub(crate) async fn finish(store: &Store, manifest: &impl Serialize) -> Result<(), CliError> {
     if store
         .create(MANIFEST, encode(manifest).map_err(CliError::Failed)?)
@@ -112,44 +112,44 @@ pub(crate) async fn finish(store: &Store, manifest: &impl Serialize) -> Result<(
     {
         return Ok(());
     }
-    let place = &store.location;
+    let location = &store.location;
     Err(CliError::Failed(format!(
-        "another backup was finished in {place} meanwhile: choose another destination"
+        "another backup has finished in {location} in the meantime: choose another destination"
     )))
 }
 
 /// Encodes a manifest as JSON, after a line with its checksum.
 fn encode(manifest: &impl Serialize) -> Result<Vec<u8>, String> {
-    let json = serde_json::to_string_pretty(manifest).map_err(|e| e.to_string())?;
+    let json = serde_json::to_string_pretty(manifest).map_err(|error| error.to_string())?;
     Ok(format!("blake3 {}\n{json}", blake3::hash(json.as_bytes()).to_hex()).into_bytes())
 }
 
-/// The error continues the sentence "the file …".
+/// Verifies and parses a manifest. The caller prefixes the error message with the file name.
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     #[derive(Deserialize)]
     struct Versioned {
         format: u32,
     }
     let text = std::str::from_utf8(bytes).map_err(|_| "is damaged: it is not text")?;
-    let (sum, json) = text.split_once('\n').ok_or("is damaged: it has no checksum")?;
-    if sum.trim_start_matches("blake3 ") != blake3::hash(json.as_bytes()).to_hex().as_str() {
+    let (checksum, json) = text.split_once('\n').ok_or("is damaged: it has no checksum")?;
+    if checksum.trim_start_matches("blake3 ") != blake3::hash(json.as_bytes()).to_hex().as_str() {
         return Err("is damaged: its checksum is wrong".into());
     }
-    let damaged = |error| format!("is damaged: {error}");
-    match serde_json::from_str::<Versioned>(json).map_err(damaged)?.format {
-        FORMAT => serde_json::from_str(json).map_err(damaged),
+    let describe_error = |error| format!("is damaged: {error}");
+    match serde_json::from_str::<Versioned>(json).map_err(describe_error)?.format {
+        FORMAT => serde_json::from_str(json).map_err(describe_error),
         other => Err(format!(
             "has format {other}, and this version reads only {FORMAT}: use the version of Omma that made it"
         )),
     }
 }
 
-/// An empty one if the metadata lack it, which the cluster then refuses.
-pub(super) fn collection_of(metadata: Option<&BackupMetadata>) -> &Collection {
-    static NONE: LazyLock<Collection> = LazyLock::new(Collection::default);
+/// Returns the collection in `metadata`. If it is missing, returns an empty collection, which the cluster rejects.
+pub(super) fn collection_or_empty(metadata: Option<&BackupMetadata>) -> &Collection {
+    static EMPTY: LazyLock<Collection> = LazyLock::new(Collection::default);
     metadata
         .and_then(|metadata| metadata.collection.as_ref())
-        .unwrap_or(&NONE)
+        .unwrap_or(&EMPTY)
 }
 
 #[cfg(test)]
@@ -162,8 +162,8 @@ mod tests {
     fn example() -> Value {
         let part = json!({ "file": "group-1-00000.part", "images": 7, "bytes": 99, "blake3": "00" });
         let group = json!({
-            "format": 3, "cluster_id": "c", "field_ids": [16], "collection_uid": 1, "map_epoch": 2, "group_id": 1, "applied_index": 9, "images": 7,
-            "digest": "00", "parts": [part],
+            "format": 3, "cluster_id": "c", "field_ids": [16], "collection_uid": 1, "map_epoch": 2, "group_id": 1,
+            "applied_index": 9, "images": 7, "digest": "00", "parts": [part],
         });
         json!({
             "format": 3, "metadata": { "collection": { "name": "a" } }, "images": 7, "digest": "00",
@@ -172,16 +172,18 @@ mod tests {
     }
 
     #[test]
-    fn a_manifest_is_whole_or_refused() {
+    fn corrupt_and_truncated_manifests_are_rejected() {
         let manifest: Manifest = serde_json::from_value(example()).unwrap();
-        let whole = encode(&manifest).unwrap();
-        assert_eq!(decode(&whole), Ok(Finished::Collection(manifest.into())));
-        for at in 7..whole.len() {
-            let mut flipped = whole.clone();
-            flipped[at] ^= 1;
-            assert!(decode::<Finished>(&flipped).is_err(), "byte {at}");
+        let encoded = encode(&manifest).unwrap();
+        assert_eq!(decode(&encoded), Ok(RootManifest::Collection(manifest.into())));
+        for offset in 7..encoded.len() {
+            let mut flipped = encoded.clone();
+            flipped[offset] ^= 1;
+            assert!(decode::<RootManifest>(&flipped).is_err(), "byte {offset}");
         }
-        (0..whole.len()).for_each(|length| assert!(decode::<Finished>(&whole[..length]).is_err(), "{length} bytes"));
+        for length in 0..encoded.len() {
+            assert!(decode::<RootManifest>(&encoded[..length]).is_err(), "{length} bytes");
+        }
     }
 
     #[tokio::test]
@@ -199,19 +201,19 @@ mod tests {
         let winner = &runs[usize::from(b.is_ok())];
         assert!(a.and(b).unwrap_err().to_string().contains("another backup"));
         assert_eq!(
-            finished(&store).await.unwrap(),
-            Some(Finished::Collection(winner.clone().into()))
+            read_root(&store).await.unwrap(),
+            Some(RootManifest::Collection(winner.clone().into()))
         );
         finish(&store, winner)
             .await
-            .expect("a request whose answer was lost is repeated");
+            .expect("retrying after a lost response must succeed");
     }
 
     #[test]
-    fn other_formats_are_refused() {
+    fn other_formats_are_rejected() {
         for format in [FORMAT - 1, FORMAT + 1] {
             let problem =
-                decode::<Finished>(&encode(&json!({ "format": format, "collection": "a" })).unwrap()).unwrap_err();
+                decode::<RootManifest>(&encode(&json!({ "format": format, "collection": "a" })).unwrap()).unwrap_err();
             assert!(problem.contains(&format!("has format {format}")), "{problem}");
         }
     }

@@ -1,5 +1,6 @@
-//! `omma backup` and `omma restore`: copy collections to a folder or an object store, and into any cluster.
+//! `omma backup` and `omma restore`: save collections to a folder or an object store, and load them into any cluster.
 
+mod create;
 mod fields;
 mod manifest;
 mod part;
@@ -8,13 +9,12 @@ mod restore;
 mod send;
 mod series;
 mod summary;
-mod take;
 
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
-use manifest::{GroupManifest, Manifest};
+use manifest::Manifest;
 use omma_client::Omma;
 pub(crate) use restore::{RestoreArgs, run as run_restore};
 use serde_json::json;
@@ -27,87 +27,89 @@ use crate::store::{BackupLocation, Purpose, Store};
 use crate::text::count;
 
 #[derive(Debug, Args)]
-#[command(group = ArgGroup::new("what").required(true))]
+#[command(group = ArgGroup::new("source").required(true))]
 pub(crate) struct BackupArgs {
     /// Name or alias of the collection.
-    #[arg(group = "what")]
+    #[arg(group = "source")]
     collection: Option<String>,
     /// Back up all collections and aliases.
-    #[arg(long, group = "what")]
+    #[arg(long, group = "source")]
     all: bool,
-    /// Destination: a folder, or s3://BUCKET/PREFIX. The environment variables AWS_… set the credentials, region and
-    /// endpoint of a bucket.
+    /// Destination: a folder, or s3://BUCKET/PREFIX. Use the AWS_* environment variables to set the S3 credentials,
+    /// region and endpoint.
     ///
-    /// If the destination has an interrupted backup of the same collections, the command continues it.
-    #[arg(long = "to", value_name = "PLACE")]
+    /// If the destination contains an interrupted backup of the same collections, it is resumed.
+    #[arg(long = "to", value_name = "LOCATION")]
     to: PathBuf,
-    /// Put the backup into a new folder PLACE/TIME. When it is finished, delete all but the newest N backups there.
+    /// Write the backup to a new folder LOCATION/TIMESTAMP, and then delete all but the newest N backups in LOCATION.
     ///
-    /// Only backups count that --keep made of the same collection, or with --all, in the same cluster. Unfinished ones are
-    /// deleted when nothing was written to them for a day.
+    /// This only affects backups that were made with --keep, from the same cluster, and of the same collection (or with
+    /// --all). Unfinished backups are deleted after a day without writes.
     #[arg(long, value_name = "N", value_parser = parse_keep)]
     keep: Option<NonZeroUsize>,
 }
 
 fn parse_keep(text: &str) -> Result<NonZeroUsize, &'static str> {
-    text.parse().map_err(|_| "give a whole number of at least 1")
+    text.parse().map_err(|_| "expected an integer of at least 1")
 }
 
 pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliError> {
-    let place = Store::open(
+    let destination = Store::open(
         BackupLocation::parse(&args.to).map_err(CliError::Usage)?,
         Purpose::Writing,
     )
     .await?;
-    // With --keep, each backup has a folder of its own.
-    let _lock = if args.keep.is_none() { place.lock()? } else { None };
-    if manifest::finished(&place).await?.is_some() {
+    // With --keep, each run writes to a new folder, so no lock is needed.
+    let _lock = if args.keep.is_none() { destination.lock()? } else { None };
+    if manifest::read_root(&destination).await?.is_some() {
         let text = format!(
             "{} already has a finished backup: choose another destination",
-            place.location
+            destination.location
         );
         return Err(CliError::Failed(text));
     }
     // A manifest here would block all later backups of the series.
     if args.keep.is_none()
-        && series::newest_finished(&place)
+        && series::newest_finished(&destination)
             .await
             .is_ok_and(|newest| newest.is_some())
     {
         let text = format!(
             "{} has a series of backups: add --keep, or choose another destination",
-            place.location
+            destination.location
         );
         return Err(CliError::Failed(text));
     }
     let omma = context.connect().await?;
-    let begun = match &args.collection {
-        Some(name) => Some(take::begin(&omma, name).await?),
+    let snapshots = match &args.collection {
+        Some(name) => Some(create::begin(&omma, name).await?),
         None => None,
     };
-    let origin = match &begun {
-        Some(begun) => Origin::collection(begun),
-        // This call refuses a key for only some collections, to which lists would not show the others.
+    let origin = match &snapshots {
+        Some(snapshots) => Origin::collection(snapshots),
+        // This also rejects API keys that are limited to some collections, whose backup would silently omit the rest.
         None => Origin::cluster(omma.status().await?.cluster_id),
     };
-    series::check_origin(&place, &origin).await?;
-    let newest = match args.keep {
-        Some(keep) => Some(series::Newest::begin(&place, &origin, keep).await?),
+    series::check_origin(&destination, &origin).await?;
+    let series_backup = match args.keep {
+        Some(keep) => Some(series::NewBackup::begin(&destination, &origin, keep).await?),
         None => None,
     };
-    let store = newest.as_ref().map_or(&place, |newest| &newest.store);
-    let Summary { mut json, text } = match begun {
-        Some(begun) => summary(store, &take::collection(&omma, store, begun).await?),
+    let store = series_backup
+        .as_ref()
+        .map_or(&destination, |series_backup| &series_backup.store);
+    let Summary { mut json, text } = match snapshots {
+        Some(snapshots) => summary(store, &create::back_up_collection(&omma, store, snapshots).await?),
         None => back_up_all(&omma, store, &origin.cluster_id).await?,
     };
     json["location"] = store.location.to_string().into();
     // The backup is reported even if older ones cannot be deleted.
-    let deleted = match &newest {
-        Some(newest) => newest.delete_older(&place).await,
+    let cleanup_result = match &series_backup {
+        Some(series_backup) => series_backup.delete_older(&destination).await,
         None => Ok(()),
     };
-    let printed = context.output.result(|| json, || text);
-    deleted.and(printed)
+    let print_result = context.output.result(|| json, || text);
+    cleanup_result.and(print_result)
 }
 
 fn summary(store: &Store, manifest: &Manifest) -> Summary {
@@ -115,8 +117,10 @@ fn summary(store: &Store, manifest: &Manifest) -> Summary {
         images, digest, groups, ..
     } = manifest;
     let collection = &manifest.collection().name;
-    let group = |g: &GroupManifest| json!({ "group_id": g.group_id, "applied_index": g.applied_index });
-    let groups: Vec<_> = groups.iter().map(group).collect();
+    let groups: Vec<_> = groups
+        .iter()
+        .map(|group| json!({ "group_id": group.group_id, "applied_index": group.applied_index }))
+        .collect();
     Summary {
         json: json!({ "collection": collection, "images": images, "digest": digest, "groups": groups }),
         text: format!(
@@ -128,16 +132,16 @@ fn summary(store: &Store, manifest: &Manifest) -> Summary {
 }
 
 async fn back_up_all(omma: &Omma, store: &Store, cluster_id: &str) -> Result<Summary, CliError> {
-    let (whole, taken) = take::all(omma, store, cluster_id).await?;
-    let images = taken.iter().map(|manifest| manifest.images).sum();
-    let collections: Vec<_> = taken.iter().map(|manifest| summary(store, manifest).json).collect();
+    let (cluster_manifest, manifests) = create::back_up_all(omma, store, cluster_id).await?;
+    let images = manifests.iter().map(|manifest| manifest.images).sum();
+    let collections: Vec<_> = manifests.iter().map(|manifest| summary(store, manifest).json).collect();
     Ok(Summary {
-        json: json!({ "images": images, "collections": collections, "aliases": whole.aliases }),
+        json: json!({ "images": images, "collections": collections, "aliases": cluster_manifest.aliases }),
         text: format!(
             "{} with {}, and {} in {}.",
-            count(taken.len() as u64, "collection", "collections"),
+            count(manifests.len() as u64, "collection", "collections"),
             count(images, "image", "images"),
-            count(whole.aliases.len() as u64, "alias", "aliases"),
+            count(cluster_manifest.aliases.len() as u64, "alias", "aliases"),
             store.location
         ),
     })

@@ -1,7 +1,7 @@
-//! Parts of a backup: files with many images each, and their checks.
+//! Reads, writes and verifies part files, which hold the images of a backup.
 //!
-//! A part begins with eight bytes, the last of which is the version. Each image follows as its length (4 bytes, little
-//! endian) and a `BackupImage`. The manifest has the part's size and hash.
+//! A part starts with an 8-byte magic number whose last byte is the format version. Each image follows as a 4-byte
+//! little-endian length and an encoded `BackupImage`. The part's size and hash are stored in the manifest.
 
 use bytes::{Buf, Bytes};
 use omma_client::proto::BackupImage;
@@ -12,35 +12,36 @@ use crate::exit::CliError;
 use crate::store::{Store, Upload};
 
 const MAGIC: &[u8; 8] = b"ommabak\x02";
-/// Largest accepted part. A part is closed as soon as it has 64 MiB.
-const LARGEST_PART: u64 = 256 << 20;
+/// The maximum size of a part that is read. Writers start a new part after 64 MiB.
+const MAX_PART_BYTES: u64 = 256 << 20;
 
-/// Description of a part in its manifest.
+/// A part's entry in the manifest.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Part {
     /// File name, in the same folder as the manifest.
     pub(crate) file: String,
     pub(crate) images: u64,
     pub(crate) bytes: u64,
-    /// BLAKE3-256 hash, hexadecimal.
+    /// The hex-encoded BLAKE3-256 hash of the file.
     pub(crate) blake3: String,
 }
 
-/// Digest of a set of images: the sum of their hashes. It depends neither on their order nor on their groups.
+/// An order-independent digest of a set of images: the wrapping sum of their hashes, truncated to 128 bits.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct SetDigest(u128);
 
 impl SetDigest {
     pub(crate) fn add(&mut self, encoded: &[u8]) {
         let hash = blake3::hash(encoded);
-        let half = hash
+        let prefix = hash
             .as_bytes()
             .first_chunk()
-            .map_or(0, |half| u128::from_le_bytes(*half));
-        self.0 = self.0.wrapping_add(half);
+            .map_or(0, |prefix| u128::from_le_bytes(*prefix));
+        self.0 = self.0.wrapping_add(prefix);
     }
 
-    pub(crate) fn join(&mut self, other: &str) {
+    /// Adds the hex-encoded digest of a disjoint set of images.
+    pub(crate) fn merge(&mut self, other: &str) {
         self.0 = self.0.wrapping_add(u128::from_str_radix(other, 16).unwrap_or_default());
     }
 
@@ -103,49 +104,53 @@ impl PartWriter {
 pub(crate) async fn load(store: &Store, part: &Part) -> Result<Bytes, CliError> {
     let name = store.location.of(&part.file);
     let bytes = part.bytes;
-    if bytes > LARGEST_PART {
+    if bytes > MAX_PART_BYTES {
         let text = format!("{name} has {bytes} bytes according to its manifest, more than a part can have");
         return Err(CliError::Failed(text));
     }
     check_size(store, part).await?;
-    let all = store.read_first(&part.file, bytes).await?;
-    match blake3::hash(&all).to_hex().as_str() == part.blake3 {
-        true => Ok(all),
-        false => Err(damaged(store, part, "its checksum is wrong")),
+    let content = store.read_first(&part.file, bytes).await?;
+    if blake3::hash(&content).to_hex().as_str() != part.blake3 {
+        return Err(corruption_error(store, part, "its checksum is wrong"));
     }
+    Ok(content)
 }
 
 /// Checks that a part exists and has the size in its manifest.
 pub(crate) async fn check_size(store: &Store, part: &Part) -> Result<(), CliError> {
     match store.size(&part.file).await? {
         Some(size) if size == part.bytes => Ok(()),
-        Some(size) => Err(damaged(store, part, &format!("it has {size} bytes of {}", part.bytes))),
-        None => Err(damaged(store, part, "it is missing")),
+        Some(size) => Err(corruption_error(
+            store,
+            part,
+            &format!("it has {size} bytes instead of {}", part.bytes),
+        )),
+        None => Err(corruption_error(store, part, "it is missing")),
     }
 }
 
-fn damaged(store: &Store, part: &Part, how: &str) -> CliError {
-    CliError::Failed(format!("{} is damaged: {how}", store.location.of(&part.file)))
+fn corruption_error(store: &Store, part: &Part, reason: &str) -> CliError {
+    CliError::Failed(format!("{} is damaged: {reason}", store.location.of(&part.file)))
 }
 
 /// Decodes the images of a loaded part. `name` is for error messages.
-pub(crate) fn images(
+pub(crate) fn decode_images(
     name: String,
     part: &Part,
     mut bytes: Bytes,
 ) -> Result<impl Iterator<Item = Result<BackupImage, CliError>>, CliError> {
     if bytes.len() < MAGIC.len() || bytes.split_to(MAGIC.len()) != MAGIC[..] {
         return Err(CliError::Failed(format!(
-            "{name} is not a part of a backup of this version"
+            "{name} is not a backup part, or has an unsupported version"
         )));
     }
     Ok((0..part.images).map(move |_| {
-        let short = || CliError::Failed(format!("{name} has fewer images than its manifest says"));
-        let length = bytes.try_get_u32_le().map_err(|_| short())? as usize;
+        let truncation_error = || CliError::Failed(format!("{name} has fewer images than its manifest says"));
+        let length = bytes.try_get_u32_le().map_err(|_| truncation_error())? as usize;
         if length > bytes.len() {
-            return Err(short());
+            return Err(truncation_error());
         }
-        BackupImage::decode(bytes.split_to(length)).map_err(|e| CliError::Failed(format!("{name}: {e}")))
+        BackupImage::decode(bytes.split_to(length)).map_err(|error| CliError::Failed(format!("{name}: {error}")))
     }))
 }
 
@@ -163,7 +168,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn parts_are_read_back_and_any_damage_is_noticed() {
+    async fn parts_round_trip_and_corruption_is_detected() {
         let dir = tempfile::tempdir().unwrap();
         let location = BackupLocation::Folder(dir.path().to_owned());
         let store = Store::open(location, Purpose::Writing).await.unwrap();
@@ -172,16 +177,16 @@ mod tests {
             writer.add(&image(n).encode_to_vec()).await.unwrap();
         }
         let part = writer.finish().await.unwrap();
-        let whole = load(&store, &part).await.unwrap();
-        let read: Vec<_> = images("p".into(), &part, whole.clone())
+        let content = load(&store, &part).await.unwrap();
+        let decoded: Vec<_> = decode_images("p".into(), &part, content.clone())
             .unwrap()
             .map(Result::unwrap)
             .collect();
-        assert_eq!(read, (0..9).map(image).collect::<Vec<_>>());
-        assert_eq!(whole.len() as u64, part.bytes);
-        for at in 0..whole.len() {
-            let mut flipped = whole.to_vec();
-            flipped[at] ^= 1;
+        assert_eq!(decoded, (0..9).map(image).collect::<Vec<_>>());
+        assert_eq!(content.len() as u64, part.bytes);
+        for offset in 0..content.len() {
+            let mut flipped = content.to_vec();
+            flipped[offset] ^= 1;
             std::fs::write(dir.path().join("p"), flipped).unwrap();
             assert!(
                 load(&store, &part)
@@ -189,17 +194,17 @@ mod tests {
                     .unwrap_err()
                     .to_string()
                     .contains("p is damaged"),
-                "byte {at}"
+                "byte {offset}"
             );
         }
-        std::fs::write(dir.path().join("p"), &whole[..whole.len() - 1]).unwrap();
+        std::fs::write(dir.path().join("p"), &content[..content.len() - 1]).unwrap();
         assert!(load(&store, &part).await.is_err());
-        let short = Part {
+        let wrong_count = Part {
             images: 10,
             ..part.clone()
         };
         assert_eq!(
-            images("p".into(), &short, whole.clone())
+            decode_images("p".into(), &wrong_count, content.clone())
                 .unwrap()
                 .filter(Result::is_err)
                 .count(),
@@ -219,14 +224,16 @@ mod tests {
     }
 
     #[test]
-    fn a_set_has_one_digest_however_it_is_divided() {
+    fn digest_is_independent_of_order_and_partitioning() {
         let digest = |images: &[u8]| {
             let mut digest = SetDigest::default();
-            images.iter().for_each(|n| digest.add(&image(*n).encode_to_vec()));
+            for n in images {
+                digest.add(&image(*n).encode_to_vec());
+            }
             digest
         };
         let mut halves = digest(&[1, 2]);
-        halves.join(&digest(&[4, 3]).to_hex());
+        halves.merge(&digest(&[4, 3]).to_hex());
         assert_eq!(halves, digest(&[4, 2, 3, 1]));
         assert_ne!(digest(&[1, 2]), digest(&[1, 3]));
     }

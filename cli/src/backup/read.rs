@@ -6,18 +6,19 @@ use omma_client::proto::{BeginBackupResponse, Collection, GroupBackup};
 use omma_common::error::Reason;
 use prost::Message;
 
-use super::manifest::{self, FORMAT, GroupManifest, collection_of};
+use super::manifest::{self, FORMAT, GroupManifest, collection_or_empty};
 use super::part::{self, PartWriter, SetDigest};
 use crate::exit::CliError;
 use crate::output::note;
 use crate::store::{Store, layout};
 
-/// Most snapshots of one group that a backup tries before it gives up.
+/// The maximum number of attempts to back up one shard group, each with a new snapshot.
 const MAX_ATTEMPTS: usize = 5;
 /// A part is closed as soon as it has this many bytes.
-const PART_BYTES: u64 = 64 << 20;
+const TARGET_PART_BYTES: u64 = 64 << 20;
 
-pub(super) struct Source<'a> {
+/// Copies the shard groups of one collection into `store`.
+pub(super) struct GroupCopier<'a> {
     pub(super) omma: &'a Omma,
     pub(super) store: &'a Store,
     pub(super) cluster_id: &'a str,
@@ -26,58 +27,56 @@ pub(super) struct Source<'a> {
     pub(super) bar: &'a ProgressBar,
 }
 
-impl Source<'_> {
+impl GroupCopier<'_> {
     /// Returns the manifest of a group that an earlier run finished, if it is of the same collection with the same
     /// fields, all its parts are intact, and the slots are still assigned to the same groups.
-    pub(super) async fn kept(&self, group: u32) -> Result<Option<GroupManifest>, CliError> {
-        let fits = |g: &GroupManifest| {
-            g.is_of(self.cluster_id, self.collection.uid)
-                && (g.map_epoch, g.group_id) == (self.map_epoch, group)
-                && g.field_ids == field_ids(self.collection)
+    pub(super) async fn find_completed_group(&self, group: u32) -> Result<Option<GroupManifest>, CliError> {
+        let is_reusable = |manifest: &GroupManifest| {
+            manifest.belongs_to(self.cluster_id, self.collection.uid)
+                && (manifest.map_epoch, manifest.group_id) == (self.map_epoch, group)
+                && manifest.field_ids == field_ids(self.collection)
         };
-        let checking = async {
-            let found = manifest::read::<GroupManifest>(self.store, &layout::group_manifest(group)).await?;
-            let Some(found) = found.filter(fits) else {
+        let verification = async {
+            let existing = manifest::read::<GroupManifest>(self.store, &layout::group_manifest(group)).await?;
+            let Some(existing) = existing.filter(is_reusable) else {
                 return Ok(None);
             };
-            for part in &found.parts {
+            for part in &existing.parts {
                 part::load(self.store, part).await?;
             }
-            Ok::<_, CliError>(Some(found))
+            Ok::<_, CliError>(Some(existing))
         };
-        match checking.await {
-            Err(CliError::Failed(damage)) => {
-                note(format!("{damage}; the group is read again"));
+        match verification.await {
+            Err(CliError::Failed(error)) => {
+                note(format!("{error}; the group is read again"));
                 Ok(None)
             }
-            checked => checked,
+            result => result,
         }
     }
 
     /// Backs up a group and writes its manifest. Starts again with a new snapshot if the old one has expired.
-    pub(super) async fn group(&self, mut snapshot: GroupBackup) -> Result<GroupManifest, CliError> {
+    pub(super) async fn back_up_group(&self, mut snapshot: GroupBackup) -> Result<GroupManifest, CliError> {
         for _ in 0..MAX_ATTEMPTS {
-            let before = self.bar.position();
+            let start_position = self.bar.position();
             let mut writer = None;
-            let read = self.read(&snapshot, &mut writer).await;
-            // It is only left if something has failed.
+            let result = self.copy_snapshot(&snapshot, &mut writer).await;
+            // A part is only still open after an error.
             if let Some(part) = writer {
                 part.abort().await;
             }
-            match read {
+            match result {
                 Err(CliError::Client(error)) if error.reason() == Some(Reason::BackupExpired) => {
                     note(format!("group {} is read again: {error}", snapshot.group_id));
-                    self.bar.set_position(before);
+                    self.bar.set_position(start_position);
                     snapshot = self.new_snapshot(snapshot.group_id).await?;
                 }
-                // Its token is of the deleted collection. Another one may have the name by now.
+                // The collection was deleted. Taking a new snapshot gives a more precise error if it has been recreated.
                 Err(CliError::Client(error)) if error.reason() == Some(Reason::CollectionNotFound) => {
-                    return self
-                        .new_snapshot(snapshot.group_id)
-                        .await
-                        .and(Err(CliError::Client(error)));
+                    self.new_snapshot(snapshot.group_id).await?;
+                    return Err(CliError::Client(error));
                 }
-                read => return read,
+                result => return result,
             }
         }
         Err(CliError::Failed(format!(
@@ -87,24 +86,28 @@ impl Source<'_> {
     }
 
     async fn new_snapshot(&self, group: u32) -> Result<GroupBackup, CliError> {
-        let begun = self.omma.begin_backup(&self.collection.name, &[group]).await?;
-        check_same(&begun, self.cluster_id, self.collection)?;
-        // A name may stand for another model by now.
-        if field_ids(collection_of(begun.metadata.as_ref())) != field_ids(self.collection) {
+        let snapshots = self.omma.begin_backup(&self.collection.name, &[group]).await?;
+        check_same_collection(&snapshots, self.cluster_id, self.collection)?;
+        // Compare IDs, because a field name may have been reused for another model.
+        if field_ids(collection_or_empty(snapshots.metadata.as_ref())) != field_ids(self.collection) {
             return Err(CliError::Failed(
                 "the collection's fields have changed: run the backup again".into(),
             ));
         }
-        let snapshot = begun
+        let snapshot = snapshots
             .group_backups
             .into_iter()
             .next()
-            .filter(|_| begun.map_epoch == self.map_epoch);
+            .filter(|_| snapshots.map_epoch == self.map_epoch);
         snapshot.ok_or_else(|| CliError::Failed("the cluster map has changed: run the backup again".into()))
     }
 
-    /// `writer`: the part that is being written.
-    async fn read(&self, snapshot: &GroupBackup, writer: &mut Option<PartWriter>) -> Result<GroupManifest, CliError> {
+    /// Writes a snapshot's parts and manifest. `writer` holds the open part, so that the caller can abort it on failure.
+    async fn copy_snapshot(
+        &self,
+        snapshot: &GroupBackup,
+        writer: &mut Option<PartWriter>,
+    ) -> Result<GroupManifest, CliError> {
         let GroupBackup {
             group_id,
             applied_index,
@@ -133,8 +136,10 @@ impl Source<'_> {
             }
             self.bar.inc(page.images.len() as u64);
             page_token = page.next_page_token;
-            let full = writer.as_ref().is_some_and(|writer| writer.part.bytes >= PART_BYTES);
-            if let Some(part) = writer.take_if(|_| full || page_token.is_empty()) {
+            let is_full = writer
+                .as_ref()
+                .is_some_and(|writer| writer.part.bytes >= TARGET_PART_BYTES);
+            if let Some(part) = writer.take_if(|_| is_full || page_token.is_empty()) {
                 parts.push(part.finish().await?);
             }
             if page_token.is_empty() {
@@ -143,7 +148,7 @@ impl Source<'_> {
         }
         if images != image_count {
             return Err(CliError::Failed(format!(
-                "group {group_id} has {image_count} images at index {applied_index} and {images} were read: report this"
+                "group {group_id} has {image_count} images at index {applied_index}, but {images} were read: this is a bug"
             )));
         }
         let group = GroupManifest {
@@ -167,13 +172,13 @@ fn field_ids(collection: &Collection) -> Vec<u32> {
     collection.fields.iter().map(|field| field.id).collect()
 }
 
-/// Checks that snapshots are of `collection`, and not of another one that has its name by now.
-pub(super) fn check_same(
-    begun: &BeginBackupResponse,
+/// Checks that the snapshots belong to `collection`, and not to a new collection with the same name.
+pub(super) fn check_same_collection(
+    snapshots: &BeginBackupResponse,
     cluster_id: &str,
     collection: &Collection,
 ) -> Result<(), CliError> {
-    if begun.cluster_id == cluster_id && collection_of(begun.metadata.as_ref()).uid == collection.uid {
+    if snapshots.cluster_id == cluster_id && collection_or_empty(snapshots.metadata.as_ref()).uid == collection.uid {
         return Ok(());
     }
     Err(CliError::Failed(format!(

@@ -8,11 +8,11 @@ use omma_client::Omma;
 use omma_client::proto::Collection;
 use omma_common::error::Reason;
 use omma_common::schema;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::manifest::{self, ClusterManifest, Finished, Manifest};
+use super::create::open_collection_folder;
+use super::manifest::{self, ClusterManifest, Manifest, RootManifest};
 use super::summary::Summary;
-use super::take::open_member;
 use super::{fields, send, series};
 use crate::commands::Context;
 use crate::exit::CliError;
@@ -22,29 +22,29 @@ use crate::text::{count, thousands};
 
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArgs {
-    /// Source: the folder of the backup, or s3://BUCKET/PREFIX. The environment variables AWS_… set the credentials,
-    /// region and endpoint of a bucket.
+    /// Backup to restore: a folder, or s3://BUCKET/PREFIX. Use the AWS_* environment variables to set the S3
+    /// credentials, region and endpoint.
     ///
-    /// From a backup that was made with --all, all collections and aliases are restored. PLACE/collections/NAME is the
-    /// backup of one of them.
-    #[arg(long = "from", value_name = "PLACE")]
+    /// A backup that was made with --all restores all collections and aliases. To restore just one of its collections,
+    /// use LOCATION/collections/NAME.
+    #[arg(long = "from", value_name = "LOCATION")]
     from: PathBuf,
-    /// Name of the restored collection; that of the backup if left out. If the collection exists, it must be empty and
-    /// have the backup's settings.
+    /// Name of the restored collection. Defaults to its original name. If the collection exists, it must be empty and
+    /// have the same settings as the backup.
     #[arg(long = "as", value_name = "NAME")]
     name: Option<String>,
     #[command(flatten)]
-    flags: Flags,
+    flags: RestoreFlags,
 }
 
 #[derive(Debug, Clone, Copy, Args)]
-struct Flags {
-    /// Continue an interrupted restore of the same backup. This undoes changes and deletions that were made in its
-    /// collections since.
+struct RestoreFlags {
+    /// Resume an interrupted restore of the same backup. This reverts any updates and deletions that have been made in
+    /// its collections since then.
     #[arg(long)]
     resume: bool,
-    /// Do without the models that the cluster lacks. Their fields keep their embeddings, but take neither pictures nor
-    /// words.
+    /// Restore even if the cluster lacks some models. Their fields keep their embeddings, but cannot embed new images or
+    /// text.
     #[arg(long)]
     without_models: bool,
 }
@@ -55,27 +55,31 @@ pub(crate) async fn run(context: &Context, args: RestoreArgs) -> Result<(), CliE
         Purpose::Reading,
     )
     .await?;
-    let Some(finished) = manifest::finished(&store).await? else {
-        return Err(no_backup(&store).await);
+    let Some(root_manifest) = manifest::read_root(&store).await? else {
+        return Err(missing_backup_error(&store).await);
     };
-    let Summary { json, text } = match (finished, args.name) {
-        (Finished::Collection(manifest), name) => {
+    let Summary { json, text } = match (root_manifest, args.name) {
+        (RootManifest::Collection(manifest), name) => {
             let name = name.as_ref().unwrap_or(&manifest.collection().name);
-            collection(&context.connect().await?, &store, &manifest, name, args.flags).await?
+            restore_collection(&context.connect().await?, &store, &manifest, name, args.flags).await?
         }
-        (Finished::Cluster(whole), None) => all(&context.connect().await?, &store, &whole, args.flags).await?,
-        (Finished::Cluster(_), Some(_)) => {
-            let place = &store.location;
-            let one = store.location.of(&format!("{}NAME", layout::COLLECTIONS));
-            let text = format!("{place} is a backup of all collections, and --as names one: use --from {one}");
+        (RootManifest::Cluster(cluster_manifest), None) => {
+            restore_all(&context.connect().await?, &store, &cluster_manifest, args.flags).await?
+        }
+        (RootManifest::Cluster(_), Some(_)) => {
+            let location = &store.location;
+            let collection_location = store.location.of(&format!("{}NAME", layout::COLLECTIONS));
+            let text = format!(
+                "{location} is a backup of all collections, and --as names one: use --from {collection_location}"
+            );
             return Err(CliError::Usage(text));
         }
     };
     context.output.result(|| json, || text)
 }
 
-/// The error for a place without a manifest.
-async fn no_backup(store: &Store) -> CliError {
+/// Returns the error for a location that has no manifest.
+async fn missing_backup_error(store: &Store) -> CliError {
     CliError::Failed(match series::newest_finished(store).await {
         Ok(Some(newest)) => {
             format!(
@@ -84,95 +88,103 @@ async fn no_backup(store: &Store) -> CliError {
             )
         }
         _ => format!(
-            "there is no {}: the place is wrong, or the backup was not finished",
+            "there is no {}: the location is wrong, or the backup was not finished",
             store.location.of(MANIFEST)
         ),
     })
 }
 
 /// Restores the backup of one collection under `name`.
-async fn collection(
+async fn restore_collection(
     omma: &Omma,
     store: &Store,
     manifest: &Manifest,
     name: &str,
-    flags: Flags,
+    flags: RestoreFlags,
 ) -> Result<Summary, CliError> {
     check_target(omma, name, manifest, flags.resume).await?;
-    let metadata = fields::with_models(omma, &manifest.metadata, flags.without_models).await?;
-    let into = omma.restore_collection(name, metadata).await?;
-    fields::tell_of_lost_models(manifest.collection(), &into);
-    let expired = send::images(omma, store, manifest, &into).await?;
+    let metadata = fields::resolve_models(omma, &manifest.metadata, flags.without_models).await?;
+    let target = omma.restore_collection(name, metadata).await?;
+    fields::warn_about_missing_models(manifest.collection(), &target);
+    let expired_count = send::restore_images(omma, store, manifest, &target).await?;
     let jobs = fields::backfill(omma, name).await?;
     let restored = format!("{} restored into {name:?}", count(manifest.images, "image", "images"));
-    let mut text = match expired {
+    let mut text = match expired_count {
         0 => format!("{restored}."),
         1 => format!("{restored}; 1 of them has expired."),
-        _ => format!("{restored}; {} of them have expired.", thousands(expired)),
+        _ => format!("{restored}; {} of them have expired.", thousands(expired_count)),
     };
     for (field, job) in &jobs {
-        text += &format!("\n{field} had not seen all of them: job {job} backfills it. See `omma jobs`.");
+        text += &format!("\n{field} is missing for some of them, so job {job} backfills it. See `omma jobs`.");
     }
     let images = manifest.images;
     let job_ids: Vec<_> = jobs.iter().map(|(_, job)| job).collect();
-    let json = json!({ "collection": name, "images": images, "expired": expired, "digest": manifest.digest, "job_ids": job_ids });
+    let json = json!({
+        "collection": name,
+        "images": images,
+        "expired": expired_count,
+        "digest": manifest.digest,
+        "job_ids": job_ids,
+    });
     Ok(Summary { json, text })
 }
 
 /// Restores all collections and then their aliases. Stores nothing if any name is in use, or a model is missing.
-async fn all(omma: &Omma, store: &Store, whole: &ClusterManifest, flags: Flags) -> Result<Summary, CliError> {
-    for (name, digest) in &whole.collections {
-        let (_, manifest) = member(store, name, digest).await?;
+async fn restore_all(
+    omma: &Omma,
+    store: &Store,
+    cluster_manifest: &ClusterManifest,
+    flags: RestoreFlags,
+) -> Result<Summary, CliError> {
+    for (name, digest) in &cluster_manifest.collections {
+        let (_, manifest) = open_collection_backup(store, name, digest).await?;
         check_target(omma, name, &manifest, flags.resume).await?;
     }
-    check_aliases(omma, &whole.aliases).await?;
-    for (name, digest) in &whole.collections {
-        fields::with_models(
-            omma,
-            &member(store, name, digest).await?.1.metadata,
-            flags.without_models,
-        )
-        .await?;
+    check_aliases(omma, &cluster_manifest.aliases).await?;
+    for (name, digest) in &cluster_manifest.collections {
+        let (_, manifest) = open_collection_backup(store, name, digest).await?;
+        fields::resolve_models(omma, &manifest.metadata, flags.without_models).await?;
     }
-    let (mut collections, mut lines): (Vec<Value>, Vec<String>) = Default::default();
-    for (name, digest) in &whole.collections {
-        let (store, manifest) = member(store, name, digest).await?;
-        let Summary { json, text } = collection(omma, &store, &manifest, name, flags).await?;
+    let mut collections = Vec::new();
+    let mut lines = Vec::new();
+    for (name, digest) in &cluster_manifest.collections {
+        let (store, manifest) = open_collection_backup(store, name, digest).await?;
+        let Summary { json, text } = restore_collection(omma, &store, &manifest, name, flags).await?;
         collections.push(json);
         lines.push(text);
     }
     // Hours may have passed since the first check.
-    check_aliases(omma, &whole.aliases).await?;
-    for (alias, collection) in &whole.aliases {
+    check_aliases(omma, &cluster_manifest.aliases).await?;
+    for (alias, collection) in &cluster_manifest.aliases {
         omma.set_alias(alias, collection).await?;
     }
     lines.push(format!(
         "{} and {} restored.",
         count(collections.len() as u64, "collection", "collections"),
-        count(whole.aliases.len() as u64, "alias", "aliases")
+        count(cluster_manifest.aliases.len() as u64, "alias", "aliases")
     ));
     Ok(Summary {
-        json: json!({ "collections": collections, "aliases": whole.aliases }),
+        json: json!({ "collections": collections, "aliases": cluster_manifest.aliases }),
         text: lines.join("\n"),
     })
 }
 
-/// Opens the backup of one collection in a backup of all.
-async fn member(all: &Store, name: &str, digest: &str) -> Result<(Store, Manifest), CliError> {
-    let store = open_member(all, name, Purpose::Reading).await?;
-    match manifest::finished(&store).await? {
-        Some(Finished::Collection(found)) if found.collection().name == name && found.digest == digest => {
-            Ok((store, *found))
+/// Opens one collection's backup within a cluster backup, and checks that it has the expected digest.
+async fn open_collection_backup(root: &Store, name: &str, digest: &str) -> Result<(Store, Manifest), CliError> {
+    let store = open_collection_folder(root, name, Purpose::Reading).await?;
+    match manifest::read_root(&store).await? {
+        Some(RootManifest::Collection(manifest)) if manifest.collection().name == name && manifest.digest == digest => {
+            Ok((store, *manifest))
         }
         _ => Err(CliError::Failed(format!(
-            "{} is missing, or of another backup",
+            "{} is missing, or belongs to another backup",
             store.location.of(MANIFEST)
         ))),
     }
 }
 
-/// Checks that no alias would be taken away from another collection, and that no collection has its name.
-async fn check_aliases(omma: &Omma, wanted: &BTreeMap<String, String>) -> Result<(), CliError> {
+/// Checks that no alias in the backup is already used for a different collection, as its alias or as its name.
+async fn check_aliases(omma: &Omma, backup_aliases: &BTreeMap<String, String>) -> Result<(), CliError> {
     let aliases = omma
         .list_aliases()
         .await?
@@ -182,24 +194,24 @@ async fn check_aliases(omma: &Omma, wanted: &BTreeMap<String, String>) -> Result
         .list_collections()
         .await?
         .into_iter()
-        .map(|found| (found.name.clone(), found.name));
-    for (name, now) in aliases.chain(collections) {
-        if let Some(collection) = wanted.get(&name).filter(|collection| **collection != now) {
+        .map(|collection| (collection.name.clone(), collection.name));
+    for (name, current) in aliases.chain(collections) {
+        if let Some(collection) = backup_aliases.get(&name).filter(|collection| **collection != current) {
             return Err(CliError::Failed(format!(
-                "{name:?} is an alias of {collection:?} in the backup, but names the collection {now:?} here: free \
-                 that name, or restore the collections one by one"
+                "{name:?} is an alias of {collection:?} in the backup, but names the collection {current:?} here: \
+                 free that name, or restore the collections one by one"
             )));
         }
     }
     Ok(())
 }
 
-/// Fails if there is a collection of this name into which the backup may not be restored.
+/// Fails if the collection `name` exists and the backup cannot safely be restored into it.
 async fn check_target(omma: &Omma, name: &str, manifest: &Manifest, resume: bool) -> Result<(), CliError> {
     match omma.get_collection(name).await {
-        Ok(there) => may_fill(name, &there, manifest, resume).map_err(|problem| {
+        Ok(existing) => check_existing(name, &existing, manifest, resume).map_err(|problem| {
             CliError::Failed(format!(
-                "{problem}. With --as, the backup of one collection can get another name"
+                "{problem}. Use --as to restore a single collection under another name"
             ))
         }),
         Err(error) if error.reason() == Some(Reason::CollectionNotFound) => Ok(()),
@@ -207,32 +219,32 @@ async fn check_target(omma: &Omma, name: &str, manifest: &Manifest, resume: bool
     }
 }
 
-/// Checks that the collection which `name` leads to can take a backup without a loss of images or settings. Nothing shows
-/// whether an interrupted restore created the collection, so the caller has to say it (`resume`).
-fn may_fill(name: &str, there: &Collection, manifest: &Manifest, resume: bool) -> Result<(), String> {
-    if there.name != name {
+/// Checks that restoring into the `existing` collection cannot lose images or settings. A partially restored collection
+/// looks like any other, so the user must confirm that case with `resume`.
+fn check_existing(name: &str, existing: &Collection, manifest: &Manifest, resume: bool) -> Result<(), String> {
+    if existing.name != name {
         return Err(format!(
             "{name:?} is an alias of the collection {:?}, and a restore does not follow it",
-            there.name
+            existing.name
         ));
     }
-    let differences = schema::differences(there, manifest.collection());
+    let differences = schema::differences(existing, manifest.collection());
     if !differences.is_empty() {
         return Err(format!(
             "the collection {name:?} exists with other settings: {}",
             differences.join(", ")
         ));
     }
-    let images = count(there.image_count(), "image", "images");
-    if there.image_count() > manifest.images {
+    let images = count(existing.image_count(), "image", "images");
+    if existing.image_count() > manifest.images {
         return Err(format!(
             "the collection {name:?} exists and has {images}, which is more than the backup has"
         ));
     }
-    if there.image_count() > 0 && !resume {
+    if existing.image_count() > 0 && !resume {
         return Err(format!(
             "the collection {name:?} exists and has {images}. If an interrupted restore of this backup created it, \
-             continue with --resume, which undoes all changes since"
+             continue with_field --resume, which undoes restore_all changes since"
         ));
     }
     Ok(())
@@ -261,8 +273,8 @@ mod tests {
             digest: String::new(),
             groups: Vec::new(),
         };
-        let may = |image_count, resume| {
-            may_fill(
+        let check = |image_count, resume| {
+            check_existing(
                 "photos",
                 &Collection {
                     image_count: Some(image_count),
@@ -272,14 +284,19 @@ mod tests {
                 resume,
             )
         };
-        assert!(may(0, false).is_ok() && may(0, true).is_ok() && may(900, true).is_ok() && may(1_000, true).is_ok());
-        for there in [1, 900, 1_000] {
-            assert!(may(there, false).unwrap_err().contains("--resume"), "{there}");
+        assert!(
+            check(0, false).is_ok() && check(0, true).is_ok() && check(900, true).is_ok() && check(1_000, true).is_ok()
+        );
+        for image_count in [1, 900, 1_000] {
+            assert!(
+                check(image_count, false).unwrap_err().contains("--resume"),
+                "{image_count}"
+            );
         }
-        assert!(may(1_001, true).unwrap_err().contains("more than the backup"));
+        assert!(check(1_001, true).unwrap_err().contains("more than the backup"));
         for resume in [false, true] {
             assert!(
-                may_fill("live", &empty, &manifest, resume)
+                check_existing("live", &empty, &manifest, resume)
                     .unwrap_err()
                     .contains("is an alias")
             );
@@ -288,7 +305,7 @@ mod tests {
                 ..empty.clone()
             };
             assert!(
-                may_fill("photos", &other, &manifest, resume)
+                check_existing("photos", &other, &manifest, resume)
                     .unwrap_err()
                     .contains("without_thumbnails")
             );
@@ -297,7 +314,7 @@ mod tests {
 
     #[test]
     fn embeddings_are_never_restored_into_another_field() {
-        let with = |name: &str, space: &str, dimension| {
+        let with_field = |name: &str, space: &str, dimension| {
             let vector_space = Some(VectorSpace {
                 id: space.into(),
                 dimension,
@@ -315,7 +332,7 @@ mod tests {
             }
         };
         let metadata = BackupMetadata {
-            collection: Some(with("own", "s", 2)),
+            collection: Some(with_field("own", "s", 2)),
             subscriptions: Vec::new(),
         };
         let manifest = Manifest {
@@ -325,10 +342,17 @@ mod tests {
             digest: String::new(),
             groups: Vec::new(),
         };
-        assert_eq!(may_fill("photos", &with("own", "s", 2), &manifest, true), Ok(()));
-        for other in [with("other", "s", 2), with("own", "t", 2), with("own", "s", 3)] {
+        assert_eq!(
+            check_existing("photos", &with_field("own", "s", 2), &manifest, true),
+            Ok(())
+        );
+        for other in [
+            with_field("other", "s", 2),
+            with_field("own", "t", 2),
+            with_field("own", "s", 3),
+        ] {
             assert!(
-                may_fill("photos", &other, &manifest, true)
+                check_existing("photos", &other, &manifest, true)
                     .unwrap_err()
                     .contains("its schema"),
                 "{other:?}"

@@ -1,4 +1,4 @@
-//! Sends the images of a backup to a collection, and checks that they have arrived.
+//! Uploads the images of a backup into a collection, and verifies the result.
 
 use bytes::Bytes;
 use futures::{TryStreamExt, stream};
@@ -17,122 +17,128 @@ use crate::progress;
 use crate::store::Store;
 use crate::store::layout::MANIFEST;
 
-/// Limits of one request.
-const CALL_IMAGES: usize = 256;
-const CALL_BYTES: usize = 4 << 20;
-/// Requests that run at once.
+const MAX_BATCH_IMAGES: usize = 256;
+const INITIAL_BATCH_BYTES: usize = 4 << 20;
 const CONCURRENT_REQUESTS: usize = 4;
 
-/// What was sent so far.
+/// Running totals over the images that have been sent.
 #[derive(Debug, Clone, Copy, Default)]
-struct Tally {
+struct Totals {
     digest: SetDigest,
-    /// Images that have an expiry time.
-    expiring: u64,
+    /// The number of images that have an expiration time.
+    expiring_count: u64,
 }
 
 struct Sender<'a> {
     omma: &'a Omma,
     store: &'a Store,
-    into: &'a Collection,
+    target: &'a Collection,
     bar: ProgressBar,
     /// A request is sent as soon as it has this many bytes.
-    call_bytes: usize,
+    batch_bytes: usize,
 }
 
 /// Restores all images of a backup. Returns how many of them have expired.
-pub(super) async fn images(
+pub(super) async fn restore_images(
     omma: &Omma,
     store: &Store,
     manifest: &Manifest,
-    into: &Collection,
+    target: &Collection,
 ) -> Result<u64, CliError> {
-    let bar = progress::bar(manifest.images, "restore").with_message(into.name.clone());
+    let bar = progress::bar(manifest.images, "restore").with_message(target.name.clone());
     let mut sender = Sender {
         omma,
         store,
-        into,
+        target,
         bar,
-        call_bytes: CALL_BYTES,
+        batch_bytes: INITIAL_BATCH_BYTES,
     };
-    let mut tally = Tally::default();
+    let mut totals = Totals::default();
     for part in manifest.parts() {
-        tally = sender.part(part, tally).await?;
+        totals = sender.restore_part(part, totals).await?;
     }
     sender.bar.finish_and_clear();
-    if tally.digest.to_hex() != manifest.digest {
+    if totals.digest.to_hex() != manifest.digest {
         let path = store.location.of(MANIFEST);
         return Err(CliError::Failed(format!(
             "the images of the backup do not match the digest in {path}"
         )));
     }
-    let found = omma.count_images(&into.name, None, Vec::new(), 0).await?.image_count;
+    let stored_count = omma.count_images(&target.name, None, Vec::new(), 0).await?.image_count;
     // The cluster's clock decides what has expired, so any image with an expiry time may be missing.
-    manifest.images.checked_sub(found).filter(|missing| *missing <= tally.expiring).ok_or_else(|| {
-        CliError::Failed(format!(
-            "{:?} has {found} images, but {} were restored: others write to it, or it was not created from this backup",
-            into.name, manifest.images
-        ))
-    })
+    match manifest.images.checked_sub(stored_count) {
+        Some(missing_count) if missing_count <= totals.expiring_count => Ok(missing_count),
+        _ => Err(CliError::Failed(format!(
+            "{:?} has {stored_count} images, but {} were restored: another client writes to it, or it was not created \
+             from this backup",
+            target.name, manifest.images
+        ))),
+    }
 }
 
 impl Sender<'_> {
-    /// Sends a part and adds it to `tally`. Begins again with smaller requests if the server has a lower limit for them.
-    async fn part(&mut self, part: &Part, tally: Tally) -> Result<Tally, CliError> {
+    /// Sends a part, and returns the updated totals. Retries with smaller batches if the server rejects their size.
+    async fn restore_part(&mut self, part: &Part, totals: Totals) -> Result<Totals, CliError> {
         // The whole part is checked before any of its images is stored.
-        let loaded = part::load(self.store, part).await?;
+        let content = part::load(self.store, part).await?;
         let position = self.bar.position();
         loop {
-            match self.send(part, loaded.clone(), tally).await {
-                Err(CliError::Client(e)) if e.reason() == Some(Reason::MessageTooLarge) && self.call_bytes > 1 => {
-                    self.call_bytes = self.call_bytes.div_ceil(4);
+            match self.send(part, content.clone(), totals).await {
+                Err(CliError::Client(error))
+                    if error.reason() == Some(Reason::MessageTooLarge) && self.batch_bytes > 1 =>
+                {
+                    self.batch_bytes = self.batch_bytes.div_ceil(4);
                     self.bar.set_position(position);
                 }
-                sent => return sent,
+                result => return result,
             }
         }
     }
 
-    async fn send(&self, part: &Part, loaded: Bytes, mut tally: Tally) -> Result<Tally, CliError> {
-        let mut images = part::images(self.store.location.of(&part.file), part, loaded)?.fuse();
-        let calls = std::iter::from_fn(|| {
-            let mut call = Vec::new();
+    async fn send(&self, part: &Part, content: Bytes, mut totals: Totals) -> Result<Totals, CliError> {
+        let mut images = part::decode_images(self.store.location.of(&part.file), part, content)?.fuse();
+        let batches = std::iter::from_fn(|| {
+            let mut batch = Vec::new();
             let mut bytes = 0;
-            while call.len() < CALL_IMAGES && bytes < self.call_bytes {
+            while batch.len() < MAX_BATCH_IMAGES && bytes < self.batch_bytes {
                 match images.next() {
                     Some(Ok(image)) => {
                         let encoded = image.encode_to_vec();
-                        tally.digest.add(&encoded);
-                        tally.expiring += u64::from(has_time(&image, &self.into.expiry_attribute));
+                        totals.digest.add(&encoded);
+                        totals.expiring_count += u64::from(has_timestamp(&image, &self.target.expiry_attribute));
                         bytes += encoded.len();
-                        call.push(image);
+                        batch.push(image);
                     }
                     Some(Err(error)) => return Some(Err(error)),
                     None => break,
                 }
             }
-            (!call.is_empty()).then_some(Ok(call))
+            (!batch.is_empty()).then_some(Ok(batch))
         });
-        let calls = stream::iter(calls).try_for_each_concurrent(CONCURRENT_REQUESTS, |call| async move {
-            self.bar
-                .inc(u64::from(self.omma.restore_images(self.into, call).await?));
-            Ok(())
-        });
-        calls.await?;
-        Ok(tally)
+        stream::iter(batches)
+            .try_for_each_concurrent(CONCURRENT_REQUESTS, |batch| async move {
+                let restored_count = self.omma.restore_images(self.target, batch).await?;
+                self.bar.inc(restored_count.into());
+                Ok(())
+            })
+            .await?;
+        Ok(totals)
     }
 }
 
-fn has_time(image: &BackupImage, attribute: &str) -> bool {
-    let own = image
+fn has_timestamp(image: &BackupImage, attribute: &str) -> bool {
+    if attribute.is_empty() {
+        return false;
+    }
+
+    let decoded = image
         .values
         .iter()
-        .find(|value| value.field == built_in::ATTRIBUTES_NAME);
-    let own = own
-        .filter(|_| !attribute.is_empty())
-        .and_then(|own| AttributesValue::decode(own.value.clone()).ok())
+        .find(|value| value.field == built_in::ATTRIBUTES_NAME)
+        .and_then(|encoded| AttributesValue::decode(encoded.value.clone()).ok())
         .unwrap_or_default();
-    own.attributes
+    decoded
+        .attributes
         .get(attribute)
         .is_some_and(|value| matches!(value.kind, Some(Kind::TimestampValue(_))))
 }

@@ -1,6 +1,6 @@
-//! Series of backups, for `--keep`: each is in a folder that is named after its time.
+//! Backup rotation for `--keep`. Each backup in a series has a folder that is named after its start time.
 //!
-//! A folder's name proves nothing. A backup is only deleted if its own record says that it belongs to the series.
+//! Folder names are not trusted: a backup is only deleted if its origin record shows that it belongs to the series.
 
 use std::num::NonZeroUsize;
 use std::time::{Duration, SystemTime};
@@ -8,21 +8,21 @@ use std::time::{Duration, SystemTime};
 use omma_client::proto::BeginBackupResponse;
 use serde::{Deserialize, Serialize};
 
-use super::manifest::{self, FORMAT, collection_of};
+use super::manifest::{self, FORMAT, collection_or_empty};
 use crate::exit::CliError;
 use crate::output::note;
 use crate::store::layout::{self, MANIFEST, ORIGIN};
 use crate::store::{ObjectInfo, Purpose, Store};
 
-/// An unfinished backup may still be running until nothing was written to it for this long.
-const ABANDONED_AFTER: Duration = Duration::from_secs(24 * 3600);
+/// An unfinished backup is considered abandoned after this much time without writes.
+const INACTIVITY_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
-/// What the backups of a series are copies of. An empty cluster or collection that has replaced a lost one is another
-/// origin, so its backups never displace those that are needed most.
+/// Identifies the cluster and collection that a series backs up. A cluster or collection that is recreated after data
+/// loss has a different origin, so its empty backups never rotate out the ones that are needed for recovery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Origin {
     pub(super) cluster_id: String,
-    /// `None`: all collections.
+    /// `None` for a backup of all collections.
     collection_uid: Option<u64>,
 }
 
@@ -34,10 +34,10 @@ impl Origin {
         }
     }
 
-    pub(super) fn collection(begun: &BeginBackupResponse) -> Self {
-        let uid = collection_of(begun.metadata.as_ref()).uid;
+    pub(super) fn collection(snapshots: &BeginBackupResponse) -> Self {
+        let uid = collection_or_empty(snapshots.metadata.as_ref()).uid;
         Self {
-            cluster_id: begun.cluster_id.clone(),
+            cluster_id: snapshots.cluster_id.clone(),
             collection_uid: Some(uid),
         }
     }
@@ -45,7 +45,7 @@ impl Origin {
 
 /// The content of the file [`ORIGIN`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Record {
+struct OriginRecord {
     format: u32,
     /// The folder that the backup was written to. A copy under another name is not part of the series.
     folder: String,
@@ -53,87 +53,91 @@ struct Record {
 }
 
 /// The backup that is being added to a series.
-pub(super) struct Newest {
+pub(super) struct NewBackup {
     pub(super) store: Store,
-    record: Record,
+    record: OriginRecord,
     keep: NonZeroUsize,
 }
 
 /// An earlier backup of the same series.
-struct Older {
+struct OldBackup {
     store: Store,
-    /// Its files, without those that others have put there.
+    /// The backup's files, excluding any that Omma did not write.
     files: Vec<ObjectInfo>,
-    finished: bool,
+    is_finished: bool,
 }
 
-impl Newest {
-    /// Creates the backup's folder in `place`.
-    pub(super) async fn begin(place: &Store, origin: &Origin, keep: NonZeroUsize) -> Result<Self, CliError> {
+impl NewBackup {
+    /// Creates a new backup folder in `root`.
+    pub(super) async fn begin(root: &Store, origin: &Origin, keep: NonZeroUsize) -> Result<Self, CliError> {
         if origin.cluster_id.is_empty() {
             return Err(CliError::Failed(
-                "the server is too old for --keep: upgrade it, or leave the flag out".into(),
+                "the server is too old for --keep: upgrade it, or omit the flag".into(),
             ));
         }
         let folder = layout::time_folder(SystemTime::now());
-        let record = Record {
+        let record = OriginRecord {
             format: FORMAT,
             folder,
             origin: origin.clone(),
         };
-        let store = Store::open(place.location.join(&record.folder), Purpose::Writing).await?;
+        let store = Store::open(root.location.join(&record.folder), Purpose::Writing).await?;
         manifest::write(&store, ORIGIN, &record).await?;
         Ok(Self { store, record, keep })
     }
 
     /// Deletes the earlier backups that are no longer needed. This backup must be finished.
-    pub(super) async fn delete_older(&self, place: &Store) -> Result<(), CliError> {
+    pub(super) async fn delete_older(&self, root: &Store) -> Result<(), CliError> {
         // Ages are measured by the store's clock, which may differ from this machine's.
         let now = last_write(&self.store.files().await?);
         let mut to_keep = self.keep.get() - 1;
-        for folder in folders(place)
+        for folder in list_backup_folders(root)
             .await?
             .iter()
             .filter(|folder| **folder < self.record.folder)
         {
-            let left = |why: &str| note(format!("{} is kept: {why}.", place.location.of(folder)));
-            match self.older(place, folder).await {
-                Ok(None) => left("it is not a backup that --keep made of the same collections"),
-                Ok(Some(older)) if older.finished && to_keep > 0 => to_keep -= 1,
-                Ok(Some(older)) if older.finished || older.is_abandoned(now) => older.delete().await?,
-                Ok(Some(_)) => left("it is unfinished, and may still be running"),
-                Err(CliError::Failed(damage)) => left(&damage),
+            let report_kept = |reason: &str| note(format!("{} is kept: {reason}.", root.location.of(folder)));
+            match self.open_older(root, folder).await {
+                Ok(None) => report_kept("it is not a backup that --keep made of the same collections"),
+                Ok(Some(backup)) if backup.is_finished && to_keep > 0 => to_keep -= 1,
+                Ok(Some(backup)) if backup.is_finished || backup.is_abandoned(now) => backup.delete().await?,
+                Ok(Some(_)) => report_kept("it is unfinished, and may still be running"),
+                Err(CliError::Failed(error)) => report_kept(&error),
                 Err(error) => return Err(error),
             }
         }
         Ok(())
     }
 
-    /// The backup in `folder`, if it belongs to the same series.
-    async fn older(&self, place: &Store, folder: &str) -> Result<Option<Older>, CliError> {
-        let store = Store::open(place.location.join(folder), Purpose::Reading).await?;
-        let expected = Record {
+    /// Opens the backup in `folder`. Returns `None` if it does not belong to this series.
+    async fn open_older(&self, root: &Store, folder: &str) -> Result<Option<OldBackup>, CliError> {
+        let store = Store::open(root.location.join(folder), Purpose::Reading).await?;
+        let expected = OriginRecord {
             folder: folder.to_owned(),
             ..self.record.clone()
         };
         if manifest::read(&store, ORIGIN).await? != Some(expected) {
             return Ok(None);
         }
-        let finished = manifest::finished(&store).await?.is_some();
+        let is_finished = manifest::read_root(&store).await?.is_some();
         let files = store
             .files()
             .await?
             .into_iter()
             .filter(|file| layout::is_written(&file.name))
             .collect();
-        Ok(Some(Older { store, files, finished }))
+        Ok(Some(OldBackup {
+            store,
+            files,
+            is_finished,
+        }))
     }
 }
 
-impl Older {
-    /// `now`: nanoseconds since 1970.
+impl OldBackup {
+    /// Returns whether the backup has had no recent writes. `now` is in nanoseconds since the Unix epoch.
     fn is_abandoned(&self, now: u64) -> bool {
-        Duration::from_nanos(now.saturating_sub(last_write(&self.files))) > ABANDONED_AFTER
+        Duration::from_nanos(now.saturating_sub(last_write(&self.files))) > INACTIVITY_TIMEOUT
     }
 
     async fn delete(mut self) -> Result<(), CliError> {
@@ -146,7 +150,8 @@ impl Older {
     }
 }
 
-/// Files are deleted in this order. After an interruption the rest is an unfinished backup, which a later run deletes.
+/// Returns a file's position in the deletion order. The manifests go first and the origin record last, so that an
+/// interrupted deletion leaves an unfinished backup, which a later run removes.
 fn deletion_rank(path: &str) -> u8 {
     match path {
         MANIFEST => 0,
@@ -160,9 +165,9 @@ fn last_write(files: &[ObjectInfo]) -> u64 {
     files.iter().map(|file| file.modified).max().unwrap_or_default()
 }
 
-/// The folders in `place` that are named after a time, the newest first.
-async fn folders(place: &Store) -> Result<Vec<String>, CliError> {
-    let mut folders: Vec<_> = place
+/// Lists the folders in `root` whose names are timestamps, newest first.
+async fn list_backup_folders(root: &Store) -> Result<Vec<String>, CliError> {
+    let mut folders: Vec<_> = root
         .folders()
         .await?
         .into_iter()
@@ -172,9 +177,9 @@ async fn folders(place: &Store) -> Result<Vec<String>, CliError> {
     Ok(folders)
 }
 
-/// Checks that `place` is not an unfinished backup of another series, which would later delete what is written there.
-pub(super) async fn check_origin(place: &Store, origin: &Origin) -> Result<(), CliError> {
-    if manifest::read::<Record>(place, ORIGIN)
+/// Checks that `root` is not an unfinished backup in another series, whose rotation would delete the new backup.
+pub(super) async fn check_origin(root: &Store, origin: &Origin) -> Result<(), CliError> {
+    if manifest::read::<OriginRecord>(root, ORIGIN)
         .await?
         .is_none_or(|record| record.origin == *origin)
     {
@@ -182,16 +187,16 @@ pub(super) async fn check_origin(place: &Store, origin: &Origin) -> Result<(), C
     }
     let text = format!(
         "{} is in a series of backups of other collections: choose another destination",
-        place.location
+        root.location
     );
     Err(CliError::Failed(text))
 }
 
-/// The full name of the newest finished backup in `place`, if that has a series.
-pub(super) async fn newest_finished(place: &Store) -> Result<Option<String>, CliError> {
-    for folder in folders(place).await? {
-        if place.size(&format!("{folder}/{MANIFEST}")).await?.is_some() {
-            return Ok(Some(place.location.of(&folder)));
+/// Returns the location of the newest finished backup in the series at `root`, if there is one.
+pub(super) async fn newest_finished(root: &Store) -> Result<Option<String>, CliError> {
+    for folder in list_backup_folders(root).await? {
+        if root.size(&format!("{folder}/{MANIFEST}")).await?.is_some() {
+            return Ok(Some(root.location.of(&folder)));
         }
     }
     Ok(None)

@@ -1,6 +1,6 @@
 //! The result of `omma backup` and `omma restore`.
 
-/// What a finished backup has, for programs and for people.
+/// The result of a backup or restore, in both output formats.
 pub(super) struct Summary {
     pub(super) json: serde_json::Value,
     pub(super) text: String,

@@ -1,4 +1,4 @@
-//! `omma alias …`: other names of collections.
+//! `omma alias`: manages collection aliases.
 
 use clap::Subcommand;
 use serde_json::json;
@@ -11,22 +11,22 @@ use crate::table::Table;
 pub(crate) enum AliasCommand {
     /// Create an alias, or switch it to another collection
     ///
-    /// Every command accepts an alias in place of a collection's name. Searches and writes go over to the new
-    /// collection in one step.
+    /// Every command accepts an alias in place of a collection name. Searches and writes switch to the new collection
+    /// atomically.
     Set {
-        /// Name of the alias, with the same characters as the name of a collection.
+        /// Name of the alias. The rules for collection names apply.
         alias: String,
         /// Name of the collection.
         collection: String,
     },
-    /// Print the name of the collection that has an alias
+    /// Print the collection that an alias points to
     Get {
         /// Name of the alias.
         alias: String,
     },
     /// List all aliases
     List,
-    /// Delete an alias, and not its collection
+    /// Delete an alias without deleting its collection
     Delete {
         /// Name of the alias.
         alias: String,
@@ -37,13 +37,13 @@ pub(crate) async fn run(context: &Context, command: AliasCommand) -> Result<(), 
     let omma = context.connect().await?;
     match command {
         AliasCommand::Set { alias, collection } => {
-            let before = omma.set_alias(&alias, &collection).await?.previous_collection;
+            let previous = omma.set_alias(&alias, &collection).await?.previous_collection;
             context.output.result(
-                || json!({ "name": alias, "collection": collection, "previous_collection": before }),
-                || match before.as_str() {
-                    "" => format!("{alias} is {collection} now."),
-                    before if before == collection => format!("{alias} is {collection} already."),
-                    before => format!("{alias} is {collection} now, and was {before}."),
+                || json!({ "name": alias, "collection": collection, "previous_collection": previous }),
+                || match previous.as_str() {
+                    "" => format!("{alias} now points to {collection}."),
+                    previous if previous == collection => format!("{alias} already points to {collection}."),
+                    previous => format!("{alias} now points to {collection} (was {previous})."),
                 },
             )
         }
@@ -52,14 +52,15 @@ pub(crate) async fn run(context: &Context, command: AliasCommand) -> Result<(), 
             context.output.result(|| json!(alias), || alias.collection.clone())
         }
         AliasCommand::List => {
-            let all = omma.list_aliases().await?;
+            let aliases = omma.list_aliases().await?;
             context.output.result(
-                || json!({ "aliases": all }),
+                || json!({ "aliases": aliases }),
                 || {
                     let mut table = Table::new(&["alias", "collection"]);
-                    all.iter()
-                        .for_each(|alias| table.row([alias.name.clone(), alias.collection.clone()]));
-                    if all.is_empty() {
+                    for alias in &aliases {
+                        table.row([alias.name.clone(), alias.collection.clone()]);
+                    }
+                    if aliases.is_empty() {
                         "There are no aliases.".into()
                     } else {
                         table.render()
@@ -71,7 +72,7 @@ pub(crate) async fn run(context: &Context, command: AliasCommand) -> Result<(), 
             omma.delete_alias(&alias).await?;
             context.output.result(
                 || json!({ "name": alias, "deleted": true }),
-                || format!("Deleted the alias {alias}. Its collection stays."),
+                || format!("Deleted the alias {alias}. Its collection was not deleted."),
             )
         }
     }

@@ -1,4 +1,4 @@
-//! `omma certs`: a certificate authority and certificates, for a cluster without another source of them.
+//! `omma certs`: creates a certificate authority and TLS certificates for clusters without an existing PKI.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -13,15 +13,15 @@ use serde_json::json;
 use super::Context;
 use crate::exit::CliError;
 
-const AUTHORITY_DAYS: u64 = 3650;
-/// Permissions of files with keys.
-const SECRET: u32 = 0o600;
-/// Permissions of other files.
-const PUBLIC: u32 = 0o644;
+const AUTHORITY_LIFETIME_DAYS: u64 = 3650;
+/// The Unix file mode for private keys.
+const KEY_FILE_MODE: u32 = 0o600;
+/// The Unix file mode for certificates.
+const CERT_FILE_MODE: u32 = 0o644;
 
 #[derive(Debug, Args)]
 pub(crate) struct CertsArgs {
-    /// Folder for the files.
+    /// Folder to write the certificates and keys to.
     folder: PathBuf,
     /// Host names and addresses of the servers. Each certificate is valid for all of them.
     #[arg(
@@ -37,32 +37,29 @@ pub(crate) struct CertsArgs {
 }
 
 pub(crate) fn run(context: &Context, args: CertsArgs) -> Result<(), CliError> {
-    let failed = |e: IssueError| CliError::Failed(e.to_string());
+    let to_cli_error = |error: IssueError| CliError::Failed(error.to_string());
     std::fs::create_dir_all(&args.folder).map_err(CliError::writing(&args.folder))?;
-    let authority = authority(&args.folder)?;
-    let peers = [
-        ("shard", PeerKind::Shard),
-        ("coordinator", PeerKind::Coordinator),
-        ("encoder", PeerKind::Encoder),
+    let authority = open_or_create_authority(&args.folder)?;
+    let kinds = [
+        ("shard", Some(PeerKind::Shard)),
+        ("coordinator", Some(PeerKind::Coordinator)),
+        ("encoder", Some(PeerKind::Encoder)),
+        ("public", None),
     ];
-    let kinds = peers
-        .map(|(name, kind)| (name, Some(kind)))
-        .into_iter()
-        .chain([("public", None)]);
-    let life = Duration::from_hours(24 * args.days);
+    let lifetime = Duration::from_hours(24 * args.days);
     for (name, kind) in kinds {
-        // An encoder node serves nothing, and must not be able to pose as the public port.
+        // Encoder nodes accept no connections, and must not be able to impersonate the public endpoint.
         let hosts = if kind == Some(PeerKind::Encoder) {
             &[][..]
         } else {
             &args.hosts
         };
-        let issued = authority
-            .issue(name, kind, hosts, SystemTime::now(), life)
-            .map_err(failed)?;
+        let identity = authority
+            .issue(name, kind, hosts, SystemTime::now(), lifetime)
+            .map_err(to_cli_error)?;
         // The key is written first: a server that watches the files sees a new certificate only after its key.
-        replace(&args.folder.join(format!("{name}.key")), &issued.key, SECRET)?;
-        replace(&args.folder.join(format!("{name}.pem")), &issued.cert, PUBLIC)?;
+        write_atomically(&args.folder.join(format!("{name}.key")), &identity.key, KEY_FILE_MODE)?;
+        write_atomically(&args.folder.join(format!("{name}.pem")), &identity.cert, CERT_FILE_MODE)?;
     }
     let folder = args.folder.display().to_string();
     let text = || {
@@ -79,21 +76,20 @@ pub(crate) fn run(context: &Context, args: CertsArgs) -> Result<(), CliError> {
     )
 }
 
-/// Opens the authority of the folder, or creates one.
-fn authority(folder: &Path) -> Result<Authority, CliError> {
-    let failed = |e: IssueError| CliError::Failed(e.to_string());
+fn open_or_create_authority(folder: &Path) -> Result<Authority, CliError> {
+    let to_cli_error = |error: IssueError| CliError::Failed(error.to_string());
     let cert = folder.join("ca.pem");
     let key = folder.join("ca.key");
     match (cert.exists(), key.exists()) {
         (true, true) => {
-            let text = |path: &Path| std::fs::read_to_string(path).map_err(CliError::reading(path));
-            Authority::open(text(&cert)?, &text(&key)?).map_err(failed)
+            let read = |path: &Path| std::fs::read_to_string(path).map_err(CliError::reading(path));
+            Authority::open(read(&cert)?, &read(&key)?).map_err(to_cli_error)
         }
         (false, false) => {
-            let made = Authority::new(Duration::from_hours(24 * AUTHORITY_DAYS)).map_err(failed)?;
-            replace(&key, &made.key(), SECRET)?;
-            replace(&cert, made.cert(), PUBLIC)?;
-            Ok(made)
+            let authority = Authority::new(Duration::from_hours(24 * AUTHORITY_LIFETIME_DAYS)).map_err(to_cli_error)?;
+            write_atomically(&key, &authority.key(), KEY_FILE_MODE)?;
+            write_atomically(&cert, authority.cert(), CERT_FILE_MODE)?;
+            Ok(authority)
         }
         _ => {
             let text = "has only one of ca.pem and ca.key: restore the other, or choose another folder";
@@ -102,9 +98,9 @@ fn authority(folder: &Path) -> Result<Authority, CliError> {
     }
 }
 
-/// Writes a temporary file and renames it, so that a server that watches it never reads half of it.
-fn replace(path: &Path, text: &str, mode: u32) -> Result<(), CliError> {
-    let beside = path.with_extension("new");
+/// Writes a temporary file and renames it to `path`, so that a server watching `path` never reads a partial file.
+fn write_atomically(path: &Path, text: &str, mode: u32) -> Result<(), CliError> {
+    let temp_path = path.with_extension("new");
     let write = || -> std::io::Result<()> {
         let mut options = OpenOptions::new();
         options.write(true).create(true).truncate(true);
@@ -112,8 +108,8 @@ fn replace(path: &Path, text: &str, mode: u32) -> Result<(), CliError> {
         std::os::unix::fs::OpenOptionsExt::mode(&mut options, mode);
         #[cfg(not(unix))]
         let _ = mode;
-        options.open(&beside)?.write_all(text.as_bytes())?;
-        std::fs::rename(&beside, path)
+        options.open(&temp_path)?.write_all(text.as_bytes())?;
+        std::fs::rename(&temp_path, path)
     };
     write().map_err(CliError::writing(path))
 }

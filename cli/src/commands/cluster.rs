@@ -1,4 +1,4 @@
-//! `omma cluster …`: nodes, shard groups and moves.
+//! `omma cluster`: manages nodes, shard groups and rebalancing.
 
 use std::time::Duration;
 
@@ -16,35 +16,35 @@ use crate::table::Table;
 use crate::text::{count, duration, proto_duration, thousands};
 
 /// Interval between two status requests while waiting.
-const POLL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
-    /// Move all replicas off a node, and wait until it holds none
+    /// Move all replicas off a node, and wait until it is empty
     Drain {
-        /// Id or address of the node.
+        /// ID or address of the node.
         node: String,
-        /// Return at once; the cluster continues in the background.
+        /// Return immediately. The cluster continues in the background.
         #[arg(long)]
         no_wait: bool,
     },
     /// Let a draining or drained node hold replicas again
     Undrain {
-        /// Id or address of the node.
+        /// ID or address of the node.
         node: String,
     },
-    /// Remove a drained node from the cluster for good
+    /// Permanently remove a drained node from the cluster
     Remove {
-        /// Id or address of the node.
+        /// ID or address of the node.
         node: String,
     },
-    /// Set the number of shard groups, and wait until all have equal shares of the slots
+    /// Set the number of shard groups, and wait until the slots are evenly distributed
     Groups {
-        /// Number of shard groups, 1 to 4096. With more groups, slots move to the new ones. With fewer, the surplus
-        /// ones are emptied and removed.
+        /// Number of shard groups, from 1 to 4096. Increasing it moves slots to new groups. Decreasing it empties and
+        /// removes the extra groups.
         #[arg(value_parser = clap::value_parser!(u32).range(1..=4096))]
         groups: u32,
-        /// Return at once; the cluster continues in the background.
+        /// Return immediately. The cluster continues in the background.
         #[arg(long)]
         no_wait: bool,
     },
@@ -52,7 +52,7 @@ pub(crate) enum ClusterCommand {
     Pause,
     /// Resume moves of replicas and slots
     Resume,
-    /// Show replicas that move between nodes, and slots that move between groups
+    /// Show the replica moves and slot moves that are in progress
     Moves,
 }
 
@@ -66,8 +66,8 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<()
                 let text = || format!("{node} is being drained; `omma cluster moves` shows the progress.");
                 return output.result(|| node_json(id, NodeState::Draining), text);
             }
-            wait(|| draining(&omma, id)).await?;
-            let text = || format!("{node} holds nothing any more; it can be stopped.");
+            wait(|| drain_progress(&omma, id)).await?;
+            let text = || format!("{node} is drained and can be stopped.");
             output.result(|| node_json(id, NodeState::Drained), text)
         }
         ClusterCommand::Undrain { node } => {
@@ -85,14 +85,17 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<()
         ClusterCommand::Groups { groups, no_wait } => {
             omma.set_group_count(groups).await?;
             if !no_wait {
-                wait(|| regrouping(&omma, groups)).await?;
+                wait(|| reshard_progress(&omma, groups)).await?;
             }
-            let text = || match no_wait {
-                true => "The number of groups is changing; `omma cluster moves` shows the progress.".to_owned(),
-                false => format!(
-                    "The cluster has {}.",
-                    count(groups.into(), "shard group", "shard groups")
-                ),
+            let text = || {
+                if no_wait {
+                    "The number of groups is changing; `omma cluster moves` shows the progress.".to_owned()
+                } else {
+                    format!(
+                        "The cluster has {}.",
+                        count(groups.into(), "shard group", "shard groups")
+                    )
+                }
             };
             output.result(|| json!({ "groups": groups, "done": !no_wait }), text)
         }
@@ -111,15 +114,15 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<()
             let (moves, paused) = omma.moves().await?;
             let slot_moves = omma.slot_moves().await?;
             let status = omma.status().await?;
-            let all = || json!({ "paused": paused, "moves": moves, "slot_moves": slot_moves });
-            let human = || {
+            let render_json = || json!({ "paused": paused, "moves": moves, "slot_moves": slot_moves });
+            let render_text = || {
                 format!(
                     "{}\n{}",
                     replica_table(&moves, paused, &status),
                     slot_table(&slot_moves)
                 )
             };
-            output.result(all, human)
+            output.result(render_json, render_text)
         }
     }
 }
@@ -128,8 +131,8 @@ fn node_json(id: u64, state: NodeState) -> Value {
     json!({ "node_id": id.to_string(), "state": json::name(state) })
 }
 
-/// Waits until `progress` returns nothing more, and prints it when it changes. A failed request does not matter: the
-/// cluster continues meanwhile.
+/// Polls `progress` until it returns `None`, and prints each change. Failed requests are retried, because the operation
+/// continues in the cluster regardless.
 async fn wait(progress: impl AsyncFn() -> Result<Option<String>, CliError>) -> Result<(), CliError> {
     let mut last = String::new();
     loop {
@@ -143,16 +146,16 @@ async fn wait(progress: impl AsyncFn() -> Result<Option<String>, CliError>) -> R
             Err(CliError::Client(error)) => note(format!("omma: {error}; trying again")),
             Err(error) => return Err(error),
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Progress of draining a node, until it holds nothing any more.
-async fn draining(omma: &Omma, node_id: u64) -> Result<Option<String>, CliError> {
+/// Describes the progress of draining a node, or returns `None` once it is drained.
+async fn drain_progress(omma: &Omma, node_id: u64) -> Result<Option<String>, CliError> {
     let status = omma.status().await?;
-    let Some(node) = status.nodes.iter().find(|n| n.node_id == node_id) else {
+    let Some(node) = status.nodes.iter().find(|node| node.node_id == node_id) else {
         return Err(CliError::Failed(
-            "the node was removed from the cluster meanwhile".into(),
+            "the node was removed from the cluster while it was draining".into(),
         ));
     };
     match node.state() {
@@ -164,16 +167,26 @@ async fn draining(omma: &Omma, node_id: u64) -> Result<Option<String>, CliError>
         }
     }
     let (moves, paused) = omma.moves().await?;
-    let moves = moves.iter().filter(|m| m.from_node_id == node_id).map(|m| {
-        let group = format!("group {}", m.group_id);
-        progress(&group, &json::name(m.phase()), m.done, m.total, m.remaining.as_ref())
-    });
-    let left = format!("{} left", count(node.replica_count.into(), "replica", "replicas"));
-    Ok(Some(progress_line(left, moves, paused)))
+    let moves = moves
+        .iter()
+        .filter(|replica_move| replica_move.from_node_id == node_id)
+        .map(|replica_move| {
+            let group = format!("group {}", replica_move.group_id);
+            describe_move(
+                &group,
+                &json::name(replica_move.phase()),
+                replica_move.done,
+                replica_move.total,
+                replica_move.remaining.as_ref(),
+            )
+        });
+    let summary = format!("{} left", count(node.replica_count.into(), "replica", "replicas"));
+    Ok(Some(progress_line(summary, moves, paused)))
 }
 
-/// Progress of a change to `groups` groups, until these have equal shares of the slots, and no slots move.
-async fn regrouping(omma: &Omma, groups: u32) -> Result<Option<String>, CliError> {
+/// Describes the progress of resharding to `groups` shard groups, or returns `None` once the slots are balanced and
+/// all moves have finished.
+async fn reshard_progress(omma: &Omma, groups: u32) -> Result<Option<String>, CliError> {
     let status = omma.status().await?;
     if status.target_group_count != groups {
         let other = status.target_group_count;
@@ -184,66 +197,80 @@ async fn regrouping(omma: &Omma, groups: u32) -> Result<Option<String>, CliError
     let slots: Vec<u32> = status
         .groups
         .iter()
-        .filter(|g| g.group_id != 0)
-        .map(|g| g.slot_count)
+        .filter(|group| group.group_id != 0)
+        .map(|group| group.slot_count)
         .collect();
-    let even = slots.iter().max().unwrap_or(&0) - slots.iter().min().unwrap_or(&0) <= 1;
+    let is_balanced = slots.iter().max().unwrap_or(&0) - slots.iter().min().unwrap_or(&0) <= 1;
     let moves = omma.slot_moves().await?;
-    if slots.len() == groups as usize && even && moves.is_empty() {
+    if slots.len() == groups as usize && is_balanced && moves.is_empty() {
         return Ok(None);
     }
-    let moves = moves.iter().map(|m| {
-        let groups = format!("group {} to {}", m.from_group_id, m.to_group_id);
-        progress(&groups, &json::name(m.phase()), m.done, m.total, m.remaining.as_ref())
+    let moves = moves.iter().map(|slot_move| {
+        let groups = format!("group {} to {}", slot_move.from_group_id, slot_move.to_group_id);
+        describe_move(
+            &groups,
+            &json::name(slot_move.phase()),
+            slot_move.done,
+            slot_move.total,
+            slot_move.remaining.as_ref(),
+        )
     });
-    let there_are = format!(
+    let summary = format!(
         "{} of {groups}",
         count(slots.len() as u64, "shard group", "shard groups")
     );
-    Ok(Some(progress_line(there_are, moves, status.moves_paused)))
+    Ok(Some(progress_line(summary, moves, status.moves_paused)))
 }
 
-fn progress_line(first: String, moves: impl Iterator<Item = String>, paused: bool) -> String {
-    let paused = paused.then(|| "moves are paused: `omma cluster resume` resumes them".to_owned());
-    [first]
-        .into_iter()
-        .chain(moves)
-        .chain(paused)
-        .collect::<Vec<_>>()
-        .join("; ")
+fn progress_line(summary: String, moves: impl Iterator<Item = String>, paused: bool) -> String {
+    let mut parts = vec![summary];
+    parts.extend(moves);
+    if paused {
+        parts.push("moves are paused: run `omma cluster resume` to continue".to_owned());
+    }
+    parts.join("; ")
 }
 
-/// "group 2: copying, 40 of 1,200 images, about 29.0 s left"
-fn progress(what: &str, phase: &str, done: u64, total: u64, remaining: Option<&prost_types::Duration>) -> String {
-    let mut text = format!("{what}: {phase}");
+/// Formats the progress of one move, such as "group 2: copying, 40 of 1,200 images, about 29.0 s left".
+fn describe_move(label: &str, phase: &str, done: u64, total: u64, remaining: Option<&prost_types::Duration>) -> String {
+    let mut text = format!("{label}: {phase}");
     if phase == "copying" {
         text.push_str(&format!(", {} of {} images", thousands(done), thousands(total)));
         if remaining.is_some() {
-            text.push_str(&format!(", about {} left", time(remaining)));
+            text.push_str(&format!(", about {} left", format_time(remaining)));
         }
     }
     text
 }
 
-fn time(d: Option<&prost_types::Duration>) -> String {
-    d.map_or_else(String::new, |d| duration(proto_duration(Some(d))))
+fn format_time(value: Option<&prost_types::Duration>) -> String {
+    value.map_or_else(String::new, |value| duration(proto_duration(Some(value))))
 }
 
 fn slot_table(moves: &[SlotMove]) -> String {
     if moves.is_empty() {
         return "No slots are moving.".to_owned();
     }
-    let mut table = Table::new(&["from group", "to", ">slots", "phase", ">images", ">of", ">for", ">left"]);
-    for m in moves {
+    let mut table = Table::new(&[
+        "from group",
+        "to",
+        ">slots",
+        "phase",
+        ">images",
+        ">total",
+        ">elapsed",
+        ">eta",
+    ]);
+    for slot_move in moves {
         table.row([
-            m.from_group_id.to_string(),
-            m.to_group_id.to_string(),
-            thousands(m.slot_count.into()),
-            json::name(m.phase()),
-            thousands(m.done),
-            thousands(m.total),
-            time(m.elapsed.as_ref()),
-            time(m.remaining.as_ref()),
+            slot_move.from_group_id.to_string(),
+            slot_move.to_group_id.to_string(),
+            thousands(slot_move.slot_count.into()),
+            json::name(slot_move.phase()),
+            thousands(slot_move.done),
+            thousands(slot_move.total),
+            format_time(slot_move.elapsed.as_ref()),
+            format_time(slot_move.remaining.as_ref()),
         ]);
     }
     table.render()
@@ -251,28 +278,29 @@ fn slot_table(moves: &[SlotMove]) -> String {
 
 fn replica_table(moves: &[Move], paused: bool, status: &GetClusterStatusResponse) -> String {
     let mut table = Table::new(&[
-        "group", "from", "to", "reason", "phase", ">images", ">of", ">for", ">left",
+        "group", "from", "to", "reason", "phase", ">images", ">total", ">elapsed", ">eta",
     ]);
-    for m in moves {
+    for replica_move in moves {
         table.row([
-            m.group_id.to_string(),
-            address(status, m.from_node_id),
-            address(status, m.to_node_id),
-            json::name(m.reason()),
-            json::name(m.phase()),
-            thousands(m.done),
-            thousands(m.total),
-            time(m.elapsed.as_ref()),
-            time(m.remaining.as_ref()),
+            replica_move.group_id.to_string(),
+            address(status, replica_move.from_node_id),
+            address(status, replica_move.to_node_id),
+            json::name(replica_move.reason()),
+            json::name(replica_move.phase()),
+            thousands(replica_move.done),
+            thousands(replica_move.total),
+            format_time(replica_move.elapsed.as_ref()),
+            format_time(replica_move.remaining.as_ref()),
         ]);
     }
     let state = if paused {
-        "Moves are paused: `omma cluster resume` resumes them.\n"
+        "Moves are paused. Run `omma cluster resume` to continue.\n"
     } else {
         ""
     };
-    match moves.is_empty() {
-        true => format!("{state}No replica is moving."),
-        false => format!("{state}{}", table.render()),
+    if moves.is_empty() {
+        format!("{state}No replica is moving.")
+    } else {
+        format!("{state}{}", table.render())
     }
 }

@@ -1,4 +1,4 @@
-//! `omma embed`: prints the embedding of a picture or a text.
+//! `omma embed`: prints the embedding of an image or a text.
 
 use std::path::PathBuf;
 
@@ -14,15 +14,15 @@ use crate::exit::CliError;
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("input").required(true))]
 pub(crate) struct EmbedArgs {
-    /// A picture file.
+    /// Image file to embed.
     #[arg(group = "input")]
-    picture: Option<PathBuf>,
-    /// Words instead of a picture.
-    #[arg(long, short, group = "input", value_name = "WORDS")]
+    image: Option<PathBuf>,
+    /// Text to embed instead of an image.
+    #[arg(long, short, group = "input", value_name = "TEXT")]
     text: Option<String>,
     #[command(flatten)]
-    within: InCollection,
-    /// The collection's model or field; that of a search if left out.
+    scope: InCollection,
+    /// Model or field to use. Defaults to the one that a search would use.
     #[arg(long = "model", visible_alias = "field", value_name = "NAME")]
     field: Option<String>,
 }
@@ -32,24 +32,24 @@ pub(crate) async fn run(context: &Context, args: EmbedArgs) -> Result<(), CliErr
         text: args.text.unwrap_or_default(),
         ..EmbedInput::default()
     };
-    if let Some(path) = &args.picture {
-        let whole = tokio::fs::read(path).await.map_err(CliError::reading(path))?;
-        input.image = scale_to_fit(whole.into(), &Limits::default());
+    if let Some(path) = &args.image {
+        let content = tokio::fs::read(path).await.map_err(CliError::reading(path))?;
+        input.image = scale_to_fit(content.into(), &Limits::default());
     }
     let (field, mut outcomes) = context
         .connect()
         .await?
-        .embed(&args.within.collection, vec![input], &args.field.unwrap_or_default())
+        .embed(&args.scope.collection, vec![input], &args.field.unwrap_or_default())
         .await?;
     let result = outcomes.pop().transpose()?.unwrap_or_default();
     let embedding = result
         .embedding
-        .ok_or_else(|| CliError::Usage(format!("{field} knows nothing that these words name")))?;
+        .ok_or_else(|| CliError::Usage(format!("{field} does not know any of these words")))?;
     if !result.unknown_words.is_empty() {
         crate::output::note(format!("Unknown words, ignored: {}.", result.unknown_words.join(", ")));
     }
-    let for_programs = || json!({ "embedding": embedding, "field": field, "unknown_words": result.unknown_words });
+    let render_json = || json!({ "embedding": embedding, "field": field, "unknown_words": result.unknown_words });
     context
         .output
-        .result(for_programs, || format!("{:?}\n", embedding.values))
+        .result(render_json, || format!("{:?}\n", embedding.values))
 }

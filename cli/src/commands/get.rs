@@ -10,7 +10,7 @@ use omma_common::schema::built_in;
 use serde_json::json;
 
 use super::Context;
-use super::search::consistency;
+use super::search::consistency_parser;
 use crate::args::InCollection;
 use crate::exit::CliError;
 use crate::output::note;
@@ -19,19 +19,19 @@ use crate::text::hex;
 
 #[derive(Debug, Args)]
 pub(crate) struct GetArgs {
-    /// Ids of the images.
+    /// IDs of the images.
     #[arg(required = true, num_args = 1..=omma_common::limits::MAX_IDS)]
     ids: Vec<String>,
     #[command(flatten)]
-    within: InCollection,
-    /// Include the embeddings (with --json), by the names of their fields.
+    scope: InCollection,
+    /// Include the embeddings in the --json output, keyed by field name.
     #[arg(long, alias = "embedding")]
     embeddings: bool,
     /// Write the thumbnail of the first image, a small JPEG, to this file.
     #[arg(long, value_name = "FILE")]
     thumbnail: Option<PathBuf>,
-    /// How fresh the answer must be.
-    #[arg(long, default_value = "linearizable", value_parser = consistency())]
+    /// Read consistency level.
+    #[arg(long, default_value = "linearizable", value_parser = consistency_parser())]
     consistency: Consistency,
 }
 
@@ -44,7 +44,7 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
         ..ReadOptions::default()
     };
     let images = omma
-        .batch_get_images(&args.within.collection, args.ids.clone(), &options)
+        .batch_get_images(&args.scope.collection, args.ids.clone(), &options)
         .await?;
     if let (Some(file), Some(image)) = (&args.thumbnail, images.first()) {
         if image.thumbnail.is_empty() {
@@ -55,7 +55,7 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
     let missing: Vec<&String> = args
         .ids
         .iter()
-        .filter(|id| !images.iter().any(|i| i.id == **id))
+        .filter(|id| !images.iter().any(|image| image.id == **id))
         .collect();
     context.output.result(
         || json!({ "images": images, "missing": missing }),
@@ -63,46 +63,47 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
             if images.is_empty() {
                 String::new()
             } else {
-                table(&images) + &of_files(&images)
+                table(&images) + &describe_file_metadata(&images)
             }
         },
     )?;
     for Image { id, .. } in images.iter().filter(|image| image.needs_content) {
         note(format!(
-            "omma: a model has not seen {id:?}, which has no thumbnail: index its picture again"
+            "omma: {id:?} is missing a field that cannot be computed from a thumbnail: index its file again"
         ));
     }
     for id in &missing {
-        note(format!("omma: there is no image {id:?} in {}", args.within.collection));
+        note(format!("omma: there is no image {id:?} in {}", args.scope.collection));
     }
     if missing.is_empty() {
         Ok(())
     } else {
-        Err(CliError::Some(missing.len()))
+        Err(CliError::Incomplete(missing.len()))
     }
 }
 
-/// A line for each image whose file knows something.
-fn of_files(images: &[Image]) -> String {
-    let known = images.iter().filter(|image| !image.file_attributes.is_empty());
-    known
-        .map(|image| format!("\nThe file of {} says: {}", image.id, json!(image.file_attributes)))
+/// Formats one line for each image that has file metadata.
+fn describe_file_metadata(images: &[Image]) -> String {
+    images
+        .iter()
+        .filter(|image| !image.file_attributes.is_empty())
+        .map(|image| format!("\nFile metadata of {}: {}", image.id, json!(image.file_attributes)))
         .collect()
 }
 
 pub(super) fn table(images: &[Image]) -> String {
-    let mut table = Table::new(&["id", "picture's BLAKE3", "attributes"]);
+    let mut table = Table::new(&["id", "BLAKE3", "attributes"]);
     for image in images {
         let digest = match image.content_digest.as_slice() {
-            [] => "(put as an embedding)".to_owned(),
+            [] => "(embedding only)".to_owned(),
             digest => hex(&digest[..digest.len().min(8)]) + "…",
         };
-        let added = image
+        let user_fields = image
             .fields
             .iter()
             .filter(|(name, _)| !name.starts_with(built_in::PREFIX));
-        let known = BTreeMap::from_iter(added.chain(&image.attributes));
-        table.row([image.id.clone(), digest, json!(known).to_string()]);
+        let values: BTreeMap<_, _> = user_fields.chain(&image.attributes).collect();
+        table.row([image.id.clone(), digest, json!(values).to_string()]);
     }
     table.render()
 }

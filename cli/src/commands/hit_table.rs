@@ -6,54 +6,66 @@ use serde_json::json;
 
 use crate::table::Table;
 
+/// Renders the hits, omitting the columns for which no hit has a value.
 pub(super) fn hit_table(hits: &[Hit]) -> String {
-    let mut columns = vec![">rank", ">score"];
-    columns.extend(hits.iter().any(|hit| hit.relevance.is_some()).then_some(">relevance"));
-    columns.push("id");
-    let has_likes = hits.iter().any(|hit| !hit.seed_id.is_empty());
-    columns.extend(has_likes.then_some("because of"));
+    let has_relevance = hits.iter().any(|hit| hit.relevance.is_some());
+    let has_seeds = hits.iter().any(|hit| !hit.seed_id.is_empty());
     let has_boxes = hits.iter().any(|hit| hit.r#box.is_some());
-    columns.extend(has_boxes.then_some("where"));
     let has_matches = hits.iter().any(|hit| !hit.matches.is_empty());
-    columns.extend(has_matches.then_some("matched"));
-    columns.extend(
-        hits.iter()
-            .any(|hit| !hit.attributes.is_empty())
-            .then_some("attributes"),
-    );
+    let has_attributes = hits.iter().any(|hit| !hit.attributes.is_empty());
+
+    let columns: Vec<_> = [
+        (">rank", true),
+        (">score", true),
+        (">relevance", has_relevance),
+        ("id", true),
+        ("because of", has_seeds),
+        ("box", has_boxes),
+        ("matched", has_matches),
+        ("attributes", has_attributes),
+    ]
+    .into_iter()
+    .filter(|(_, is_visible)| *is_visible)
+    .map(|(name, _)| name)
+    .collect();
+
     let mut table = Table::new(&columns);
-    for (i, hit) in hits.iter().enumerate() {
-        let attributes = json!(hit.attributes).to_string();
-        let mut cells = vec![(i + 1).to_string(), format!("{:.4}", hit.score)];
-        cells.extend(hit.relevance.map(|relevance| format!("{relevance:.2}")));
-        cells.extend(
-            [
-                Some(hit.id.clone()),
-                has_likes.then(|| hit.seed_id.clone()),
-                has_boxes.then(|| place(hit)),
-                has_matches.then(|| matched(hit)),
-                Some(attributes),
-            ]
-            .into_iter()
-            .flatten(),
-        );
+    for (index, hit) in hits.iter().enumerate() {
+        let mut cells = vec![(index + 1).to_string(), format!("{:.4}", hit.score)];
+        if let Some(relevance) = hit.relevance {
+            cells.push(format!("{relevance:.2}"));
+        }
+        cells.push(hit.id.clone());
+        if has_seeds {
+            cells.push(hit.seed_id.clone());
+        }
+        if has_boxes {
+            cells.push(format_box(hit));
+        }
+        if has_matches {
+            cells.push(format_matches(hit));
+        }
+        cells.push(json!(hit.attributes).to_string());
         table.row(cells);
     }
     table.render()
 }
 
-fn matched(hit: &Hit) -> String {
-    let shown = |one: &TextMatch| format!("{}: {}", one.attribute, one.words.join(" "));
-    Vec::from_iter(hit.matches.iter().map(shown))
+fn format_matches(hit: &Hit) -> String {
+    let format_match = |text_match: &TextMatch| format!("{}: {}", text_match.attribute, text_match.words.join(" "));
+    hit.matches
+        .iter()
+        .map(format_match)
+        .collect::<Vec<_>>()
         .join("; ")
         .replace(char::is_control, " ")
 }
 
-/// The box of a hit, as `--box` takes it.
-fn place(hit: &Hit) -> String {
-    let Some(part) = hit.r#box else { return String::new() };
-    let numbers = boxes::to_array(part)
-        .map(|number| format!("{:.2}", (number * 100.0 + 0.01).floor() / 100.0))
+/// Formats a hit's bounding box in the syntax of `--box`. Coordinates are rounded down to stay inside the image.
+fn format_box(hit: &Hit) -> String {
+    let Some(region) = hit.r#box else { return String::new() };
+    let coordinates = boxes::to_array(region)
+        .map(|value| format!("{:.2}", (value * 100.0 + 0.01).floor() / 100.0))
         .join(",");
-    format!("{} {numbers}", if hit.verified { "exactly" } else { "around" })
+    format!("{} {coordinates}", if hit.verified { "exactly" } else { "around" })
 }

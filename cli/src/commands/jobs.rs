@@ -1,4 +1,4 @@
-//! `omma jobs`: shows and controls the cluster's long work.
+//! `omma jobs`: lists and controls background jobs.
 
 use clap::{Args, Subcommand};
 use omma_client::Omma;
@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::Context;
 use crate::exit::CliError;
-use crate::job_progress::{failure, follow, obstacle, outcome, rate, time_left};
+use crate::job_progress::{describe_failure, follow, outcome, rate, stall_reason, time_left};
 use crate::json;
 use crate::table::Table;
 use crate::text::thousands;
@@ -23,23 +23,23 @@ pub(crate) struct JobsArgs {
 
 #[derive(Debug, Subcommand)]
 enum JobCommand {
-    /// Show a job's progress until it is done, or has done all that it can for now
+    /// Show a job's progress until it finishes or has no more work for now
     ///
     /// Ctrl-C leaves the job running. The command fails if the job fails or is cancelled.
     Wait(JobId),
-    /// List the images that a job has skipped, each with the reason
+    /// List the images that a job has skipped, and why
     Skipped(JobId),
-    /// Pause a job, within a few seconds
+    /// Pause a job (takes effect within a few seconds)
     Pause(JobId),
-    /// Resume a job where it was paused, or where it has failed
+    /// Resume a paused or failed job
     Resume(JobId),
-    /// End a job for good; what it has done stays done
+    /// Cancel a job without undoing its completed work
     Cancel(JobId),
 }
 
 #[derive(Debug, Args)]
 struct JobId {
-    /// The job's number, as `omma jobs` shows it.
+    /// Job ID, as shown by `omma jobs`.
     job: u64,
 }
 
@@ -48,17 +48,17 @@ pub(crate) async fn run(context: &Context, args: JobsArgs) -> Result<(), CliErro
     let job = match args.command {
         None => {
             let jobs = omma.list_jobs(args.collection.as_deref()).await?;
-            let for_people = || {
+            let render_text = || {
                 if jobs.is_empty() {
                     "There are no jobs.".into()
                 } else {
                     table(&jobs)
                 }
             };
-            return context.output.result(|| json!({ "jobs": jobs }), for_people);
+            return context.output.result(|| json!({ "jobs": jobs }), render_text);
         }
         Some(JobCommand::Wait(JobId { job })) => {
-            // Only a job that exists can be said to go on.
+            // Check that the job exists first. On any error, `follow` reports that the job is still running.
             let job = follow(&omma, omma.get_job(job).await?.job_id).await?;
             let text = outcome(&omma, &job).await?;
             return context.output.result(|| json!(job), || text);
@@ -80,7 +80,7 @@ async fn list_skipped(context: &Context, omma: &Omma, job_id: u64) -> Result<(),
         page = omma.list_skipped_images(job_id, &page.next_page_token).await?;
         images.extend(page.images);
     }
-    let for_people = || {
+    let render_text = || {
         let mut table = Table::new(&["id", "reason"]);
         for image in &images {
             table.row([image.id.clone(), json::name(image.reason()).replace('_', " ")]);
@@ -91,18 +91,18 @@ async fn list_skipped(context: &Context, omma: &Omma, job_id: u64) -> Result<(),
             table.render()
         }
     };
-    context.output.result(|| json!({ "images": images }), for_people)
+    context.output.result(|| json!({ "images": images }), render_text)
 }
 
-/// A row for each job, and below them what keeps jobs from getting on.
+/// Renders one row per job, followed by notes about jobs that are stalled or have failed.
 fn table(jobs: &[Job]) -> String {
     let mut table = Table::new(&[
         ">job",
         "collection",
-        "work",
+        "kind",
         "state",
         ">done",
-        ">to do",
+        ">remaining",
         ">skipped",
         ">rate",
         ">time left",
@@ -142,12 +142,13 @@ fn table(jobs: &[Job]) -> String {
         ]);
         if !has_ended && job.skipped_count > 0 && job.kind() == JobKind::Backfill {
             let skipped = thousands(job.skipped_count);
-            notes +=
-                &format!("\nJob {job_id} needs pictures that have no thumbnail ({skipped}): run `omma index` again.");
+            notes += &format!(
+                "\nJob {job_id} needs files for images without a thumbnail ({skipped}): run `omma index` again."
+            );
         }
         if job.state() == JobState::Failed {
-            notes += &format!("\nJob {}", failure(job));
-        } else if let Some(reason) = obstacle(job) {
+            notes += &format!("\nJob {}", describe_failure(job));
+        } else if let Some(reason) = stall_reason(job) {
             notes += &format!("\n{reason}");
         }
     }

@@ -1,4 +1,4 @@
-//! `omma keys …`: creates API keys.
+//! `omma keys`: creates API keys.
 
 use std::time::{Duration, SystemTime};
 
@@ -12,20 +12,20 @@ use crate::exit::CliError;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeysCommand {
-    /// Create a key: prints it once, with the line to add to the file of --api-keys
+    /// Create a key, and print it with the line to add to the --api-keys file
     New {
-        /// Name of the key in the audit log: 1 to 64 of a-z, 0-9, '-', '_'.
+        /// Name of the key in the audit log: 1 to 64 characters from a-z, 0-9, '-' and '_'.
         id: String,
-        /// Roles of the key: read, write, admin. No role includes another one.
+        /// Roles to grant: read, write, admin. No role implies another.
         #[arg(long, value_name = "ROLE,…", value_delimiter = ',', required = true)]
         roles: Vec<Role>,
         /// Collections that the key gives access to: names, or * for all.
         #[arg(long, value_name = "NAME,…", value_delimiter = ',', required = true)]
         collections: Vec<String>,
-        /// Days until the key expires; never if left out.
+        /// Days until the key expires. By default, it never expires.
         #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u64).range(1..=36_500))]
         days: Option<u64>,
-        /// The tenant whose key it is. All keys of a tenant share one account, and so do the collections that they create.
+        /// Tenant that owns the key. A tenant's keys, and the collections that they create, share one set of quotas.
         #[arg(long, value_name = "NAME")]
         tenant: Option<String>,
     },
@@ -39,20 +39,20 @@ pub(crate) fn run(context: &Context, command: KeysCommand) -> Result<(), CliErro
         days,
         tenant,
     } = command;
-    let expires = days.map(|days| SystemTime::now() + Duration::from_hours(24 * days));
-    let made = new_key(&id, &roles, &collections, expires).and_then(|key| match &tenant {
+    let expire_time = days.map(|days| SystemTime::now() + Duration::from_hours(24 * days));
+    let api_key = new_key(&id, &roles, &collections, expire_time).and_then(|key| match &tenant {
         Some(tenant) => key.of_tenant(tenant),
         None => Ok(key),
     });
-    let made = made.map_err(|e| CliError::Usage(e.to_string()))?;
+    let api_key = api_key.map_err(|error| CliError::Usage(error.to_string()))?;
     let text = || {
         format!(
-            "The key, for its owner only; it cannot be shown again:\n  {}\n\nAdd this line to the file of --api-keys; \
-             running coordinators reload it:\n  {}",
-            made.key, made.line
+            "API key (keep it secret; it cannot be shown again):\n  {}\n\nAdd this line to the --api-keys file, which \
+             running coordinators reload automatically:\n  {}",
+            api_key.key, api_key.line
         )
     };
     context
         .output
-        .result(|| json!({ "key": made.key, "line": made.line }), text)
+        .result(|| json!({ "key": api_key.key, "line": api_key.line }), text)
 }

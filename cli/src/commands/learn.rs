@@ -1,4 +1,4 @@
-//! `omma learn`: tunes the search of a collection to its labels.
+//! `omma learn`: trains a projection from labels to improve a collection's search results.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
@@ -20,32 +20,32 @@ use crate::text::count;
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("labels").required(true).multiple(true))]
 pub(crate) struct LearnArgs {
-    /// Table with an image's id or file name and its class in each line, as spreadsheets save it.
+    /// CSV or TSV file with an image ID or file name and its class on each line.
     #[arg(value_name = "LABELS", group = "labels")]
     file: Option<PathBuf>,
-    /// The table's column with the class; if left out, the one called label, class or category. Without a table: the attribute,
-    /// such as a product number.
+    /// Column that holds the class. Defaults to the column named label, class or category. Without a LABELS file, this
+    /// names the attribute that holds the class, such as a product number.
     #[arg(long, value_name = "NAME", group = "labels")]
     label: Option<String>,
-    /// Prefix that `omma index --prefix` has added to the table's file names.
+    /// Prefix that `omma index --prefix` added to the file names in LABELS.
     #[arg(long, value_name = "PREFIX", default_value = "", requires = "file")]
     prefix: String,
     #[command(flatten)]
-    within: InCollection,
-    /// The collection's model or field to learn from; its default if left out.
+    scope: InCollection,
+    /// Model or field to learn from. Defaults to the collection's default field.
     #[arg(long = "model", visible_alias = "field", value_name = "NAME")]
     input: Option<String>,
-    /// Name of the new field; "learned" if left out.
+    /// Name of the new field. Defaults to "learned".
     #[arg(long = "as", value_name = "NAME")]
     name: Option<String>,
-    /// The collection will never have other classes than the labels name. That allows a method which is better for these,
-    /// and worse for others.
+    /// Assume that the labels cover every class that the collection will ever contain. This enables a method that is
+    /// more accurate for these classes, but less accurate for new ones.
     #[arg(long)]
     all_classes: bool,
-    /// Only show what it would gain.
+    /// Report the expected improvement without adding a field.
     #[arg(long)]
     dry_run: bool,
-    /// Return as soon as the job has started; `omma jobs` shows how far it is.
+    /// Return as soon as the job has started. Use `omma jobs` to check its progress.
     #[arg(long)]
     no_wait: bool,
 }
@@ -59,7 +59,7 @@ pub(crate) async fn run(context: &Context, args: LearnArgs) -> Result<(), CliErr
         None => (BTreeMap::new(), args.label.unwrap_or_default()),
     };
     let request = LearnProjectionRequest {
-        collection: args.within.collection,
+        collection: args.scope.collection,
         labels,
         label_attribute,
         input: args.input.unwrap_or_default(),
@@ -69,47 +69,49 @@ pub(crate) async fn run(context: &Context, args: LearnArgs) -> Result<(), CliErr
         request_id: String::new(),
     };
     let omma = context.connect().await?;
-    let learned = omma.learn_projection(request).await?;
-    context.output.say(report(&learned))?;
-    let last = match learned.job_id {
+    let response = omma.learn_projection(request).await?;
+    context.output.message(report(&response))?;
+    let message = match response.job_id {
         0 if args.dry_run => "Nothing was added, as this is a dry run.".to_owned(),
         0 => "Nothing was added.".to_owned(),
         id if args.no_wait => format!(
-            "Job {id} backfills {}. `omma jobs wait {id}` follows it.",
-            learned.field
+            "Job {id} backfills {}. Run `omma jobs wait {id}` to follow its progress.",
+            response.field
         ),
         id => outcome(&omma, &follow(&omma, id).await?).await?,
     };
-    context.output.result(|| json!(learned), || last)
+    context.output.result(|| json!(response), || message)
 }
 
-/// Some of each class, if there are more labels than a request takes.
-fn subsample(all: HashMap<String, String>) -> BTreeMap<String, String> {
-    /// Images of a class that stay together, so that small classes are not torn into single images.
-    const RUN: usize = 10;
-    let step = all.len().div_ceil(MAX_LABELS - RUN).max(1);
+/// Samples the labels evenly across classes if there are more than fit in one request.
+fn subsample(labels: HashMap<String, String>) -> BTreeMap<String, String> {
+    /// Labels are sampled in chunks of this size, so that small classes are not reduced to single images.
+    const CHUNK_SIZE: usize = 10;
+    let step = labels.len().div_ceil(MAX_LABELS - CHUNK_SIZE).max(1);
     if step > 1 {
-        note(format!("Taking one of each {step} labels: more would gain little."));
+        note(format!(
+            "Using one in {step} labels, because more would make little difference."
+        ));
     }
-    let mut by_class = Vec::from_iter(all);
+    let mut by_class: Vec<_> = labels.into_iter().collect();
     by_class.sort_by(|a, b| (&a.1, &a.0).cmp(&(&b.1, &b.0)));
-    by_class.chunks(RUN).step_by(step).flatten().cloned().collect()
+    by_class.chunks(CHUNK_SIZE).step_by(step).flatten().cloned().collect()
 }
 
-fn report(learned: &LearnProjectionResponse) -> String {
-    let images = count(learned.image_count.into(), "image", "images");
-    let classes = count(learned.class_count.into(), "class", "classes");
-    let mut out = format!("Learned from {images} in {classes}, with {}.\n", learned.input);
-    if let Some(first) = learned.unknown_ids.first() {
+fn report(response: &LearnProjectionResponse) -> String {
+    let images = count(response.image_count.into(), "image", "images");
+    let classes = count(response.class_count.into(), "class", "classes");
+    let mut out = format!("Learned from {images} in {classes}, with {}.\n", response.input);
+    if let Some(first) = response.unknown_ids.first() {
         out += &format!(
-            "Left out {} of no image, such as {first}.\n",
-            count(learned.unknown_count.into(), "id", "ids")
+            "Skipped {}, such as {first}.\n",
+            count(response.unknown_count.into(), "unknown ID", "unknown IDs")
         );
     }
-    if learned.single_count > 0 {
+    if response.single_count > 0 {
         out += &format!(
-            "Left out {} with only one image.\n",
-            count(learned.single_count.into(), "class", "classes")
+            "Skipped {} with only one image.\n",
+            count(response.single_count.into(), "class", "classes")
         );
     }
     let mut table = Table::new(&[
@@ -120,28 +122,30 @@ fn report(learned: &LearnProjectionResponse) -> String {
         ">mAP",
     ]);
     let cells = |quality: Option<Quality>| match quality {
-        Some(own) => [own.precision_at_1, own.mean_average_precision].map(|share| format!("{share:.3}")),
+        Some(quality) => [quality.precision_at_1, quality.mean_average_precision].map(|value| format!("{value:.3}")),
         None => ["-", "-"].map(str::to_owned),
     };
-    for trial in &learned.evaluations {
+    for evaluation in &response.evaluations {
         table.row(
-            [name(trial.method()).to_owned()]
+            [method_name(evaluation.method()).to_owned()]
                 .into_iter()
-                .chain(cells(trial.known_classes))
-                .chain(cells(trial.new_classes)),
+                .chain(cells(evaluation.known_classes))
+                .chain(cells(evaluation.new_classes)),
         );
     }
-    let choice = match learned.method() {
-        LearningMethod::Whitening | LearningMethod::Lda => format!("The best method is {}.", name(learned.method())),
+    let choice = match response.method() {
+        LearningMethod::Whitening | LearningMethod::Lda => {
+            format!("The best method is {}.", method_name(response.method()))
+        }
         _ => "No method is clearly better without being worse for new classes.".to_owned(),
     };
-    format!("{out}\nOn images that were held back:\n{}\n{choice}", table.render())
+    format!("{out}\nResults on held-out images:\n{}\n{choice}", table.render())
 }
 
-fn name(method: LearningMethod) -> &'static str {
+fn method_name(method: LearningMethod) -> &'static str {
     match method {
         LearningMethod::Whitening => "whitening",
         LearningMethod::Lda => "LDA",
-        LearningMethod::None | LearningMethod::Unspecified => "as it is",
+        LearningMethod::None | LearningMethod::Unspecified => "baseline",
     }
 }

@@ -8,7 +8,7 @@ use omma_common::limits::MAX_IDS;
 use serde_json::json;
 
 use super::get::table;
-use super::nothing_found::{compared, tell_wrong_name};
+use super::nothing_found::{print_attribute_hint, required_attributes};
 use super::{Context, missing_counts};
 use crate::args::InCollection;
 use crate::exit::CliError;
@@ -16,36 +16,36 @@ use crate::originals::print_paths;
 use crate::output::note;
 use crate::table::Table;
 
-/// Most values that a server counts for each attribute.
+/// The maximum number of distinct values that the server returns per attribute.
 const MAX_VALUES: u32 = 1000;
 
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
     #[command(flatten)]
-    within: InCollection,
-    /// Only images whose attributes satisfy this filter; see `omma search --help`.
+    scope: InCollection,
+    /// Only list images that match this filter (see `omma search --help`).
     #[arg(long = "where", value_name = "FILTER", value_parser = filter::parse)]
     filter: Option<Filter>,
-    /// Only images whose id begins with this.
-    #[arg(long, value_name = "START", default_value = "")]
+    /// Only list images whose ID starts with this prefix.
+    #[arg(long, value_name = "PREFIX", default_value = "")]
     prefix: String,
-    /// Order by this attribute, a number or a time, instead of the id; with a '-' before its name, in descending order.
-    /// Images without the attribute are left out.
-    #[arg(long, value_name = "ATTRIBUTE", allow_hyphen_values = true, value_parser = order)]
+    /// Sort by this numeric or timestamp attribute instead of by ID. Prefix the name with '-' for descending order.
+    /// Images without the attribute are omitted.
+    #[arg(long, value_name = "ATTRIBUTE", allow_hyphen_values = true, value_parser = parse_order)]
     order_by: Option<ImageOrder>,
-    /// The latest images first, by the time when they were first stored. Changes of an image do not count.
+    /// Sort by the time when each image was first stored, newest first. Updates do not change this order.
     #[arg(long, conflicts_with = "order_by")]
     newest: bool,
-    /// The earliest images first.
+    /// Sort by the time when each image was first stored, oldest first.
     #[arg(long, conflicts_with_all = ["order_by", "newest"])]
     oldest: bool,
-    /// In a random order, which is always the same: the first images are a sample.
+    /// List images in a fixed pseudorandom order, so that the first results are a random sample.
     #[arg(long, conflicts_with_all = ["order_by", "newest", "oldest"])]
     shuffled: bool,
-    /// Print only the paths of the images' files, one on each line. This machine must have indexed their folder.
+    /// Print only file paths, one per line. The folder must have been indexed from this machine.
     #[arg(long, conflicts_with = "json")]
     paths: bool,
-    /// Most images to list; 0 for all.
+    /// Maximum number of images to list, or 0 for all.
     #[arg(short = 'n', long, value_name = "IMAGES", default_value_t = 100)]
     limit: usize,
 }
@@ -53,26 +53,26 @@ pub(crate) struct ListArgs {
 #[derive(Debug, Args)]
 pub(crate) struct CountArgs {
     #[command(flatten)]
-    within: InCollection,
-    /// Only images whose attributes satisfy this filter; see `omma search --help`.
+    scope: InCollection,
+    /// Only count images that match this filter (see `omma search --help`).
     #[arg(long = "where", value_name = "FILTER", value_parser = filter::parse)]
     filter: Option<Filter>,
-    /// Also count the images for each value of this attribute. Can be repeated.
+    /// Also count the images for each value of this attribute. May be repeated.
     #[arg(long, value_name = "ATTRIBUTE")]
     by: Vec<String>,
-    /// With --by: count times by their day, month or year.
+    /// With --by, group timestamps by day, month or year.
     #[arg(long, requires = "by", value_parser = ["day", "month", "year"])]
     per: Option<String>,
-    /// With --by: most values to show, those with most images first.
+    /// With --by, the maximum number of values to show, most frequent first.
     #[arg(short = 'n', long, value_name = "VALUES", default_value_t = 100, requires = "by",
           value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_VALUES)))]
     limit: u32,
 }
 
-fn order(text: &str) -> Result<ImageOrder, String> {
+fn parse_order(text: &str) -> Result<ImageOrder, String> {
     let (attribute, descending) = text.strip_prefix('-').map_or((text, false), |name| (name, true));
     match attribute {
-        "" => Err("name an attribute".to_owned()),
+        "" => Err("expected an attribute name".to_owned()),
         name => Ok(ImageOrder {
             attribute: name.to_owned(),
             descending,
@@ -87,7 +87,7 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
     let limit = if args.limit == 0 { usize::MAX } else { args.limit };
     let by_create_time = args.newest || args.oldest;
     let shuffled = args.shuffled;
-    let other_order = ImageOrder {
+    let built_in_order = ImageOrder {
         attribute: String::new(),
         descending: args.newest,
         by_create_time,
@@ -96,11 +96,11 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
     let options = ListOptions {
         filter: args.filter,
         id_prefix: args.prefix,
-        order: args.order_by.or((by_create_time || shuffled).then_some(other_order)),
+        order: args.order_by.or((by_create_time || shuffled).then_some(built_in_order)),
         page_size: limit.saturating_add(1).min(MAX_IDS) as u32,
         ..ListOptions::default()
     };
-    let collection = &args.within.collection;
+    let collection = &args.scope.collection;
     let mut images = Vec::<Image>::new();
     let mut page_token = String::new();
     loop {
@@ -114,24 +114,26 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
             break;
         }
     }
-    let more = images.len() > limit;
+    let has_more = images.len() > limit;
     images.truncate(limit);
 
     if images.is_empty() {
         let order = options.order.iter().filter(|order| !order.attribute.is_empty());
-        // Without a filter, an order by numbers or times lists some: so the attribute has another type.
+        // Without a filter, an empty result means that the sort attribute is missing or has an unsortable type.
+        // Comparing it with a number produces the hint for the second case.
         let number = options.filter.is_none().then(|| omma_client::attributes::integer(0));
         let order = order.map(|order| (order.attribute.as_str(), number.as_ref()));
-        let filter = options.filter.iter().flat_map(compared);
-        tell_wrong_name(&omma, collection, order.chain(filter).collect()).await?;
+        let filter = options.filter.iter().flat_map(required_attributes);
+        print_attribute_hint(&omma, collection, order.chain(filter).collect()).await?;
     }
-    match args.paths {
-        true => print_paths(&omma, collection, images.into_iter().map(|image| image.id).collect()).await?,
-        false => context
+    if args.paths {
+        print_paths(&omma, collection, images.into_iter().map(|image| image.id).collect()).await?;
+    } else {
+        context
             .output
-            .result(|| json!({ "images": images, "more": more }), || table(&images))?,
+            .result(|| json!({ "images": images, "more": has_more }), || table(&images))?;
     }
-    if more {
+    if has_more {
         note(format!(
             "omma: there are more images; list all with -n 0, or twice as many with -n {}",
             limit.saturating_mul(2)
@@ -142,7 +144,7 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
 
 pub(crate) async fn count(context: &Context, args: CountArgs) -> Result<(), CliError> {
     let omma = context.connect().await?;
-    let collection = &args.within.collection;
+    let collection = &args.scope.collection;
     let period = args
         .per
         .and_then(|name| Period::from_str_name(&format!("PERIOD_{}", name.to_uppercase())))
@@ -152,24 +154,29 @@ pub(crate) async fn count(context: &Context, args: CountArgs) -> Result<(), CliE
         .await?;
     missing_counts::print_warnings(&counts.missing_counts);
     if counts.image_count == 0 {
-        tell_wrong_name(&omma, collection, args.filter.iter().flat_map(compared).collect()).await?;
+        print_attribute_hint(
+            &omma,
+            collection,
+            args.filter.iter().flat_map(required_attributes).collect(),
+        )
+        .await?;
     }
-    for cut in counts.attributes.iter().filter(|counts| counts.truncated) {
-        let attribute = &cut.attribute;
-        let n = cut.values.len();
-        let hint = if n < MAX_VALUES as usize {
+    for facet in counts.attributes.iter().filter(|facet| facet.truncated) {
+        let attribute = &facet.attribute;
+        let value_count = facet.values.len();
+        let hint = if value_count < MAX_VALUES as usize {
             format!(" (-n {MAX_VALUES} shows more)")
         } else {
             String::new()
         };
         note(format!(
-            "omma: {attribute} has more values than these {n}, which have the most images{hint}"
+            "omma: {attribute} has more values than the {value_count} most frequent ones shown{hint}"
         ));
     }
     context.output.result(
         || json!(counts),
         || {
-            let tables = counts.attributes.iter().map(|one| values(one, period));
+            let tables = counts.attributes.iter().map(|facet| value_table(facet, period));
             std::iter::once(format!("{}\n", counts.image_count))
                 .chain(tables)
                 .collect::<Vec<_>>()
@@ -178,21 +185,20 @@ pub(crate) async fn count(context: &Context, args: CountArgs) -> Result<(), CliE
     )
 }
 
-/// Periods are in the order of time.
-fn values(counts: &AttributeCounts, period: Period) -> String {
+/// Renders the image count for each value of an attribute. Time periods are sorted chronologically.
+fn value_table(counts: &AttributeCounts, period: Period) -> String {
     let mut table = Table::new(&["value", ">images"]);
-    let name = |value: &ValueCount| match (value.value.as_ref().and_then(|own| own.kind.as_ref()), period) {
+    let name = |value: &ValueCount| match (value.value.as_ref().and_then(|value| value.kind.as_ref()), period) {
         (Some(Kind::TimestampValue(time)), Period::Day) => format!("{:.10}", time.to_string()),
         (Some(Kind::TimestampValue(time)), Period::Month) => format!("{:.7}", time.to_string()),
         (Some(Kind::TimestampValue(time)), Period::Year) => format!("{:.4}", time.to_string()),
         _ => json!(value.value).to_string(),
     };
-    let mut rows = Vec::from_iter(
-        counts
-            .values
-            .iter()
-            .map(|value| [name(value), value.image_count.to_string()]),
-    );
+    let mut rows: Vec<_> = counts
+        .values
+        .iter()
+        .map(|value| [name(value), value.image_count.to_string()])
+        .collect();
     if period != Period::Unspecified {
         rows.sort();
     }

@@ -9,7 +9,10 @@ use crate::text::count;
 pub(super) fn warnings(missing_counts: &BTreeMap<String, u64>) -> impl Iterator<Item = String> {
     missing_counts.iter().map(|(field, image_count)| {
         let images = count(*image_count, "image", "images");
-        format!("The result may be incomplete: {field} has no value for {images}. `omma jobs` shows whether a job computes it.")
+        format!(
+            "The result may be incomplete: {field} has no value for {images}. \
+             `omma jobs` shows whether a job computes it."
+        )
     })
 }
 

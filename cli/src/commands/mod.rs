@@ -1,4 +1,4 @@
-//! One file per command.
+//! The subcommands of `omma`, one per module.
 
 pub(crate) mod alias;
 pub(crate) mod certs;
@@ -18,7 +18,7 @@ mod missing_counts;
 pub(crate) mod model;
 mod model_test;
 mod nothing_found;
-mod reading;
+mod parsed_query;
 pub(crate) mod recommend;
 pub(crate) mod search;
 pub(crate) mod serve;
@@ -28,14 +28,14 @@ pub(crate) mod update;
 
 use omma_client::{Builder, Omma};
 
-use crate::args::Global;
+use crate::args::GlobalArgs;
 use crate::exit::CliError;
 use crate::output::Output;
 
-/// What every command gets: global options and the output.
+/// The global options and the output format, which are passed to every command.
 #[derive(Debug, Clone)]
 pub(crate) struct Context {
-    pub(crate) global: Global,
+    pub(crate) global: GlobalArgs,
     pub(crate) output: Output,
 }
 
@@ -44,7 +44,7 @@ impl Context {
         Ok(self.client().connect().await?)
     }
 
-    /// A client that is not connected yet.
+    /// Returns a client builder that is configured from the global options.
     fn client(&self) -> Builder {
         let mut builder = Omma::builder(&self.global.endpoint).timeout(self.global.timeout);
         if let Some(ca) = &self.global.ca {

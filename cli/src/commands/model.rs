@@ -1,4 +1,4 @@
-//! `omma model …`: fetches models from their publishers, and manages those of the cluster.
+//! `omma model`: downloads models from their publishers, and manages the cluster's models.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,59 +10,60 @@ use serde_json::json;
 
 use super::Context;
 use crate::exit::{CliError, blocking};
-use crate::handover::{self, MODEL_HELP};
 use crate::hub::{self, Record, Repository, ocr};
+use crate::model_upload::{self, MODEL_HELP};
 use crate::output::note;
 use crate::table::Table;
 use crate::text::thousands;
 
-const OTHER_MODELS: &str = "Any other size of SigLIP, SigLIP 2, CLIP or DINOv2 goes by its repository, OWNER/NAME";
+const OTHER_MODELS: &str =
+    "For other variants of SigLIP, SigLIP 2, CLIP or DINOv2, use the repository name, OWNER/NAME";
 
-/// How long `omma model list` waits for a cluster, which it does not need.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// The time after which `omma model list` gives up on the cluster, and only lists the recommended models.
+const CLUSTER_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ModelCommand {
-    /// Fetch a model from its publisher to this machine
+    /// Download a model from Hugging Face
     ///
-    /// An interrupted download goes on where it ended. Each file is checked against the digest that the hub has for it.
-    /// Files in the cache of the hub's own tools are not fetched again.
+    /// Interrupted downloads are resumed, and each file is verified against its published digest. Files that are
+    /// already in the Hugging Face cache are reused.
     Get(GetArgs),
-    /// List the recommended models with their licences, and the cluster's models
+    /// List the recommended models with their licenses, and the cluster's models
     List,
-    /// Run a model on this machine, and print its device, its agreement with the CPU, and its speed
+    /// Run a model locally, and report its device, throughput and accuracy relative to the CPU
     ///
-    /// It needs no server. If a GPU cannot be used, it says what is missing.
+    /// This does not need a server. If a GPU cannot be used, the command explains why.
     Test(super::model_test::TestArgs),
-    /// Hand a model to the cluster without adding it to a collection
+    /// Upload a model to the cluster without adding it to a collection
     ///
-    /// Admins of single collections can then add it, and backups that need it can be restored.
+    /// Collection admins can then add it to their collections, and backups that need it can be restored.
     Add {
         #[arg(help = MODEL_HELP)]
         model: String,
-        /// Its name in the cluster, if another model has its own.
+        /// Name to use if the cluster already has a different model with the same name.
         #[arg(long = "as", value_name = "NAME")]
         name: Option<String>,
     },
-    /// Delete a model from the cluster that no collection uses
+    /// Delete an unused model from the cluster
     Delete {
-        /// Its name in the cluster.
+        /// Name of the model in the cluster.
         name: String,
     },
 }
 
 #[derive(Debug, Clone, Args)]
 pub(crate) struct GetArgs {
-    /// A name that `omma model list` shows, such as siglip2; or the repository of any SigLIP, SigLIP 2, CLIP or DINOv2,
-    /// such as facebook/dinov2-base.
+    /// A name from `omma model list` (such as siglip2), or the repository of any SigLIP, SigLIP 2, CLIP or DINOv2 model
+    /// (such as facebook/dinov2-base).
     name: String,
-    /// Folder for the model, which must not exist yet; one in the cache folder if left out.
+    /// Folder to download the model to, which must not exist yet. Defaults to a folder in the cache.
     #[arg(long, value_name = "FOLDER")]
     to: Option<PathBuf>,
-    /// Branch, tag or commit of the model's repository. If left out: a fixed commit of a recommended model, else main.
+    /// Branch, tag or commit to download. Defaults to a pinned commit for recommended models, and to main otherwise.
     #[arg(long, value_name = "REVISION")]
     revision: Option<String>,
-    /// URL of the hub, or of a mirror with the same API.
+    /// URL of the Hugging Face Hub, or of a compatible mirror.
     #[arg(long, value_name = "URL", env = hub::URL_VARIABLE, default_value = hub::DEFAULT_URL)]
     hub: String,
 }
@@ -73,7 +74,7 @@ pub(crate) async fn run(context: &Context, command: ModelCommand) -> Result<(), 
         ModelCommand::List => list(context).await,
         ModelCommand::Test(args) => super::model_test::run(context, args).await,
         ModelCommand::Add { model, name } => {
-            let model = handover::model(&context.connect().await?, &model, name.as_deref()).await?;
+            let model = model_upload::ensure_model(&context.connect().await?, &model, name.as_deref()).await?;
             context
                 .output
                 .result(|| json!(model), || format!("The cluster has the model {}.", model.name))
@@ -86,22 +87,21 @@ pub(crate) async fn run(context: &Context, command: ModelCommand) -> Result<(), 
     }
 }
 
-/// Fetches the value of `--model` if it is a recommended model that is not there yet. Other repositories need
-/// `omma model get`, because a mistyped folder looks like one.
+/// Downloads the model named by `--model` if it is a recommended model that is not cached yet. Other repositories
+/// require `omma model get`, because a mistyped folder path looks like a repository name.
 pub(crate) async fn fetch_if_recommended(model: &Path) -> Result<(), CliError> {
-    // The files of a model that is there are checked when it is loaded.
-    let is_missing = |name: &&str| !model.exists() && !models::folder(name).is_some_and(|folder| folder.exists());
-    if let Some(name) = model
-        .to_str()
-        .filter(|name| models::recommended(name).is_some())
-        .filter(is_missing)
+    // A cached model is not verified here, because that happens when it is loaded.
+    if let Some(name) = model.to_str()
+        && models::recommended(name).is_some()
+        && !model.exists()
+        && !models::folder(name).is_some_and(|folder| folder.exists())
     {
         fetch_named(name).await?;
     }
     Ok(())
 }
 
-/// Does what `omma model get NAME` does. Returns the model's folder.
+/// Downloads a model with the default options of `omma model get`, and returns its folder.
 pub(crate) async fn fetch_named(name: &str) -> Result<PathBuf, CliError> {
     let hub = std::env::var(hub::URL_VARIABLE).unwrap_or_else(|_| hub::DEFAULT_URL.to_owned());
     let args = GetArgs {
@@ -117,23 +117,22 @@ pub(crate) async fn fetch_named(name: &str) -> Result<PathBuf, CliError> {
     }
 }
 
-fn no_cache() -> CliError {
+fn no_cache_error() -> CliError {
     CliError::Usage("there is no cache folder for the model: set OMMA_CACHE".into())
 }
 
 async fn fetch_ocr(args: &GetArgs) -> Result<PathBuf, CliError> {
     if args.revision.is_some() {
         return Err(CliError::Usage(
-            "--revision does not fit this model, which is in two repositories".into(),
+            "--revision cannot be used with this model, because it comes from two repositories".into(),
         ));
     }
-    let folder = args.to.clone().or_else(ocr::folder).ok_or_else(no_cache)?;
-    ocr::fetch(&args.hub, hub::cache_folder().as_deref(), &folder)
-        .await
-        .map(|()| folder)
+    let folder = args.to.clone().or_else(ocr::folder).ok_or_else(no_cache_error)?;
+    ocr::fetch(&args.hub, hub::cache_folder().as_deref(), &folder).await?;
+    Ok(folder)
 }
 
-/// Fetches the model, or checks its files if it is there. Returns its folder.
+/// Downloads the model, or verifies its files if it is already present. Returns its folder and its download record.
 async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
     let name = args.name.as_str();
     let repository = models::repository(name).ok_or_else(|| {
@@ -142,8 +141,14 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
             "there is no model {name:?}; `omma model list` shows {names} and more. {OTHER_MODELS}"
         ))
     })?;
-    let folder = args.to.clone().or_else(|| models::folder(name)).ok_or_else(no_cache)?;
+    let folder = args
+        .to
+        .clone()
+        .or_else(|| models::folder(name))
+        .ok_or_else(no_cache_error)?;
     let hub = || Repository::new(&args.hub, repository, hub::cache_folder().as_deref());
+
+    // Some recommended models are another model with a different input size.
     if let Some(side) = models::recommended(name)
         .and_then(|model| model.side)
         .filter(|_| !folder.exists())
@@ -154,7 +159,7 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
             ..args.clone()
         };
         let (original, record) = Box::pin(fetch(&original)).await?;
-        return hub::resized(&original, record, side, &folder)
+        return hub::create_resized(&original, record, side, &folder)
             .await
             .map(|record| (folder, record));
     }
@@ -170,23 +175,23 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
         Some(revision) => Some(hub()?.commit(revision).await?),
         None => None,
     };
-    let record = existing(Record::read(&folder), repository, commit.as_deref()).map_err(|content| {
+    let record = check_existing(Record::read(&folder), repository, commit.as_deref()).map_err(|content| {
         CliError::Usage(format!(
-            "{} exists, and has {content}; name a new folder with --to",
+            "{} already exists and contains {content}; choose a new folder with --to",
             folder.display()
         ))
     })?;
     note(format!("Checking the files of {name} …"));
     let check = move || match omma_encoder::check_fetched_model(&folder) {
         Ok(()) => Ok((folder, record)),
-        Err(damaged) => Err(CliError::Failed(damaged.message)),
+        Err(error) => Err(CliError::Failed(error.message)),
     };
     blocking("checking the model's files", check).await?
 }
 
-/// The record of a folder if it has the wanted model, else what it has. A folder is never replaced: a cluster may
-/// depend on its weights.
-fn existing(record: Option<Record>, repository: &str, revision: Option<&str>) -> Result<Record, String> {
+/// Returns a folder's record if it matches the requested model, and a description of its contents otherwise. An
+/// existing folder is never overwritten, because a cluster may depend on its weights.
+fn check_existing(record: Option<Record>, repository: &str, revision: Option<&str>) -> Result<Record, String> {
     let record = record.ok_or("no model that Omma has fetched")?;
     if record.repository != repository || revision.is_some_and(|revision| revision != record.revision) {
         return Err(format!("{} at commit {}", record.repository, record.revision));
@@ -197,61 +202,80 @@ fn existing(record: Option<Record>, repository: &str, revision: Option<&str>) ->
 async fn get(context: &Context, args: GetArgs) -> Result<(), CliError> {
     if args.name == ocr::NAME {
         let folder = fetch_ocr(&args).await?;
-        let human = || format!("PP-OCR is in {}.\nLicence: Apache-2.0.", folder.display());
+        let render_text = || format!("PP-OCR is in {}.\nLicense: Apache-2.0.", folder.display());
         return context.output.result(
-            || json!({ "name": ocr::NAME, "folder": folder, "licence": "Apache-2.0" }),
-            human,
+            || json!({ "name": ocr::NAME, "folder": folder, "license": "Apache-2.0" }),
+            render_text,
         );
     }
-    let (
-        folder,
-        Record {
-            repository, revision, ..
-        },
-    ) = fetch(&args).await?;
+    let (folder, record) = fetch(&args).await?;
+    let Record {
+        repository, revision, ..
+    } = record;
     let name = &args.name;
-    let licence = models::recommended(&args.name).map(|model| model.licence);
-    let json = || json!({ "name": name, "folder": folder, "repository": repository, "revision": revision, "licence": licence });
-    let human = || {
-        let place = folder.display().to_string();
-        let value = if args.to.is_some() { &place } else { name };
+    let license = models::recommended(&args.name).map(|model| model.licence);
+    let json = || {
+        json!({
+            "name": name,
+            "folder": folder,
+            "repository": repository,
+            "revision": revision,
+            "license": license,
+        })
+    };
+    let render_text = || {
+        let path = folder.display().to_string();
+        let value = if args.to.is_some() { &path } else { name };
         format!(
-            "{repository} at commit {revision} is in {place}.\nLicence: {}.\n\n\
+            "{repository} at commit {revision} is in {path}.\nLicense: {}.\n\n\
              To add it to a collection:\n  omma collection add-model COLLECTION {value}",
-            licence.unwrap_or("see the repository")
+            license.unwrap_or("see the repository")
         )
     };
-    context.output.result(json, human)
+    context.output.result(json, render_text)
 }
 
 async fn list(context: &Context) -> Result<(), CliError> {
-    let asking = async {
-        let omma = context.client().timeout(PATIENCE).retries(0).connect().await?;
+    let request = async {
+        let omma = context.client().timeout(CLUSTER_TIMEOUT).retries(0).connect().await?;
         tokio::try_join!(omma.list_models(), omma.list_collections())
     };
-    let cluster = tokio::time::timeout(PATIENCE, asking).await.ok();
-    let fetched = |model: &Recommended| models::folder(model.name).filter(|folder| folder.is_dir());
+    let cluster = tokio::time::timeout(CLUSTER_TIMEOUT, request).await.ok();
+    let cached_folder = |model: &Recommended| models::folder(model.name).filter(|folder| folder.is_dir());
     let json = || {
         let model = |model: &Recommended| {
             json!({
-                "name": model.name, "repository": model.repository, "revision": model.commit, "licence": model.licence,
-                "purpose": model.purpose, "megabytes": model.megabytes, "measured": model.is_measured,
-                "folder": fetched(model),
+                "name": model.name,
+                "repository": model.repository,
+                "revision": model.commit,
+                "license": model.licence,
+                "purpose": model.purpose,
+                "megabytes": model.megabytes,
+                "measured": model.is_measured,
+                "folder": cached_folder(model),
             })
         };
-        let of_cluster = cluster
+        let cluster_models = cluster
             .as_ref()
-            .and_then(|answer| answer.as_ref().ok())
+            .and_then(|response| response.as_ref().ok())
             .map(|(models, _)| models);
-        json!({ "models": RECOMMENDED.iter().map(model).collect::<Vec<_>>(), "cluster": of_cluster })
+        json!({ "models": RECOMMENDED.iter().map(model).collect::<Vec<_>>(), "cluster": cluster_models })
     };
-    let human = || {
-        let mut table = Table::new(&["name", "for", "repository", ">MB", "licence", "measured", "fetched"]);
-        let yes_or_no = |is| if is { "yes" } else { "no" };
+    let render_text = || {
+        let mut table = Table::new(&[
+            "name",
+            "purpose",
+            "repository",
+            ">MB",
+            "license",
+            "measured",
+            "downloaded",
+        ]);
+        let yes_or_no = |value| if value { "yes" } else { "no" };
         for model in &RECOMMENDED {
             let size = thousands(model.megabytes.into());
             let measured = yes_or_no(model.is_measured);
-            let there = yes_or_no(fetched(model).is_some());
+            let downloaded = yes_or_no(cached_folder(model).is_some());
             let cells = [
                 model.name,
                 model.purpose,
@@ -259,41 +283,46 @@ async fn list(context: &Context) -> Result<(), CliError> {
                 &size,
                 model.licence,
                 measured,
-                there,
+                downloaded,
             ];
             table.row(cells.map(str::to_owned));
         }
-        let built_in = "The built-in efficientnet-lite0 needs no download; it finds things by their English names, not scenes.\n\
-                        efficientnet-lite0-512 is the same with embeddings that take less than half of the memory.\n\
-                        ocr (PP-OCR, 31 MB, Apache-2.0) reads the text in pictures, so that searches find its words.";
-        let of_cluster = match &cluster {
+        let built_in = "efficientnet-lite0 is built in. It finds objects by their English names, but not scenes.\n\
+                        efficientnet-lite0-512 is a variant whose embeddings use less than half the memory.\n\
+                        ocr (PP-OCR, 31 MB, Apache-2.0) makes the text in images searchable.";
+        let cluster_models = match &cluster {
             Some(Ok((models, collections))) => format!("\n\nIn the cluster:\n{}", cluster_table(models, collections)),
-            Some(Err(error)) if !omma_sync::is_unavailable(error) => format!("\n\nThe cluster's are unknown: {error}"),
+            Some(Err(error)) if !omma_sync::is_unavailable(error) => {
+                format!("\n\nCannot list the cluster's models: {error}")
+            }
             _ => String::new(),
         };
-        let how = "`omma collection add-model COLLECTION NAME` adds a model to a collection.";
-        format!("{}\n{OTHER_MODELS}.\n{built_in}\n{how}{of_cluster}", table.render())
+        let hint = "`omma collection add-model COLLECTION NAME` adds a model to a collection.";
+        format!(
+            "{}\n{OTHER_MODELS}.\n{built_in}\n{hint}{cluster_models}",
+            table.render()
+        )
     };
-    context.output.result(json, human)
+    context.output.result(json, render_text)
 }
 
-fn cluster_table(listed: &ListModelsResponse, collections: &[Collection]) -> String {
+fn cluster_table(response: &ListModelsResponse, collections: &[Collection]) -> String {
     let mut table = Table::new(&["name", "vector space", ">dimension", "used by"]);
-    for model in &listed.models {
+    for model in &response.models {
         let space = model.vector_space.clone().unwrap_or_default();
-        let uses = |collection: &&Collection| collection.fields.iter().any(|field| field.model == model.name);
-        let users = collections
+        let mut used_by: Vec<_> = collections
             .iter()
-            .filter(uses)
-            .map(|collection| collection.name.as_str());
-        let users: Vec<_> = users
-            .chain((model.name == listed.default_model).then_some("new collections"))
+            .filter(|collection| collection.fields.iter().any(|field| field.model == model.name))
+            .map(|collection| collection.name.as_str())
             .collect();
+        if model.name == response.default_model {
+            used_by.push("new collections");
+        }
         table.row([
             model.name.clone(),
             space.id,
             space.dimension.to_string(),
-            users.join(", "),
+            used_by.join(", "),
         ]);
     }
     table.render()
@@ -304,14 +333,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_with_something_else_does_not_count_as_fetched() {
+    fn folder_with_a_different_model_is_rejected() {
         let record = Record {
             repository: "a/b".into(),
             revision: "c0".into(),
             files: Default::default(),
         };
-        let accepts = |repository, revision| existing(Some(record.clone()), repository, revision).is_ok();
+        let accepts = |repository, revision| check_existing(Some(record.clone()), repository, revision).is_ok();
         assert!(accepts("a/b", None) && accepts("a/b", Some("c0")));
-        assert!(!accepts("a/x", None) && !accepts("a/b", Some("c1")) && existing(None, "a/b", None).is_err());
+        assert!(!accepts("a/x", None) && !accepts("a/b", Some("c1")) && check_existing(None, "a/b", None).is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! `omma model test`: runs a model on this machine as a server would, and says on what, how exactly, and how fast.
+//! `omma model test`: runs a model locally as a server would, and reports its device, accuracy and throughput.
 
 use std::io::Cursor;
 use std::path::{Path, PathBuf};
@@ -17,25 +17,25 @@ use super::Context;
 use crate::exit::{CliError, blocking};
 use crate::runtime_library;
 
-const MEASURED_TIME: Duration = Duration::from_secs(3);
-/// Of the measured picture, in pixels.
-const SIZE: (u32, u32) = (640, 480);
+const BENCHMARK_DURATION: Duration = Duration::from_secs(3);
+const IMAGE_WIDTH: u32 = 640;
+const IMAGE_HEIGHT: u32 = 480;
 const DRIVER_FOLDER: &str = "/proc/driver/nvidia";
 
 #[derive(Debug, Args)]
 pub(crate) struct TestArgs {
-    /// A name of `omma model list`, which is downloaded once, or a model's folder; the built-in model if left out.
+    /// A name from `omma model list` (downloaded on first use), or a model folder. Defaults to the built-in model.
     model: Option<PathBuf>,
-    /// Device that runs the model: auto, cpu, or cuda:N. The command fails if it cannot use cuda:N.
+    /// Device to run the model on: auto, cpu, or cuda:N. With cuda:N, the command fails if that GPU cannot be used.
     #[arg(long, env = "OMMA_DEVICE", default_value = "auto")]
     device: Device,
-    /// Numbers in which a model from its publisher's files computes: int8, float16 or float; chosen to suit the device if left out.
+    /// Inference precision for downloaded models: int8, float16 or float. The default depends on the device.
     #[arg(long, env = "OMMA_MODEL_PRECISION", value_name = "PRECISION")]
     model_precision: Option<Precision>,
-    /// Most pictures per inference; chosen to suit the device if left out.
-    #[arg(long, value_name = "PICTURES", value_parser = clap::value_parser!(u16).range(1..=256))]
+    /// Maximum number of images per inference batch. The default depends on the device.
+    #[arg(long, value_name = "IMAGES", value_parser = clap::value_parser!(u16).range(1..=256))]
     max_batch: Option<u16>,
-    /// The ONNX Runtime library. If left out: OMMA_ONNXRUNTIME, or else one for the CPU that is downloaded once.
+    /// Path to the ONNX Runtime library. Defaults to OMMA_ONNXRUNTIME, or to a CPU build downloaded on first use.
     #[arg(long, value_name = "FILE")]
     onnxruntime: Option<PathBuf>,
 }
@@ -46,7 +46,7 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
         super::model::fetch_if_recommended(model).await?;
     }
     let model = args.model.map(ModelSource::named).unwrap_or_default();
-    let driver = driver(Path::new(DRIVER_FOLDER));
+    let driver = describe_driver(Path::new(DRIVER_FOLDER));
     let precision = args.model_precision;
     let max_batch = args.max_batch.map_or(0, usize::from);
     let config = EncoderConfig {
@@ -57,7 +57,7 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
         runtime_library,
         ..EncoderConfig::default()
     };
-    let failed = |error: ApiError| {
+    let to_cli_error = |error: ApiError| {
         let advice = advice(&error.message).filter(|_| error.message.contains("cannot run on"));
         CliError::Failed(format!(
             "{}{}",
@@ -67,54 +67,58 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
     };
     let encoder = blocking("loading the model", || Encoder::start(config))
         .await?
-        .map_err(failed)?;
-    let rate = images_per_second(&encoder, picture()?).await.map_err(failed)?;
+        .map_err(to_cli_error)?;
+    let rate = measure_throughput(&encoder, test_image()?)
+        .await
+        .map_err(to_cli_error)?;
     let info = encoder.default_model().info();
     let device = encoder.default_model().device();
     let gpu = encoder
         .default_model()
         .gpu_failure()
         .map_or_else(|| info.gpu.clone(), Err);
-    if let (Err(problem), Device::Cuda(_)) = (&gpu, args.device) {
+    if let (Err(error), Device::Cuda(_)) = (&gpu, args.device) {
         return Err(CliError::Failed(format!(
-            "the GPU has failed after its test: {problem}"
+            "the GPU failed during the benchmark: {error}"
         )));
     }
     let json = || {
         let test = info.gpu.as_ref().ok();
         json!({
-            "model": info.model, "library": info.runtime, "driver": driver, "device": device.to_string(),
-            "precision": test.and_then(|test| test.precision).map(|own| own.to_string()),
-            "agreement": test.map(|test| test.agreement), "batch": test.map(|test| test.batch),
-            "gpu_problem": gpu.as_ref().err(), "images_per_second": rate,
+            "model": info.model,
+            "library": info.runtime,
+            "driver": driver,
+            "device": device.to_string(),
+            "precision": test.and_then(|test| test.precision).map(|precision| precision.to_string()),
+            "agreement": test.map(|test| test.agreement),
+            "batch": test.map(|test| test.batch),
+            "gpu_error": gpu.as_ref().err(),
+            "images_per_second": rate,
         })
     };
-    let human = || {
-        let driver_text = driver.as_deref().unwrap_or("none of NVIDIA's");
-        let head = format!(
+    let render_text = || {
+        let driver_text = driver.as_deref().unwrap_or("no NVIDIA driver");
+        let header = format!(
             "model      {}\nlibrary    {}\ndriver     {driver_text}",
             info.model, info.runtime
         );
-        let speed = format!(
-            "speed      {rate:.1} pictures a second, of {} × {} pixels",
-            SIZE.0, SIZE.1
-        );
+        let speed = format!("speed      {rate:.1} images/s at {IMAGE_WIDTH} × {IMAGE_HEIGHT} pixels");
         match &gpu {
-            Ok(test) => format!("{head}\n{}\n{speed}", on_gpu(device, test)),
-            Err(_) if args.device == Device::Cpu => format!("{head}\ndevice     cpu\n{speed}"),
-            Err(problem) => {
-                let advice = advice(problem).map_or(String::new(), |text| format!("\n{text}"));
+            Ok(test) => format!("{header}\n{}\n{speed}", describe_gpu(device, test)),
+            Err(_) if args.device == Device::Cpu => format!("{header}\ndevice     cpu\n{speed}"),
+            Err(error) => {
+                let advice = advice(error).map_or(String::new(), |text| format!("\n{text}"));
                 format!(
-                    "{head}\ndevice     cpu\n{speed}\n\nNo GPU is used: {}.{advice}",
-                    problem.trim_end_matches('.')
+                    "{header}\ndevice     cpu\n{speed}\n\nNo GPU is used: {}.{advice}",
+                    error.trim_end_matches('.')
                 )
             }
         }
     };
-    context.output.result(json, human)
+    context.output.result(json, render_text)
 }
 
-fn on_gpu(
+fn describe_gpu(
     device: Device,
     GpuTest {
         precision,
@@ -122,47 +126,45 @@ fn on_gpu(
         batch,
     }: &GpuTest,
 ) -> String {
-    let precision = precision.map_or(String::new(), |own| format!(", in {own}"));
-    format!("device     {device}{precision}, {batch} pictures at once\nagreement  cosine {agreement:.5} to the CPU")
+    let precision = precision.map_or(String::new(), |precision| format!(", in {precision}"));
+    format!("device     {device}{precision}, batch size {batch}\nagreement  cosine {agreement:.5} to the CPU")
 }
 
-/// What is missing, in plain words.
-fn advice(problem: &str) -> Option<&'static str> {
-    // A container sees the driver's folder even without a card. The second file is that of Linux on Windows.
+/// Suggests a fix for common GPU errors.
+fn advice(error: &str) -> Option<&'static str> {
+    // Check the device files, because containers see `DRIVER_FOLDER` even without GPU access. WSL uses /dev/dxg.
     let has_driver = ["/dev/nvidiactl", "/dev/dxg"]
         .iter()
         .any(|file| Path::new(file).exists());
-    if problem.contains("cannot open shared object file") && !problem.contains("libcuda.so") {
-        Some("A library of CUDA 12 or cuDNN 9 is missing: install it, and add its folder to LD_LIBRARY_PATH.")
+    if error.contains("cannot open shared object file") && !error.contains("libcuda.so") {
+        Some("A CUDA 12 or cuDNN 9 library is missing: install it, and add its folder to LD_LIBRARY_PATH.")
     } else if !has_driver {
-        Some("This machine has no driver of NVIDIA's, or this container was started without `--gpus`.")
-    } else if problem.contains("driver version is insufficient") {
+        Some("This machine has no NVIDIA driver, or this container was started without `--gpus`.")
+    } else if error.contains("driver version is insufficient") {
         Some("The driver is too old for CUDA 12: update it.")
-    } else if problem.contains("no kernel image") || problem.contains("ARCH_MISMATCH") {
-        Some("These libraries have no code for this card: it may be too old.")
-    } else if problem.contains("Failed to allocate") || problem.contains("out of memory") {
-        Some("The card has too little free memory: `nvidia-smi` shows who uses it.")
+    } else if error.contains("no kernel image") || error.contains("ARCH_MISMATCH") {
+        Some("The installed libraries do not support this GPU, which may be too old.")
+    } else if error.contains("Failed to allocate") || error.contains("out of memory") {
+        Some("The GPU is out of memory: run `nvidia-smi` to see which processes use it.")
     } else {
         None
     }
 }
 
-/// The version of NVIDIA's driver and the names of its cards, from its `folder`.
-fn driver(folder: &Path) -> Option<String> {
+/// Reads the NVIDIA driver version and the GPU names from the driver's procfs `folder`.
+fn describe_driver(folder: &Path) -> Option<String> {
     let text = std::fs::read_to_string(folder.join("version")).ok()?;
     let is_version = |word: &&str| word.contains('.') && word.split('.').all(|part| part.parse::<u32>().is_ok());
     let version = format!(
         "NVIDIA {}",
-        text.split_whitespace()
-            .find(is_version)
-            .unwrap_or("of an unknown version")
+        text.split_whitespace().find(is_version).unwrap_or("(unknown version)")
     );
-    let cards = std::fs::read_dir(folder.join("gpus"))
+    let gpus = std::fs::read_dir(folder.join("gpus"))
         .into_iter()
         .flatten()
         .flatten()
-        .filter_map(|card| {
-            let text = std::fs::read_to_string(card.path().join("information")).ok()?;
+        .filter_map(|gpu| {
+            let text = std::fs::read_to_string(gpu.path().join("information")).ok()?;
             Some(
                 text.lines()
                     .find_map(|line| line.strip_prefix("Model:"))?
@@ -170,48 +172,49 @@ fn driver(folder: &Path) -> Option<String> {
                     .to_owned(),
             )
         });
-    Some(Vec::from_iter(std::iter::once(version).chain(cards)).join(", "))
+    Some(std::iter::once(version).chain(gpus).collect::<Vec<_>>().join(", "))
 }
 
-fn picture() -> Result<Bytes, CliError> {
-    let pixels = RgbImage::from_fn(SIZE.0, SIZE.1, |x, y| {
+fn test_image() -> Result<Bytes, CliError> {
+    let pixels = RgbImage::from_fn(IMAGE_WIDTH, IMAGE_HEIGHT, |x, y| {
         Rgb([x / 3, y / 2, (x ^ y) / 4].map(|value| value as u8))
     });
     let mut jpeg = Cursor::new(Vec::new());
     pixels
         .write_to(&mut jpeg, ImageFormat::Jpeg)
-        .map_err(|error| CliError::Failed(format!("cannot draw a picture: {error}")))?;
+        .map_err(|error| CliError::Failed(format!("cannot encode the test image: {error}")))?;
     Ok(jpeg.into_inner().into())
 }
 
-/// With decoding, and with enough pictures at once to keep the device busy.
-async fn images_per_second(encoder: &Encoder, picture: Bytes) -> Result<f64, ApiError> {
+/// Returns the throughput in images per second, including decoding, with enough concurrency to saturate the device.
+async fn measure_throughput(encoder: &Encoder, image: Bytes) -> Result<f64, ApiError> {
     let models = [encoder.default_model().framed(Framing::Whole)];
     let encode = || {
         encoder.encode(
-            picture.clone(),
+            image.clone(),
             &models,
             Flow::COMMON,
             Deadline::after(Duration::from_mins(5)),
             false,
         )
     };
-    // The first picture starts a decoder.
+    // Warm up: the first image starts a decoder process.
     encode().await?;
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let begun = Instant::now();
-    let at_once = (2 * cores)
+    let start = Instant::now();
+    let concurrency = (2 * cores)
         .max(models[0].info().gpu.as_ref().map_or(0, |test| 3 * test.batch))
         .min(256);
-    let send = async |_| {
+    let worker = async |_| {
         let mut count = 0;
-        while begun.elapsed() < MEASURED_TIME {
-            count += encode().await.map(|_| 1)?;
+        while start.elapsed() < BENCHMARK_DURATION {
+            encode().await?;
+            count += 1;
         }
         Ok::<u32, ApiError>(count)
     };
-    let count: u32 = try_join_all((0..at_once).map(send)).await?.into_iter().sum();
-    Ok(f64::from(count) / begun.elapsed().as_secs_f64())
+    let count: u32 = try_join_all((0..concurrency).map(worker)).await?.into_iter().sum();
+    Ok(f64::from(count) / start.elapsed().as_secs_f64())
 }
 
 #[cfg(test)]
@@ -219,17 +222,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_driver_is_named_with_its_cards() {
+    fn driver_description_lists_the_gpus() {
         let folder = tempfile::tempdir().unwrap();
-        assert_eq!(driver(folder.path()), None);
-        let card = folder.path().join("gpus/0000:00:04.0");
-        std::fs::create_dir_all(&card).unwrap();
-        std::fs::write(card.join("information"), "Model: \t\t Tesla T4\nIRQ:   \t\t 35\n").unwrap();
+        assert_eq!(describe_driver(folder.path()), None);
+        let gpu = folder.path().join("gpus/0000:00:04.0");
+        std::fs::create_dir_all(&gpu).unwrap();
+        std::fs::write(gpu.join("information"), "Model: \t\t Tesla T4\nIRQ:   \t\t 35\n").unwrap();
         std::fs::write(
             folder.path().join("version"),
             "NVRM version: NVIDIA UNIX x86_64 Kernel Module  550.54.15  Tue",
         )
         .unwrap();
-        assert_eq!(driver(folder.path()).unwrap(), "NVIDIA 550.54.15, Tesla T4");
+        assert_eq!(describe_driver(folder.path()).unwrap(), "NVIDIA 550.54.15, Tesla T4");
     }
 }

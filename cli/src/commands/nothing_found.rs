@@ -1,4 +1,4 @@
-//! Explains why a search found nothing, with a few more searches.
+//! Explains an empty result by running a few diagnostic queries.
 
 use omma_client::proto::filter::Condition;
 use omma_client::proto::range_condition::{Lower, Upper};
@@ -11,21 +11,21 @@ use crate::exit::CliError;
 use crate::output::note;
 use crate::text::class;
 
-/// Most attributes to check.
-const ATTRIBUTES: usize = 8;
-/// Images whose attributes are checked.
-const SAMPLE: u32 = 100;
+/// The maximum number of attributes to check.
+const MAX_ATTRIBUTES: usize = 8;
+/// The number of images that are sampled to check an attribute.
+const SAMPLE_SIZE: u32 = 100;
 
-/// Returns the reason as a sentence; a general one if the other searches fail.
+/// Returns a sentence that explains why `query` has no hits. Falls back to a generic one if the diagnosis fails.
 pub(super) async fn reason(omma: &Omma, collection: &str, query: &Query, options: &SearchOptions) -> String {
-    let found = explain(omma, collection, query, options).await;
-    found.unwrap_or_else(|_| "No image is similar enough, or none satisfies the filter.".into())
+    let explanation = explain(omma, collection, query, options).await;
+    explanation.unwrap_or_else(|_| "No image is similar enough, or none satisfies the filter.".into())
 }
 
 async fn explain(omma: &Omma, collection: &str, query: &Query, options: &SearchOptions) -> Result<String, ClientError> {
     if omma.get_collection(collection).await?.image_count() == 0 {
         return Ok(format!(
-            "The collection {collection} is empty: `omma index` adds pictures."
+            "The collection {collection} is empty. Use `omma index` to add images."
         ));
     }
     let search = async |k: u32, filter: Option<Filter>| {
@@ -37,131 +37,141 @@ async fn explain(omma: &Omma, collection: &str, query: &Query, options: &SearchO
             group_by: None,
             ..query.clone()
         };
-        omma.search(collection, query, options).await.map(|answer| answer.hits)
+        omma.search(collection, query, options)
+            .await
+            .map(|response| response.hits)
     };
     if (query.min_score.is_some() || query.min_relevance.is_some())
         && let Some(nearest) = search(1, query.filter.clone()).await?.first()
     {
-        let (what, has, asked) = match nearest.relevance.zip(query.min_relevance) {
-            Some((relevance, asked)) if relevance < asked => ("relevance", relevance, asked),
+        let (metric, actual, minimum) = match nearest.relevance.zip(query.min_relevance) {
+            Some((relevance, minimum)) if relevance < minimum => ("relevance", relevance, minimum),
             _ => ("score", nearest.score, query.min_score.unwrap_or(-1.0)),
         };
         let id = &nearest.id;
         return Ok(format!(
-            "No image is similar enough: the best, {id}, has a {what} of {has:.4}, less than {asked}."
+            "No image is similar enough: the best, {id}, has a {metric} of {actual:.4}, less than {minimum}."
         ));
     }
-    let Some(wanted) = &query.filter else {
-        let has_words = matches!(query.target, Some(Target::Text(_)));
-        return Ok(if has_words {
-            "No image fits these words."
+    let Some(filter) = &query.filter else {
+        let is_text_query = matches!(query.target, Some(Target::Text(_)));
+        return Ok(if is_text_query {
+            "No image matches this text."
         } else {
             "There is no other image."
         }
         .into());
     };
-    let why = wrong_name(omma, collection, compared(wanted)).await?;
-    Ok(why.unwrap_or_else(|| "No other image satisfies the filter.".into()))
+    let hint = diagnose_attributes(omma, collection, required_attributes(filter)).await?;
+    Ok(hint.unwrap_or_else(|| "No other image satisfies the filter.".into()))
 }
 
-/// After an empty answer, tells the user if no image has one of the attributes.
-pub(super) async fn tell_wrong_name(
+/// Prints a hint if one of the attributes does not exist, or has a different type than the value paired with it.
+pub(super) async fn print_attribute_hint(
     omma: &Omma,
     collection: &str,
     names: Vec<(&str, Option<&AttributeValue>)>,
 ) -> Result<(), CliError> {
-    if let Some(why) = wrong_name(omma, collection, names).await? {
-        note(format!("omma: {why}"));
+    if let Some(hint) = diagnose_attributes(omma, collection, names).await? {
+        note(format!("omma: {hint}"));
     }
     Ok(())
 }
 
-/// Explains which attribute no image has, or which one has another type than the value it is compared with.
-async fn wrong_name(
+/// Describes the first attribute that no image has, or whose type differs from the value that it is compared with.
+async fn diagnose_attributes(
     omma: &Omma,
     collection: &str,
     names: Vec<(&str, Option<&AttributeValue>)>,
 ) -> Result<Option<String>, ClientError> {
-    let some = async |filter: Option<Filter>| {
+    let sample_images = async |filter: Option<Filter>| {
         let options = ListOptions {
             filter,
-            page_size: SAMPLE,
+            page_size: SAMPLE_SIZE,
             ..ListOptions::default()
         };
         omma.list_images(collection, &options, "").await.map(|page| page.images)
     };
-    for (attribute, value) in names.into_iter().take(ATTRIBUTES) {
-        let having = some(Some(filter::exists(attribute))).await?;
-        if having.is_empty() {
-            let described = omma.get_collection(collection).await?;
-            if Schema::from(&described).with_attribute(attribute).is_some() {
+    for (attribute, value) in names.into_iter().take(MAX_ATTRIBUTES) {
+        let images = sample_images(Some(filter::exists(attribute))).await?;
+        if images.is_empty() {
+            let collection_info = omma.get_collection(collection).await?;
+            if Schema::from(&collection_info).with_attribute(attribute).is_some() {
                 return Ok(Some(format!(
                     "No image has a value of {attribute} yet: see `omma jobs`."
                 )));
             }
-            return Ok(Some(no_such_attribute(attribute, &some(None).await?)));
+            return Ok(Some(describe_missing_attribute(attribute, &sample_images(None).await?)));
         }
-        if let Some(why) = value.and_then(|value| other_type(attribute, value, &having)) {
-            return Ok(Some(why));
+        if let Some(hint) = value.and_then(|value| describe_type_mismatch(attribute, value, &images)) {
+            return Ok(Some(hint));
         }
     }
     Ok(None)
 }
 
-/// The attribute that each image with a place has.
-const PLACE: &str = "place.latitude";
+/// An attribute that every image with a GPS location has.
+const LOCATION_ATTRIBUTE: &str = "place.latitude";
 
-/// Attributes that an image needs to satisfy the filter, each with a value that it is compared with.
-pub(super) fn compared(filter: &Filter) -> Vec<(&str, Option<&AttributeValue>)> {
+/// Returns the attributes that `filter` requires, each with a value that it is compared with, if there is one.
+pub(super) fn required_attributes(filter: &Filter) -> Vec<(&str, Option<&AttributeValue>)> {
     match &filter.condition {
-        Some(Condition::Equals(c)) => vec![(&c.attribute, c.value.as_ref())],
-        Some(Condition::In(c)) => vec![(&c.attribute, c.values.first())],
-        Some(Condition::Range(c)) => match (&c.lower, &c.upper) {
+        Some(Condition::Equals(condition)) => vec![(&condition.attribute, condition.value.as_ref())],
+        Some(Condition::In(condition)) => vec![(&condition.attribute, condition.values.first())],
+        Some(Condition::Range(condition)) => match (&condition.lower, &condition.upper) {
             (Some(Lower::GreaterThan(value) | Lower::AtLeast(value)), _)
-            | (_, Some(Upper::LessThan(value) | Upper::AtMost(value))) => vec![(&c.attribute, Some(value))],
-            (None, None) => vec![(&c.attribute, None)],
+            | (_, Some(Upper::LessThan(value) | Upper::AtMost(value))) => vec![(&condition.attribute, Some(value))],
+            (None, None) => vec![(&condition.attribute, None)],
         },
-        Some(Condition::Exists(c)) => vec![(&c.attribute, None)],
-        Some(Condition::HasWords(c) | Condition::BeginsWith(c)) => {
-            Vec::from_iter((!c.attribute.is_empty()).then_some((c.attribute.as_str(), None)))
+        Some(Condition::Exists(condition)) => vec![(&condition.attribute, None)],
+        Some(Condition::HasWords(condition) | Condition::BeginsWith(condition)) => {
+            if condition.attribute.is_empty() {
+                vec![]
+            } else {
+                vec![(&condition.attribute, None)]
+            }
         }
-        Some(Condition::AllOf(list) | Condition::AnyOf(list)) => list.filters.iter().flat_map(compared).collect(),
-        // A place that is not kept has an explanation of its own.
-        Some(Condition::Within(c)) if c.attribute == "place" => vec![(PLACE, None)],
+        Some(Condition::AllOf(list) | Condition::AnyOf(list)) => {
+            list.filters.iter().flat_map(required_attributes).collect()
+        }
+        // `describe_missing_attribute` has a specific hint for GPS locations, which are not stored by default.
+        Some(Condition::Within(condition)) if condition.attribute == "place" => vec![(LOCATION_ATTRIBUTE, None)],
         Some(Condition::Not(_) | Condition::Text(_) | Condition::Within(_) | Condition::Ids(_)) | None => vec![],
     }
 }
 
-fn no_such_attribute(attribute: &str, others: &[Image]) -> String {
-    if attribute == PLACE {
-        return "No image has a place. Places are only kept after `omma collection update --keep-gps`.".to_owned();
+fn describe_missing_attribute(attribute: &str, sample: &[Image]) -> String {
+    if attribute == LOCATION_ATTRIBUTE {
+        return "No image has a location. Run `omma collection update --keep-gps` to store locations.".to_owned();
     }
-    let all = others
+    let keys = sample
         .iter()
         .flat_map(|image| image.attributes.keys().chain(image.file_attributes.keys()));
-    let mut names: Vec<&str> = all.map(String::as_str).collect();
+    let mut names: Vec<&str> = keys.map(String::as_str).collect();
     names.sort_unstable();
     names.dedup();
     match names.as_slice() {
-        [] => format!("No image has an attribute {attribute}, and the first {SAMPLE} have none at all."),
+        [] => format!("No image has an attribute {attribute}, and the first {SAMPLE_SIZE} have none at all."),
         names => format!(
-            "No image has an attribute {attribute}. There are: {}.",
+            "No image has an attribute {attribute}. Available attributes: {}.",
             names.join(", ")
         ),
     }
 }
 
-/// Explains a comparison that never holds, because the attribute has another type in all images of `having`.
-fn other_type(attribute: &str, value: &AttributeValue, having: &[Image]) -> Option<String> {
-    let wanted = class(value)?;
-    let mut stored = having
+/// Explains a comparison that can never match, because the attribute has a different type in all of `images`.
+fn describe_type_mismatch(attribute: &str, value: &AttributeValue, images: &[Image]) -> Option<String> {
+    let expected_type = class(value)?;
+    let mut stored = images
         .iter()
         .filter_map(|image| image.attributes.get(attribute).or(image.file_attributes.get(attribute)));
-    let example = stored.clone().next()?;
-    let other = stored.all(|stored| class(stored) != Some(wanted));
-    let is = class(example)?;
+    let example = values.clone().next()?;
+    let is_mismatch = values.all(|value| class(value) != Some(expected_type));
+    let actual_type = class(example)?;
     let example = serde_json::json!(example);
-    other.then(|| format!("{attribute} is {is} here, such as {example}, which cannot be compared with {wanted}."))
+    is_mismatch.then(|| {
+        format!("{attribute} is {actual_type} here, such as {example}, which cannot be compared with {expected_type}.")
+    })
 }
 
 #[cfg(test)]
@@ -171,9 +181,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_filter_needs_certain_attributes_and_types() {
+    fn required_attributes_skip_negations() {
         let filter = filter::parse("price < 10 and not sold = true and (color = 'red' or exists(size))").unwrap();
-        let names: Vec<_> = compared(&filter)
+        let names: Vec<_> = required_attributes(&filter)
             .iter()
             .map(|(name, value)| (*name, value.and_then(class)))
             .collect();
@@ -184,19 +194,25 @@ mod tests {
     }
 
     #[test]
-    fn wrong_types_and_unknown_attributes_are_named() {
-        let hit = |value| Image {
+    fn wrong_types_and_unknown_attributes_are_explained() {
+        let image = |value| Image {
             attributes: [("price".to_owned(), value)].into(),
             ..Image::default()
         };
         let ten = integer(10);
         let expected = "price is a text here, such as \"5,99\", which cannot be compared with a number.";
-        assert_eq!(other_type("price", &ten, &[hit(string("5,99"))]), Some(expected.into()));
         assert_eq!(
-            other_type("price", &ten, &[hit(string("5,99")), hit(float(5.99))]),
+            describe_type_mismatch("price", &ten, &[image(string("5,99"))]),
+            Some(expected.into())
+        );
+        assert_eq!(
+            describe_type_mismatch("price", &ten, &[image(string("5,99")), image(float(5.99))]),
             None
         );
-        let expected = "No image has an attribute prize. There are: price.";
-        assert_eq!(no_such_attribute("prize", &[hit(ten.clone()), hit(ten)]), expected);
+        let expected = "No image has an attribute prize. Available attributes: price.";
+        assert_eq!(
+            describe_missing_attribute("prize", &[image(ten.clone()), image(ten)]),
+            expected
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! `omma recommend`: finds images for a history of likes and dislikes.
+//! `omma recommend`: recommends images based on likes and dislikes.
 
 use std::path::{Path, PathBuf};
 
@@ -10,38 +10,51 @@ use serde_json::json;
 
 use super::Context;
 use super::hit_table::hit_table;
-use super::search::{PageArgs, number};
+use super::search::{PageArgs, float_in_range};
 use crate::args::InCollection;
 use crate::exit::CliError;
 use crate::text::count;
 
 #[derive(Debug, Args)]
 pub(crate) struct RecommendArgs {
-    /// Ids of the liked images: up to 1,000 with the disliked ones.
+    /// IDs of liked images. At most 1,000 likes and dislikes are allowed in total.
     #[arg(value_name = "ID", required_unless_present = "likes_file")]
     likes: Vec<String>,
-    /// A file with more of them, one in each line.
+    /// Read IDs of liked images from this file, one per line.
     #[arg(long = "likes", value_name = "FILE")]
     likes_file: Option<PathBuf>,
-    /// Id of a disliked image.
+    /// ID of a disliked image. May be repeated.
     #[arg(long = "dislike", value_name = "ID")]
     dislikes: Vec<String>,
-    /// A file with more of them, one in each line.
+    /// Read IDs of disliked images from this file, one per line.
     #[arg(long = "dislikes", value_name = "FILE", id = "dislikes_file")]
     dislikes_file: Option<PathBuf>,
     #[command(flatten)]
-    within: InCollection,
-    /// The collection's model or field to compare; its default if left out.
+    scope: InCollection,
+    /// Model or field to use. Defaults to the collection's default field.
     #[arg(long = "model", visible_alias = "field", value_name = "NAME")]
     field: Option<String>,
     /// Number of hits.
-    #[arg(short, long, alias = "limit", default_value_t = DEFAULT_K, value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_K)))]
+    #[arg(
+        short,
+        long,
+        alias = "limit",
+        default_value_t = DEFAULT_K,
+        value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_K))
+    )]
     k: u32,
-    /// Only images whose attributes satisfy this filter; see `omma search --help`.
+    /// Only recommend images that match this filter (see `omma search --help`).
     #[arg(long = "where", value_name = "FILTER", value_parser = filter::parse)]
     filter: Option<Filter>,
-    /// Prefer hits that differ from each other, from 0 to 1: `--diverse` is `--diverse=0.5`.
-    #[arg(long, value_name = "HOW MUCH", num_args = 0..=1, require_equals = true, default_missing_value = "0.5", value_parser = number(0.0, 1.0))]
+    /// Diversify the results, with a strength from 0 to 1. Without a value, the strength is 0.5.
+    #[arg(
+        long,
+        value_name = "STRENGTH",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "0.5",
+        value_parser = float_in_range(0.0, 1.0)
+    )]
     diverse: Option<f32>,
     /// Return only the best hit of each group that `omma duplicates` has found.
     #[arg(long)]
@@ -52,9 +65,9 @@ pub(crate) struct RecommendArgs {
 
 pub(crate) async fn run(context: &Context, args: RecommendArgs) -> Result<(), CliError> {
     let request = RecommendRequest {
-        collection: args.within.collection,
-        likes: with_lines(args.likes, args.likes_file.as_deref()).await?,
-        dislikes: with_lines(args.dislikes, args.dislikes_file.as_deref()).await?,
+        collection: args.scope.collection,
+        likes: append_ids_from_file(args.likes, args.likes_file.as_deref()).await?,
+        dislikes: append_ids_from_file(args.dislikes, args.dislikes_file.as_deref()).await?,
         k: args.k,
         filter: args.filter,
         field: args.field.unwrap_or_default(),
@@ -66,11 +79,12 @@ pub(crate) async fn run(context: &Context, args: RecommendArgs) -> Result<(), Cl
         page_token: args.page.page_token,
         ..RecommendRequest::default()
     };
-    let answer = context.connect().await?.recommend(request).await?;
-    context.output.result(|| json!(answer), || human(&answer))
+    let response = context.connect().await?.recommend(request).await?;
+    context.output.result(|| json!(response), || render_text(&response))
 }
 
-async fn with_lines(mut ids: Vec<String>, file: Option<&Path>) -> Result<Vec<String>, CliError> {
+/// Returns `ids` followed by the non-empty lines of `file`.
+async fn append_ids_from_file(mut ids: Vec<String>, file: Option<&Path>) -> Result<Vec<String>, CliError> {
     if let Some(path) = file {
         let text = tokio::fs::read_to_string(path).await.map_err(CliError::reading(path))?;
         ids.extend(text.lines().filter(|line| !line.is_empty()).map(str::to_owned));
@@ -78,22 +92,22 @@ async fn with_lines(mut ids: Vec<String>, file: Option<&Path>) -> Result<Vec<Str
     Ok(ids)
 }
 
-fn human(answer: &RecommendResponse) -> String {
-    let mut out = if answer.hits.is_empty() {
+fn render_text(response: &RecommendResponse) -> String {
+    let mut out = if response.hits.is_empty() {
         "No other image is left to recommend.\n".to_owned()
     } else {
-        hit_table(&answer.hits)
+        hit_table(&response.hits)
     };
-    for name in &answer.unknown_attributes {
+    for name in &response.unknown_attributes {
         out += &format!("No image has an attribute {name:?}.\n");
     }
-    if let Some(first) = answer.unknown_ids.first() {
-        let unknown = count(answer.unknown_ids.len() as u64, "id", "ids");
+    if let Some(first) = response.unknown_ids.first() {
+        let unknown = count(response.unknown_ids.len() as u64, "ID", "IDs");
         out += &format!(
-            "\nIgnored {unknown} of no image that {} has seen, such as {first}.\n",
-            answer.field
+            "\nIgnored {unknown} without an embedding in {}, such as {first}.\n",
+            response.field
         );
     }
-    out.extend(super::missing_counts::warnings(&answer.missing_counts).map(|warning| format!("\n{warning}\n")));
+    out.extend(super::missing_counts::warnings(&response.missing_counts).map(|warning| format!("\n{warning}\n")));
     out
 }

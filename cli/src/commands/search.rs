@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
-use omma_client::proto::weighted_target::Target as Part;
+use omma_client::proto::weighted_target::Target;
 use omma_client::proto::{
     BoundingBox, Consistency, Embedding, Filter, GroupBy, Query, SearchResponse, SearchTimings, WeightedField,
 };
@@ -25,48 +25,68 @@ use crate::originals::print_paths;
 use crate::text::{duration, proto_duration};
 
 #[derive(Debug, Args)]
-#[command(group = clap::ArgGroup::new("target").required(true).multiple(true), after_long_help = filters())]
+#[command(group = clap::ArgGroup::new("target").required(true).multiple(true), after_long_help = filter_help())]
 pub(crate) struct SearchArgs {
     #[command(flatten)]
     target: TargetArgs,
     #[command(flatten)]
-    within: InCollection,
-    /// The collection's model or field to search with; its default if left out. Several give one ranking, as in
-    /// "siglip2,dinov2-small:2". A weight is from 0.001 to 100, and 1 if left out.
-    #[arg(long = "model", visible_alias = "field", value_name = "NAME[:WEIGHT]", value_delimiter = ',', value_parser = weighted)]
+    scope: InCollection,
+    /// Model or field to search. Defaults to the collection's default field.
+    ///
+    /// Several can be combined into one ranking, as in "siglip2,dinov2-small:2". Weights range from 0.001 to 100, and
+    /// default to 1.
+    #[arg(
+        long = "model",
+        visible_alias = "field",
+        value_name = "NAME[:WEIGHT]",
+        value_delimiter = ',',
+        value_parser = parse_weighted_field
+    )]
     fields: Vec<WeightedField>,
-    /// Search for only this part of the picture or stored image, in fractions of its width and height: 0.5,0,0.5,0.5 is its
-    /// top right quarter.
-    #[arg(long = "box", value_name = "LEFT,TOP,WIDTH,HEIGHT", value_parser = crop)]
+    /// Search for only this region of the query image, in fractions of its width and height. For example,
+    /// 0.5,0,0.5,0.5 is the top right quarter.
+    #[arg(long = "box", value_name = "LEFT,TOP,WIDTH,HEIGHT", value_parser = parse_box)]
     crop: Option<BoundingBox>,
     /// Compare only whole images, even if the collection has regions.
     #[arg(long)]
     without_regions: bool,
-    /// How much it counts that an image's name, keywords or other texts have the words, 0 to 100; 1 if left out. With 0, only
-    /// what the pictures show counts.
-    #[arg(long, value_name = "WEIGHT", value_parser = number(0.0, 100.0), requires = "text")]
+    /// Weight of keyword search relative to semantic search, from 0 to 100. Defaults to 1. With 0, matches in file
+    /// names, keywords and other text are ignored.
+    #[arg(long, value_name = "WEIGHT", value_parser = float_in_range(0.0, 100.0), requires = "text")]
     text_weight: Option<f32>,
-    /// Search for a date in the text as ordinary words, instead of turning it into a filter on when the photo was taken.
+    /// Treat dates in the text as ordinary words, instead of filtering by when the photo was taken.
     #[arg(long, requires = "text")]
     no_parse_dates: bool,
     /// Number of hits.
-    #[arg(short, long, alias = "limit", default_value_t = DEFAULT_K, value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_K)))]
+    #[arg(
+        short,
+        long,
+        alias = "limit",
+        default_value_t = DEFAULT_K,
+        value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_K))
+    )]
     k: u32,
-    /// Leave out hits with a lower score, -1 to 1. What is a good score depends on the model and on the kind of query.
-    #[arg(long, value_name = "SCORE", allow_negative_numbers = true, value_parser = number(-1.0, 1.0))]
+    /// Minimum score of a hit, from -1 to 1. A good threshold depends on the model and the type of query.
+    #[arg(long, value_name = "SCORE", allow_negative_numbers = true, value_parser = float_in_range(-1.0, 1.0))]
     min_score: Option<f32>,
-    /// Leave out hits with a lower relevance, 0 to 1. Relevance means the same for all models and queries.
-    #[arg(long, value_name = "RELEVANCE", value_parser = number(0.0, 1.0))]
+    /// Minimum relevance of a hit, from 0 to 1. Unlike scores, relevance is comparable across models and queries.
+    #[arg(long, value_name = "RELEVANCE", value_parser = float_in_range(0.0, 1.0))]
     min_relevance: Option<f32>,
-    /// Leave out images that do not really match the query, even if none remain. The same as --min-relevance 0.5.
+    /// Only return good matches, even if that leaves no hits. Equivalent to --min-relevance 0.5.
     #[arg(long, conflicts_with = "min_relevance")]
     only_matches: bool,
-    /// How thoroughly to search, as a factor from 0.1 to 100. A higher one finds more of the nearest images, and takes
-    /// longer.
-    #[arg(long, value_name = "FACTOR", value_parser = number(0.1, 100.0))]
+    /// Multiplier for the number of candidates to examine, from 0.1 to 100. Higher values improve recall, but are slower.
+    #[arg(long, value_name = "FACTOR", value_parser = float_in_range(0.1, 100.0))]
     accuracy: Option<f32>,
-    /// Prefer hits that differ from each other, from 0 to 1: `--diverse` is `--diverse=0.5`.
-    #[arg(long, value_name = "HOW MUCH", num_args = 0..=1, require_equals = true, default_missing_value = "0.5", value_parser = number(0.0, 1.0))]
+    /// Diversify the results, with a strength from 0 to 1. Without a value, the strength is 0.5.
+    #[arg(
+        long,
+        value_name = "STRENGTH",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "0.5",
+        value_parser = float_in_range(0.0, 1.0)
+    )]
     diverse: Option<f32>,
     /// Return at most one hit for each value of this attribute, such as a product number.
     #[arg(long, value_name = "ATTRIBUTE")]
@@ -78,53 +98,54 @@ pub(crate) struct SearchArgs {
     /// Return only the best hit of each group that `omma duplicates` has found.
     #[arg(long, conflicts_with = "group_by")]
     distinct: bool,
-    /// Also find the duplicates that are hidden.
+    /// Include hidden duplicates.
     #[arg(long)]
     hidden: bool,
-    /// Return the copies of one picture or stored image, and say what kind each is. A comparison of the pictures decides,
-    /// not the score.
-    #[arg(long, conflicts_with_all = ["fields", "k", "min_score", "min_relevance", "only_matches", "accuracy", "group_by",
-                                      "distinct", "diverse", "filter", "consistency", "allow_partial", "crop", "without_regions",
-                                      "page_token", "attribute_names", "thumbnails"])]
+    /// Find copies of the query image, and show the kind of each copy. Uses geometric verification instead of scores.
+    #[arg(long, conflicts_with_all = [
+        "fields", "k", "min_score", "min_relevance", "only_matches", "accuracy", "group_by", "distinct", "diverse",
+        "filter", "consistency", "allow_partial", "crop", "without_regions", "page_token", "attribute_names",
+        "thumbnails",
+    ])]
     copies: bool,
-    /// Only images whose attributes satisfy this filter, such as "color = 'red' and price < 10"; see below.
+    /// Only return images that match this filter, such as "color = 'red' and price < 10". See below for the syntax.
     #[arg(long = "where", value_name = "FILTER", value_parser = filter::parse)]
     filter: Option<Filter>,
-    /// How fresh the answer must be.
-    #[arg(long, default_value = "linearizable", value_parser = consistency())]
+    /// Read consistency level.
+    #[arg(long, default_value = "linearizable", value_parser = consistency_parser())]
     consistency: Consistency,
-    /// Accept an answer that lacks some shard groups.
+    /// Return partial results if some shard groups are unavailable.
     #[arg(long)]
     allow_partial: bool,
-    /// Print only the paths of the hits' files, one on each line. This machine must have indexed their folder.
+    /// Print only file paths, one per line. The folder must have been indexed from this machine.
     #[arg(long, conflicts_with_all = ["copies", "json"])]
     paths: bool,
     #[command(flatten)]
     page: PageArgs,
 }
 
-/// Which page of hits, and what they bring.
+/// Options for pagination, and for the data that is returned with each hit.
 #[derive(Debug, Args)]
 pub(super) struct PageArgs {
-    /// Go on after an earlier page of the same search: its `next_page_token`, which --json writes.
+    /// Fetch the next page, using the `next_page_token` from the --json output of the same search.
     #[arg(long, value_name = "TOKEN", default_value = "", hide_default_value = true)]
     pub(super) page_token: String,
     /// Return only this attribute of the hits. May be repeated.
     #[arg(long = "attribute", value_name = "NAME")]
     pub(super) attribute_names: Vec<String>,
-    /// With --json: return the thumbnails of the hits, in base64.
+    /// Include base64-encoded thumbnails in the --json output.
     #[arg(long)]
     pub(super) thumbnails: bool,
 }
 
-/// What to search for: pictures, words, stored images or embeddings. Several are added up.
+/// The targets of a search: image files, text, stored images or embeddings. Multiple targets are summed.
 #[derive(Debug, Args)]
 struct TargetArgs {
-    /// A picture file: JPEG, PNG, GIF, WebP, BMP, TIFF, HEIC, or a camera's raw file.
+    /// Image file to search with: JPEG, PNG, GIF, WebP, BMP, TIFF, HEIC or camera raw.
     #[arg(group = "target")]
-    picture: Vec<PathBuf>,
-    /// Find images that show this, have it written in them or are called so, such as "a ship on the sea" or "IMG_0417".
-    #[arg(long, short, group = "target", value_name = "WORDS")]
+    image: Vec<PathBuf>,
+    /// Search by text, such as "a ship on the sea" or "IMG_0417". Matches image content, recognized text and file names.
+    #[arg(long, short, group = "target", value_name = "TEXT")]
     text: Vec<String>,
     /// Find images similar to this stored image.
     #[arg(long, group = "target", value_name = "ID")]
@@ -133,22 +154,22 @@ struct TargetArgs {
     /// breaks.
     #[arg(long, group = "target", value_name = "FILE")]
     embedding: Vec<PathBuf>,
-    /// Avoid images similar to this picture file.
-    #[arg(long, value_name = "PICTURE")]
-    less: Vec<PathBuf>,
-    /// Avoid images that show this.
-    #[arg(long, value_name = "WORDS")]
-    less_text: Vec<String>,
+    /// Avoid images similar to this image file.
+    #[arg(long, value_name = "IMAGE")]
+    negative: Vec<PathBuf>,
+    /// Avoid images that match this text.
+    #[arg(long, value_name = "TEXT")]
+    negative_text: Vec<String>,
     /// Avoid images similar to this stored image.
     #[arg(long, value_name = "ID")]
-    less_id: Vec<String>,
-    /// Weight of each --less, --less-text and --less-id. All other parts of the query have weight 1.
-    #[arg(long, value_name = "WEIGHT", default_value_t = 0.5, value_parser = number(0.1, 100.0))]
-    less_weight: f32,
+    negative_id: Vec<String>,
+    /// Weight of each --negative, --negative-text and --negative-id. All other targets have weight 1.
+    #[arg(long, value_name = "WEIGHT", default_value_t = 0.5, value_parser = float_in_range(0.1, 100.0))]
+    negative_weight: f32,
 }
 
-/// Reads a consistency level by its name in the protocol.
-pub(super) fn consistency() -> impl TypedValueParser<Value = Consistency> {
+/// Returns the parser for `--consistency`.
+pub(super) fn consistency_parser() -> impl TypedValueParser<Value = Consistency> {
     let levels = [
         (
             "any",
@@ -167,19 +188,21 @@ pub(super) fn consistency() -> impl TypedValueParser<Value = Consistency> {
         .map(|name| Consistency::from_str_name(&format!("CONSISTENCY_{}", name.to_uppercase())).unwrap_or_default())
 }
 
-fn filters() -> String {
+fn filter_help() -> String {
     format!(
-        "Filters (--where):\n{}\n\nNumbers compare by value: 3 equals 3.0. A list of strings equals each string in it. An \
-         attribute\nthat is missing or has another type satisfies no comparison: \"a != 1\" also finds images without a.",
+        "Filters (--where):\n{}\n\n\
+         Numbers are compared by value, so 3 equals 3.0. A list of strings matches each of its elements.\n\
+         Comparisons with a missing attribute or a different type are false, except that \"a != 1\" also\n\
+         matches images without a.",
         filter::GRAMMAR
     )
 }
 
 pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliError> {
-    let mut parts = read_parts(args.target).await?;
-    fit(&mut parts, Limits::default()).await;
+    let mut targets = read_targets(args.target).await?;
+    shrink_images(&mut targets, Limits::default()).await;
     if args.copies {
-        return duplicates::search_duplicates(context, &args.within.collection, parts).await;
+        return duplicates::search_duplicates(context, &args.scope.collection, targets).await;
     }
     let mut query = Query {
         collapse_duplicates: args.distinct,
@@ -197,7 +220,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
             attribute,
             max_hits: args.group_size,
         }),
-        ..target(parts.clone(), args.crop, args.k)?
+        ..build_query(targets.clone(), args.crop, args.k)?
     };
     let omma = context.connect().await?;
     let options = SearchOptions {
@@ -207,118 +230,125 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         attribute_names: args.page.attribute_names,
         include_thumbnail: args.page.thumbnails,
     };
-    let collection = &args.within.collection;
+    let collection = &args.scope.collection;
     let token = &args.page.page_token;
-    let mut answer = omma.search_page(collection, query.clone(), &options, token).await;
-    if let Err(error) = &answer
+    let mut response = omma.search_page(collection, query.clone(), &options, token).await;
+    if let Err(error) = &response
         && error.reason() == Some(Reason::ImageTooLarge)
     {
-        fit(&mut parts, Limits::from_errors(std::iter::once(error))).await;
-        Query {
-            target: query.target,
-            targets: query.targets,
-            ..
-        } = target(parts, args.crop, args.k)?;
-        answer = omma.search_page(collection, query.clone(), &options, token).await;
+        // The server's limits are lower than the defaults. Retry once with the limits from its error.
+        shrink_images(&mut targets, Limits::from_errors(std::iter::once(error))).await;
+        let smaller_query = build_query(targets, args.crop, args.k)?;
+        query.target = smaller_query.target;
+        query.targets = smaller_query.targets;
+        response = omma.search_page(collection, query.clone(), &options, token).await;
     }
-    let answer = answer?;
+    let response = response?;
     if args.paths {
-        return print_paths(&omma, collection, answer.hits.into_iter().map(|hit| hit.id).collect()).await;
+        return print_paths(&omma, collection, response.hits.into_iter().map(|hit| hit.id).collect()).await;
     }
-    if answer.hits.is_empty() {
-        let why = match (
-            token.is_empty(),
-            answer.fields.is_empty() && !answer.unknown_words.is_empty(),
-        ) {
-            (false, _) => "There are no more hits.".to_owned(),
-            (true, true) => {
-                "The model knows nothing that these words name, and no hit has them in its texts.".to_owned()
-            }
-            (true, false) => nothing_found::reason(&omma, collection, &query, &options).await,
+    if response.hits.is_empty() {
+        let reason = if !token.is_empty() {
+            "There are no more hits.".to_owned()
+        } else if response.fields.is_empty() && !response.unknown_words.is_empty() {
+            "The model does not know any of these words, and keyword search found no matches.".to_owned()
+        } else {
+            nothing_found::reason(&omma, collection, &query, &options).await
         };
-        let for_programs = || {
-            let mut value = json!(answer);
-            value["nothing_found"] = json!(why);
+        let render_json = || {
+            let mut value = json!(response);
+            value["nothing_found"] = json!(reason);
             value
         };
-        return context
-            .output
-            .result(for_programs, || human(collection, &answer, format!("{why}\n")));
+        return context.output.result(render_json, || {
+            render_text(collection, &response, format!("{reason}\n"))
+        });
     }
     if let Some(GroupBy { attribute, .. }) = &query.group_by
-        && !answer
+        && !response
             .hits
             .iter()
             .any(|hit| hit.attributes.contains_key(attribute) || hit.file_attributes.contains_key(attribute))
     {
-        nothing_found::tell_wrong_name(&omma, collection, vec![(attribute.as_str(), None)]).await?;
+        nothing_found::print_attribute_hint(&omma, collection, vec![(attribute.as_str(), None)]).await?;
     }
-    context
-        .output
-        .result(|| json!(answer), || human(collection, &answer, hit_table(&answer.hits)))
+    context.output.result(
+        || json!(response),
+        || render_text(collection, &response, hit_table(&response.hits)),
+    )
 }
 
-/// The query for `parts`, of which `crop` is for the only picture or stored image that is wanted.
-fn target(parts: Vec<(Part, f32)>, crop: Option<BoundingBox>, k: u32) -> Result<Query, CliError> {
-    let is_cropped = |(part, weight): &(Part, f32)| *weight > 0.0 && matches!(part, Part::Image(_) | Part::ImageId(_));
-    let positions: Vec<_> = (0..parts.len()).filter(|at| is_cropped(&parts[*at])).collect();
-    let mut query = query::terms(parts, k);
+/// Builds the query for `targets`. If `crop` is set, exactly one positive target must be an image, to which it applies.
+fn build_query(targets: Vec<(Target, f32)>, crop: Option<BoundingBox>, k: u32) -> Result<Query, CliError> {
+    let is_positive_image =
+        |(target, weight): &(Target, f32)| *weight > 0.0 && matches!(target, Target::Image(_) | Target::ImageId(_));
+    let positions: Vec<_> = (0..targets.len())
+        .filter(|index| is_positive_image(&targets[*index]))
+        .collect();
+    let mut query = query::terms(targets, k);
     match &positions[..] {
         _ if crop.is_none() => {}
-        [only] if !query.targets.is_empty() => query.targets[*only].r#box = crop,
+        [index] if !query.targets.is_empty() => query.targets[*index].r#box = crop,
         [_] => query.r#box = crop,
-        _ => return Err(CliError::Usage("--box needs exactly one picture or --id".into())),
+        _ => return Err(CliError::Usage("--box needs exactly one image or --id".into())),
     }
     Ok(query)
 }
 
-pub(super) fn crop(text: &str) -> Result<BoundingBox, String> {
+pub(super) fn parse_box(text: &str) -> Result<BoundingBox, String> {
     boxes::parse(text).map_err(|problem| format!("it {problem}"))
 }
 
-async fn read_parts(args: TargetArgs) -> Result<Vec<(Part, f32)>, CliError> {
-    let less = -args.less_weight;
-    let mut parts = Vec::new();
-    for (path, weight) in args
-        .picture
-        .iter()
-        .map(|path| (path, 1.0))
-        .chain(args.less.iter().map(|path| (path, less)))
-    {
-        let bytes = tokio::fs::read(path).await.map_err(CliError::reading(path))?;
-        parts.push((Part::Image(bytes.into()), weight));
+async fn read_targets(args: TargetArgs) -> Result<Vec<(Target, f32)>, CliError> {
+    let negative_weight = -args.negative_weight;
+    let mut targets = Vec::new();
+    let positive_files = args.image.iter().map(|path| (path, 1.0));
+    let negative_files = args.negative.iter().map(|path| (path, negative_weight));
+    for (path, weight) in positive_files.chain(negative_files) {
+        let bytes = tokio::fs::read(path).await.map_err(CliError::parsed_query(path))?;
+        targets.push((Target::Image(bytes.into()), weight));
     }
     for path in &args.embedding {
-        let text = tokio::fs::read_to_string(path).await.map_err(CliError::reading(path))?;
-        parts.push((
-            Part::Embedding(Embedding {
+        let text = tokio::fs::read_to_string(path)
+            .await
+            .map_err(CliError::parsed_query(path))?;
+        targets.push((
+            Target::Embedding(Embedding {
                 values: parse_embedding(&text, path)?,
             }),
             1.0,
         ));
     }
-    parts.extend(args.text.into_iter().map(|text| (Part::Text(text), 1.0)));
-    parts.extend(args.id.into_iter().map(|id| (Part::ImageId(id), 1.0)));
-    parts.extend(args.less_text.into_iter().map(|text| (Part::Text(text), less)));
-    parts.extend(args.less_id.into_iter().map(|id| (Part::ImageId(id), less)));
-    Ok(parts)
+    targets.extend(args.text.into_iter().map(|text| (Target::Text(text), 1.0)));
+    targets.extend(args.id.into_iter().map(|id| (Target::ImageId(id), 1.0)));
+    targets.extend(
+        args.negative_text
+            .into_iter()
+            .map(|text| (Target::Text(text), negative_weight)),
+    );
+    targets.extend(
+        args.negative_id
+            .into_iter()
+            .map(|id| (Target::ImageId(id), negative_weight)),
+    );
+    Ok(targets)
 }
 
-/// Scales pictures down if a server would refuse them.
-async fn fit(parts: &mut [(Part, f32)], limits: Limits) {
-    for (part, _) in parts {
-        let Part::Image(picture) = part else { continue };
-        let whole = picture.clone();
-        // If decoding fails, the picture is sent as it is: the server says what is wrong.
-        if let Ok(smaller) = tokio::task::spawn_blocking(move || scale_to_fit(whole, &limits)).await {
-            *picture = smaller;
+/// Scales down the image files that exceed `limits`.
+async fn shrink_images(targets: &mut [(Target, f32)], limits: Limits) {
+    for (target, _) in targets {
+        let Target::Image(image) = target else { continue };
+        let original = image.clone();
+        // If decoding fails, the file is sent unchanged, and the server reports the error.
+        if let Ok(smaller) = tokio::task::spawn_blocking(move || scale_to_fit(original, &limits)).await {
+            *image = smaller;
         }
     }
 }
 
 /// Parses numbers in a JSON array, or separated by spaces, commas and line breaks.
 fn parse_embedding(text: &str, path: &Path) -> Result<Vec<f32>, CliError> {
-    let number = |word: &str| {
+    let parse_number = |word: &str| {
         word.parse::<f32>()
             .map_err(|_| CliError::Usage(format!("{}: {word:?} is not a number", path.display())))
     };
@@ -326,7 +356,7 @@ fn parse_embedding(text: &str, path: &Path) -> Result<Vec<f32>, CliError> {
     let words = inner
         .split(|c: char| c.is_whitespace() || c == ',')
         .filter(|word| !word.is_empty());
-    let values = words.map(number).collect::<Result<Vec<f32>, _>>()?;
+    let values = words.map(parse_number).collect::<Result<Vec<f32>, _>>()?;
     if values.is_empty() {
         Err(CliError::Usage(format!("{} holds no numbers", path.display())))
     } else {
@@ -334,14 +364,14 @@ fn parse_embedding(text: &str, path: &Path) -> Result<Vec<f32>, CliError> {
     }
 }
 
-/// Reads `NAME` or `NAME:WEIGHT`.
-pub(crate) fn weighted(text: &str) -> Result<WeightedField, String> {
+/// Parses `NAME` or `NAME:WEIGHT`.
+pub(crate) fn parse_weighted_field(text: &str) -> Result<WeightedField, String> {
     let (name, weight) = text
         .split_once(':')
         .map_or((text, None), |(name, weight)| (name, Some(weight)));
     check_collection_name(name).map_err(|problem| format!("the name {problem}"))?;
     let weight = weight
-        .map(number(0.001, 100.0))
+        .map(float_in_range(0.001, 100.0))
         .transpose()
         .map_err(|problem| format!("the weight {problem}"))?;
     Ok(WeightedField {
@@ -350,36 +380,37 @@ pub(crate) fn weighted(text: &str) -> Result<WeightedField, String> {
     })
 }
 
-pub(crate) fn number(least: f32, most: f32) -> impl Fn(&str) -> Result<f32, String> + Clone {
+/// Returns a parser for a number from `min` to `max`, inclusive.
+pub(crate) fn float_in_range(min: f32, max: f32) -> impl Fn(&str) -> Result<f32, String> + Clone {
     move |text| match text.parse::<f32>() {
-        Ok(number) if (least..=most).contains(&number) => Ok(number),
-        _ => Err(format!("must be a number from {least} to {most}")),
+        Ok(number) if (min..=max).contains(&number) => Ok(number),
+        _ => Err(format!("must be a number from {min} to {max}")),
     }
 }
 
-/// Formats an answer: the hits or why there are none, then timings and shard groups that are missing.
-fn human(collection: &str, answer: &SearchResponse, found: String) -> String {
-    let mut out = found;
-    if !answer.unknown_words.is_empty() {
+/// Appends the response's warnings, timings and shard group failures to `body`, which shows the hits.
+fn render_text(collection: &str, response: &SearchResponse, body: String) -> String {
+    let mut out = body;
+    if !response.unknown_words.is_empty() {
         let advice = SENTENCES_ADVICE.replace("COLLECTION", collection);
         out.push_str(&format!(
             "\nUnknown words, ignored: {}.\n{advice}.\n",
-            answer.unknown_words.join(", ")
+            response.unknown_words.join(", ")
         ));
     }
-    out.extend(answer.parsed_query.as_ref().map(super::reading::explained));
-    out.extend(super::missing_counts::warnings(&answer.missing_counts).map(|warning| format!("\n{warning}\n")));
-    if let Some(timings) = &answer.timings {
-        out.push_str(&format!("\n{}\n", where_time_went(timings)));
+    out.extend(response.parsed_query.as_ref().map(super::parsed_query::explain));
+    out.extend(super::missing_counts::warnings(&response.missing_counts).map(|warning| format!("\n{warning}\n")));
+    if let Some(timings) = &response.timings {
+        out.push_str(&format!("\n{}\n", format_timings(timings)));
     }
-    if let Some(coverage) = answer
+    if let Some(coverage) = response
         .coverage
         .as_ref()
-        .filter(|c| c.successful_groups < c.total_groups)
+        .filter(|coverage| coverage.successful_groups < coverage.total_groups)
     {
-        let answered = coverage.successful_groups;
-        let asked = coverage.total_groups;
-        out.push_str(&format!("Partial: {answered} of {asked} shard groups answered.\n"));
+        let successful = coverage.successful_groups;
+        let total = coverage.total_groups;
+        out.push_str(&format!("Partial: {successful} of {total} shard groups responded.\n"));
         for failure in &coverage.failures {
             out.push_str(&format!("  group {}: {}\n", failure.group_id, failure.message));
         }
@@ -387,37 +418,37 @@ fn human(collection: &str, answer: &SearchResponse, found: String) -> String {
     out
 }
 
-/// One line with the total time and the steps that took time.
-pub(crate) fn where_time_went(t: &SearchTimings) -> String {
-    let step = |name: &str, d: &Option<prost_types::Duration>| {
-        let took = proto_duration(d.as_ref());
-        (!took.is_zero()).then(|| format!("{name} {}", duration(took)))
+/// Formats the total latency and its breakdown on one line. Steps with zero duration are omitted.
+pub(crate) fn format_timings(timings: &SearchTimings) -> String {
+    let step = |name: &str, value: &Option<prost_types::Duration>| {
+        let elapsed = proto_duration(value.as_ref());
+        (!elapsed.is_zero()).then(|| format!("{name} {}", duration(elapsed)))
     };
-    let list = |steps: &[Option<String>], begin: &str, end: &str| {
+    let join_steps = |steps: &[Option<String>], prefix: &str, suffix: &str| {
         let steps = steps.iter().flatten().cloned().collect::<Vec<_>>().join(", ");
         if steps.is_empty() {
             steps
         } else {
-            format!("{begin}{steps}{end}")
+            format!("{prefix}{steps}{suffix}")
         }
     };
-    let of_encode = [
-        step("decode", &t.decode),
-        step("wait", &t.encode_queue),
-        step("model", &t.inference),
+    let encode_steps = [
+        step("decode", &timings.decode),
+        step("wait", &timings.encode_queue),
+        step("model", &timings.inference),
     ];
-    let encode = step("encode", &t.encode).map(|text| text + &list(&of_encode, " (", ")"));
-    let steps = list(
+    let encode = step("encode", &timings.encode).map(|text| text + &join_steps(&encode_steps, " (", ")"));
+    let steps = join_steps(
         &[
             encode,
-            step("shard groups", &t.fan_out),
-            step("merge", &t.merge),
-            step("verification", &t.rerank),
+            step("shard groups", &timings.fan_out),
+            step("merge", &timings.merge),
+            step("verification", &timings.rerank),
         ],
         ": ",
         "",
     );
-    format!("Took {}{steps}.", duration(proto_duration(t.total.as_ref())))
+    format!("Took {}{steps}.", duration(proto_duration(timings.total.as_ref())))
 }
 
 #[cfg(test)]
@@ -436,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn only_slow_steps_are_named() {
+    fn steps_with_zero_duration_are_omitted() {
         let ms = |n: i32| {
             Some(prost_types::Duration {
                 seconds: 0,
@@ -450,7 +481,7 @@ mod tests {
             fan_out: ms(2),
             ..SearchTimings::default()
         };
-        let text = where_time_went(&timings);
+        let text = format_timings(&timings);
         assert_eq!(
             text,
             "Took 12.0 ms: encode 10.0 ms (model 9.00 ms), shard groups 2.00 ms."

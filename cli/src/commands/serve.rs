@@ -24,20 +24,19 @@ use super::Context;
 use super::model::fetch_if_recommended;
 use crate::args::EncoderArgs;
 use crate::exit::CliError;
-use crate::originals::{NamedFolders, named_folder};
+use crate::originals::{NamedFolders, parse_named_folder};
 use crate::output::{Output, note};
-use crate::processes::{bind, coordinator_flags, given, run_coordinator, run_shard, shard_flags, telemetry};
+use crate::processes::{bind, coordinator_flags, optional_flags, run_coordinator, run_shard, shard_flags, telemetry};
 use crate::runtime_library;
 
-/// Time after which a slow start is reported. The start continues.
-const SLOW_START: Duration = Duration::from_secs(30);
+/// A warning is printed if the server is not ready after this time.
+const SLOW_START_THRESHOLD: Duration = Duration::from_secs(30);
 
-/// Default address of the REST API.
-const HTTP: &str = "127.0.0.1:8080";
+const DEFAULT_HTTP_ADDRESS: &str = "127.0.0.1:8080";
 
 #[derive(Debug, Args)]
 pub(crate) struct ServeArgs {
-    /// Folder for all data; created if it is missing.
+    /// Data folder. It is created if it does not exist.
     #[arg(long, value_name = "DIR", env = "OMMA_DATA", default_value = "omma-data")]
     data: PathBuf,
     /// Address of the public gRPC API.
@@ -48,43 +47,44 @@ pub(crate) struct ServeArgs {
         default_value = "127.0.0.1:7700"
     )]
     listen: String,
-    /// Address of the REST API and the web page; off for none. If left out: 127.0.0.1:8080, unless that port is taken.
-    /// With --tls-cert it serves HTTPS.
+    /// Address of the REST API and the web UI, or "off" to disable them. Defaults to 127.0.0.1:8080 if that port is
+    /// free. Serves HTTPS if --tls-cert is set.
     #[arg(long, value_name = "HOST:PORT", env = "OMMA_HTTP")]
     http: Option<String>,
-    /// Let the page show the pictures of a collection in full size, from the folder that was indexed into it. Whoever may read an
-    /// image may see its file, and no other. Name the collection itself, not an alias. Can be repeated.
-    #[arg(long, value_name = "COLLECTION=FOLDER", value_parser = named_folder)]
+    /// Show a collection's images at full size in the web UI, from the folder that was indexed. May be repeated.
+    ///
+    /// Anyone with permission to read an image can view its file. No other files are exposed. COLLECTION must not be an
+    /// alias.
+    #[arg(long, value_name = "COLLECTION=FOLDER", value_parser = parse_named_folder)]
     originals: Vec<(String, PathBuf)>,
-    /// Address of the shard node in this process. Use the same one at every start.
+    /// Address of the embedded shard node. It must stay the same across restarts.
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7701")]
     shard_listen: String,
-    /// Number of shard groups, set at the first start.
+    /// Number of shard groups. Only used at the first start.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     groups: u32,
     #[command(flatten)]
     security: SecurityArgs,
     #[command(flatten)]
     encoder: EncoderArgs,
-    /// Address for metrics and probes over HTTP; off for none. Port 0 takes a free port.
+    /// HTTP address for metrics and health probes, or "off" to disable them. Port 0 picks a free port.
     #[arg(long, value_name = "HOST:PORT", env = "OMMA_ADMIN_LISTEN", default_value = admin::OFF)]
     admin_listen: String,
-    /// Set another flag of the shard node, such as max-unindexed=5000; `omma shard --help` lists them. Can be repeated.
+    /// Pass a flag to the shard node, such as max-unindexed=5000 (see `omma shard --help`). May be repeated.
     #[arg(long, value_name = "NAME=VALUE")]
     shard_flag: Vec<String>,
-    /// Set another flag of the coordinator, such as max-k=100; `omma coordinator --help` lists them. Can be repeated.
+    /// Pass a flag to the coordinator, such as max-k=100 (see `omma coordinator --help`). May be repeated.
     #[arg(long, value_name = "NAME=VALUE")]
     coordinator_flag: Vec<String>,
-    /// Exit at the end of standard input. Programs that start a server use this, so that the server never outlives
-    /// them.
+    /// Exit when standard input is closed. A parent process can use this to ensure that the server does not outlive it.
     #[arg(long)]
     exit_on_stdin_eof: bool,
     #[command(flatten)]
     telemetry: TelemetryArgs,
 }
 
-/// Adds the dashes that flags have on a server's command line.
-fn dashed(flags: &[String]) -> impl Iterator<Item = OsString> {
+/// Converts each `NAME=VALUE` to `--NAME=VALUE`.
+fn to_long_flags(flags: &[String]) -> impl Iterator<Item = OsString> {
     flags
         .iter()
         .map(|flag| format!("--{}", flag.trim_start_matches('-')).into())
@@ -102,7 +102,6 @@ struct SecurityArgs {
 }
 
 impl SecurityArgs {
-    /// Flags for the shard node.
     fn shard_flags(&self) -> Vec<OsString> {
         let peer = &self.peer_tls;
         let files = [
@@ -110,23 +109,24 @@ impl SecurityArgs {
             ("--peer-tls-key", &peer.peer_tls_key),
             ("--peer-tls-ca", &peer.peer_tls_ca),
         ];
-        let mut flags = given(&files);
-        flags.extend(peer.insecure_plaintext.then(|| "--insecure-plaintext".into()));
+        let mut flags = optional_flags(&files);
+        if peer.insecure_plaintext {
+            flags.push("--insecure-plaintext".into());
+        }
         flags
     }
 
-    /// Flags for the coordinator.
     fn coordinator_flags(&self) -> Vec<OsString> {
         let public = &self.public_tls;
         let access = &self.access;
         let mut flags = self.shard_flags();
-        flags.extend(given(&[
+        flags.extend(optional_flags(&[
             ("--tls-cert", &public.tls_cert),
             ("--tls-key", &public.tls_key),
             ("--api-keys", &access.api_keys),
             ("--jwt-jwks", &access.jwt_jwks),
         ]));
-        flags.extend(given(&[
+        flags.extend(optional_flags(&[
             ("--jwt-issuer", &access.jwt_issuer),
             ("--jwt-audience", &access.jwt_audience),
         ]));
@@ -135,7 +135,7 @@ impl SecurityArgs {
 }
 
 impl EncoderArgs {
-    /// Downloads the ONNX Runtime library and a recommended model, unless they are there. Shard nodes download nothing.
+    /// Downloads the ONNX Runtime library and the model if necessary, because shard nodes never download anything.
     pub(crate) async fn fetch_missing(self) -> Result<Self, CliError> {
         let onnxruntime = Some(runtime_library::locate(self.onnxruntime).await?);
         if let Some(model) = &self.model {
@@ -151,23 +151,23 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
         ..args.telemetry.clone()
     };
     let _telemetry = telemetry("omma", &logging)?;
-    let of_shard = Probes::default();
-    let of_coordinator = Probes::default();
-    let _admin = Admin::serve(&args.admin_listen, vec![of_shard.clone(), of_coordinator.clone()]).await?;
+    let shard_probes = Probes::default();
+    let coordinator_probes = Probes::default();
+    let _admin = Admin::serve(
+        &args.admin_listen,
+        vec![shard_probes.clone(), coordinator_probes.clone()],
+    )
+    .await?;
     std::fs::create_dir_all(&args.data).map_err(CliError::writing(&args.data))?;
     let encoder = tokio::select! {
         encoder = args.encoder.fetch_missing() => encoder?,
         () = stdin_eof(), if args.exit_on_stdin_eof => return Ok(()),
     };
     let nodes = std::slice::from_ref(&args.shard_listen);
-    let mut coordinator = coordinator_flags(&args.listen, nodes, &logging.log);
-    coordinator.extend(
-        args.security
-            .coordinator_flags()
-            .into_iter()
-            .chain(dashed(&args.coordinator_flag)),
-    );
-    let mut shard = shard_flags(
+    let mut coordinator_args = coordinator_flags(&args.listen, nodes, &logging.log);
+    coordinator_args.extend(args.security.coordinator_flags());
+    coordinator_args.extend(to_long_flags(&args.coordinator_flag));
+    let mut shard_args = shard_flags(
         &args.data,
         &args.shard_listen,
         nodes,
@@ -175,38 +175,40 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
         &encoder,
         &logging.log,
     );
-    shard.extend(args.security.shard_flags().into_iter().chain(dashed(&args.shard_flag)));
+    shard_args.extend(args.security.shard_flags());
+    shard_args.extend(to_long_flags(&args.shard_flag));
     let tls = &args.security.peer_tls;
-    let dialer =
-        peer_dialer(tls.files().as_ref(), tls.plaintext(), nodes).map_err(|e| CliError::Usage(e.to_string()))?;
+    let dialer = peer_dialer(tls.files().as_ref(), tls.plaintext(), nodes)
+        .map_err(|error| CliError::Usage(error.to_string()))?;
 
-    let http = http(args.http.as_deref()).await?;
-    let page = http.as_ref().and_then(|http| http.local_addr().ok());
-    let (stop, stopping) = shutdown::channel();
-    let (stop_shard, shard_stopping) = shutdown::channel();
+    let http = bind_http(args.http.as_deref()).await?;
+    let http_address = http.as_ref().and_then(|http| http.local_addr().ok());
+    let (stop_coordinator, coordinator_shutdown) = shutdown::channel();
+    let (stop_shard, shard_shutdown) = shutdown::channel();
     let in_process = InProcess::at(&args.shard_listen);
     let originals = Some(Arc::new(NamedFolders(args.originals)) as Arc<_>);
     let servers = async {
-        // When one server ends, so does the other: neither is of use alone. The coordinator goes first, since its last
+        // If either server exits, stop the other one. On a signal, the coordinator stops first, because its in-flight
         // requests need the shard node.
-        let (shard, coordinator) = tokio::join!(
-            ending(
-                run_shard(shard, of_shard.clone(), Some(in_process.clone()), shard_stopping),
-                &stop
-            ),
-            ending(
-                run_coordinator(
-                    coordinator,
-                    of_coordinator,
-                    Some(in_process),
-                    originals,
-                    http,
-                    stopping.clone()
-                ),
-                &stop_shard
-            ),
+        let shard = run_shard(
+            shard_args,
+            shard_probes.clone(),
+            Some(in_process.clone()),
+            shard_shutdown,
         );
-        shard.and(coordinator)
+        let coordinator = run_coordinator(
+            coordinator_args,
+            coordinator_probes,
+            Some(in_process),
+            originals,
+            http,
+            coordinator_shutdown.clone(),
+        );
+        let (shard_result, coordinator_result) = tokio::join!(
+            trigger_on_exit(shard, &stop_coordinator),
+            trigger_on_exit(coordinator, &stop_shard)
+        );
+        shard_result.and(coordinator_result)
     };
     let signals = async {
         tokio::select! {
@@ -214,86 +216,89 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
             () = stdin_eof(), if args.exit_on_stdin_eof => {}
         }
         note("omma: stopping …");
-        stop.fire();
+        stop_coordinator.fire();
     };
-    let announcing = async {
+    let announcement = async {
         let scheme = args.security.public_tls.scheme();
-        let page = page
-            .map(|address| format!(", and browsers at {scheme}://{address}"))
+        let web_ui = http_address
+            .map(|address| format!(", with the web UI at {scheme}://{address}"))
             .unwrap_or_default();
         let text = format!(
-            "Omma answers at {scheme}://{}{page}; its data is in {}. Ctrl-C ends it.",
+            "Omma is listening at {scheme}://{}{web_ui}; its data is in {}. Press Ctrl-C to stop.",
             args.listen,
             args.data.display()
         );
-        announce(context.output, &text, &dialer, &args.shard_listen, &of_shard).await;
+        announce(context.output, &text, &dialer, &args.shard_listen, &shard_probes).await;
     };
-    // Only the end of the servers ends the command.
-    let others = async { tokio::join!(signals, announcing, std::future::pending::<()>()) };
+    // The background tasks never complete, so the command runs until the servers have stopped.
+    let background_tasks = async { tokio::join!(signals, announcement, std::future::pending::<()>()) };
     tokio::select! {
         result = servers => result,
-        _ = others => Ok(()),
+        _ = background_tasks => Ok(()),
     }
 }
 
 async fn stdin_eof() {
     let (sender, receiver) = oneshot::channel();
-    // Not a thread of the runtime: its shutdown would wait for the blocking read.
+    // Use a plain thread, because the runtime would wait for the blocking read when it shuts down.
     std::thread::spawn(move || {
-        // A read error counts as the end.
+        // A read error is treated as EOF.
         let _ = std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink());
         let _ = sender.send(());
     });
     let _ = receiver.await;
 }
 
-/// Opens the port of the REST API. Only the default port may be taken: then there is no REST API.
-async fn http(address: Option<&str>) -> Result<Option<TcpListener>, CliError> {
+/// Binds the HTTP port. If no address is specified and the default port is in use, prints a warning and returns `None`.
+async fn bind_http(address: Option<&str>) -> Result<Option<TcpListener>, CliError> {
     match address {
         Some(address) if address == admin::OFF => Ok(None),
         Some(address) => bind(address).await.map(Some),
-        None => {
-            let free = bind(HTTP).await;
-            let tell = |error: &CliError| {
+        None => match bind(DEFAULT_HTTP_ADDRESS).await {
+            Ok(listener) => Ok(Some(listener)),
+            Err(error) => {
                 note(format!(
-                    "omma: no REST API and no web page: {error}; choose another port with --http"
-                ))
-            };
-            Ok(free.inspect_err(tell).ok())
-        }
+                    "omma: the REST API and web UI are disabled: {error}; choose another port with --http"
+                ));
+                Ok(None)
+            }
+        },
     }
 }
 
-async fn ending(server: impl Future<Output = Result<(), CliError>>, stop: &shutdown::Trigger) -> Result<(), CliError> {
+async fn trigger_on_exit(
+    server: impl Future<Output = Result<(), CliError>>,
+    stop: &shutdown::Trigger,
+) -> Result<(), CliError> {
     let result = server.await;
     stop.fire();
     result
 }
 
-/// Prints `text` once the cluster is ready. Asks the shard node, which needs no API key.
+/// Prints `text` once the cluster is ready. Polls the shard node, because that does not require an API key.
 async fn announce(output: Output, text: &str, dialer: &Dialer, shard: &str, probes: &Probes) {
-    let started = Instant::now();
-    let mut said_slow = false;
+    let start = Instant::now();
+    let mut has_warned = false;
     let Ok(endpoint) = dialer.endpoint(shard) else { return };
     let mut node = MetadataServiceClient::new(endpoint.connect_with_connector_lazy(dialer.clone()));
     loop {
         let request = Deadline::after(Duration::from_secs(2)).request(GetMetadataRequest::default());
-        if let Ok(answer) = node.get_metadata(request).await
-            && let leaders = answer.into_inner().leaders
+        if let Ok(response) = node.get_metadata(request).await
+            && let leaders = response.into_inner().leaders
             && leaders.len() > 1
             && leaders.iter().all(|group| group.leader_node_id != 0)
             && probes.not_ready_reason().is_none()
         {
             // The servers run even if the output is closed.
-            let _ = output.say(text);
+            let _ = output.message(text);
             return;
         }
-        if !said_slow && started.elapsed() > SLOW_START {
-            said_slow = true;
-            let why = probes
+        if !has_warned && start.elapsed() > SLOW_START_THRESHOLD {
+            has_warned = true;
+            let reason = probes
                 .not_ready_reason()
                 .unwrap_or_else(|| "the log above may say why".to_owned());
-            note(format!("omma: not ready after {SLOW_START:?}; {why}"));
+            note(format!("omma: not ready after {SLOW_START_THRESHOLD:?}; {reason}"));
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }

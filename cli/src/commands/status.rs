@@ -16,10 +16,10 @@ use crate::json;
 use crate::table::Table;
 use crate::text::{duration, hex, proto_duration, thousands};
 
-/// Most collections that are shown.
-const COLLECTIONS: usize = 20;
-/// How long the status waits for them: it is needed most when the cluster cannot answer.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// The maximum number of collections to show.
+const MAX_COLLECTIONS: usize = 20;
+/// The timeout for fetching collections. It is short, because `omma status` must also work on an unhealthy cluster.
+const COLLECTIONS_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) async fn run(context: &Context) -> Result<(), CliError> {
     let omma = context.connect().await?;
@@ -27,36 +27,37 @@ pub(crate) async fn run(context: &Context) -> Result<(), CliError> {
     let collections = if context.output.json {
         String::new()
     } else {
-        collections(&omma.with_timeout(PATIENCE)).await
+        collection_table(&omma.with_timeout(COLLECTIONS_TIMEOUT)).await
     };
     context
         .output
-        .result(|| serde_json::json!(status), || human(&status) + &collections)
+        .result(|| serde_json::json!(status), || render_text(&status) + &collections)
 }
 
-/// The fields of the first collections, as far as the cluster tells them in time.
-async fn collections(omma: &Omma) -> String {
-    let mut listed = omma.list_collections().await.unwrap_or_default();
-    let more = if listed.len() > COLLECTIONS {
+/// Renders the first few collections with their fields. Anything that cannot be fetched in time is omitted.
+async fn collection_table(omma: &Omma) -> String {
+    let mut collections = omma.list_collections().await.unwrap_or_default();
+    let hint = if collections.len() > MAX_COLLECTIONS {
         "`omma collection list` shows all collections.\n"
     } else {
         ""
     };
-    listed.truncate(COLLECTIONS);
-    let counted = listed
+    collections.truncate(MAX_COLLECTIONS);
+    // Only `get_collection` returns image counts.
+    let requests = collections
         .into_iter()
-        .map(async |listed| omma.get_collection(&listed.name).await.unwrap_or(listed));
-    let counted = join_all(counted).await;
-    if counted.is_empty() {
+        .map(async |collection| omma.get_collection(&collection.name).await.unwrap_or(collection));
+    let collections = join_all(requests).await;
+    if collections.is_empty() {
         String::new()
     } else {
-        format!("\n{}{more}", show::table(&counted))
+        format!("\n{}{hint}", show::table(&collections))
     }
 }
 
-fn human(status: &GetClusterStatusResponse) -> String {
+fn render_text(status: &GetClusterStatusResponse) -> String {
     let space = match &status.vector_space {
-        Some(space) => format!("{} ({} numbers)", space.id, space.dimension),
+        Some(space) => format!("{} ({} dimensions)", space.id, space.dimension),
         None => "unknown".to_owned(),
     };
     format!(
@@ -64,57 +65,57 @@ fn human(status: &GetClusterStatusResponse) -> String {
         status.cluster_id,
         status.epoch,
         status.version,
-        other_models(status),
-        text_towers(&status.nodes),
+        wrong_model_warnings(status),
+        describe_text_encoders(&status.nodes),
         if status.moves_paused {
-            "Moves are paused: `omma cluster resume` resumes them\n"
+            "Moves are paused. Run `omma cluster resume` to continue.\n"
         } else {
             ""
         },
-        nodes(status),
-        models(status),
-        groups(status)
+        node_table(status),
+        model_table(status),
+        group_table(status)
     )
 }
 
-/// A line for each node whose model is not the cluster's.
-fn other_models(status: &GetClusterStatusResponse) -> String {
+/// Returns a warning line for each node whose default model differs from the cluster's.
+fn wrong_model_warnings(status: &GetClusterStatusResponse) -> String {
     let line = |node: &NodeStatus| {
-        let own = node.encoder.as_ref()?.vector_space.as_ref()?;
+        let node_space = node.encoder.as_ref()?.vector_space.as_ref()?;
         let advice = "start it with the cluster's --model";
-        (own != status.vector_space.as_ref()?).then(|| {
+        (node_space != status.vector_space.as_ref()?).then(|| {
             format!(
                 "WRONG MODEL: {} has the vector space {}; {advice}\n",
-                node.address, own.id
+                node.address, node_space.id
             )
         })
     };
     status.nodes.iter().filter_map(line).collect()
 }
 
-/// A line about the text towers, if there are any. If they differ, the same words have different hits at each node.
-fn text_towers(nodes: &[NodeStatus]) -> String {
+/// Describes the nodes' text encoders, if any. If they differ, a text query's results depend on the node that embeds it.
+fn describe_text_encoders(nodes: &[NodeStatus]) -> String {
     let encoders = nodes.iter().filter_map(|node| node.encoder.as_ref());
-    let towers: BTreeSet<&str> = encoders
+    let names: BTreeSet<&str> = encoders
         .map(|encoder| encoder.text_tower.as_str())
         .filter(|name| !name.is_empty())
         .collect();
-    match towers.into_iter().collect::<Vec<_>>().as_slice() {
+    match names.into_iter().collect::<Vec<_>>().as_slice() {
         [] => String::new(),
-        [one] => format!("Text tower {one}\n"),
-        several => format!("The text towers of the nodes differ: {}\n", several.join(", ")),
+        [name] => format!("Text encoder {name}\n"),
+        names => format!("The text encoders of the nodes differ: {}\n", names.join(", ")),
     }
 }
 
-fn nodes(status: &GetClusterStatusResponse) -> String {
+fn node_table(status: &GetClusterStatusResponse) -> String {
     let mut columns = vec![
         "node",
         "address",
         "state",
-        ">up",
+        ">uptime",
         "device",
         "model",
-        ">pictures/s",
+        ">images/s",
         ">encoded",
         ">thumbnails",
     ];
@@ -125,15 +126,15 @@ fn nodes(status: &GetClusterStatusResponse) -> String {
     let default = status.nodes.iter().find_map(default_model).map(|model| &model.name);
     for node in &status.nodes {
         let replicas = status.groups.iter().flat_map(|group| &group.replicas);
-        let thumbnails = replicas
-            .filter(|r| r.node_id == node.node_id)
-            .map(|r| r.thumbnail_bytes)
+        let thumbnail_bytes = replicas
+            .filter(|replica| replica.node_id == node.node_id)
+            .map(|replica| replica.thumbnail_bytes)
             .sum();
         let encoder = node.encoder.clone().unwrap_or_default();
         table.row([
-            short(node.node_id),
+            short_id(node.node_id),
             node.address.clone(),
-            state(node),
+            describe_node_state(node),
             if node.reachable {
                 duration(proto_duration(node.uptime.as_ref()))
             } else {
@@ -141,14 +142,14 @@ fn nodes(status: &GetClusterStatusResponse) -> String {
             },
             encoder.device,
             encoder.model,
-            default_model(node).map(rate).unwrap_or_default(),
+            default_model(node).map(format_throughput).unwrap_or_default(),
             if node.encoder.is_some() {
                 thousands(encoder.images_encoded)
             } else {
                 String::new()
             },
             if node.reachable {
-                DecimalBytes(thumbnails).to_string()
+                DecimalBytes(thumbnail_bytes).to_string()
             } else {
                 String::new()
             },
@@ -156,76 +157,76 @@ fn nodes(status: &GetClusterStatusResponse) -> String {
         ]);
     }
     for node in &status.encoder_nodes {
-        let own = node
+        let model = node
             .models
             .iter()
             .find(|model| Some(&model.name) == default)
             .cloned()
             .unwrap_or_default();
-        let encoded = thousands(
+        let encoded_count = thousands(
             node.models
                 .iter()
                 .fold(0, |sum, model| model.images_encoded.saturating_add(sum)),
         );
-        let id = short(node.node_id);
-        let state = "up, only encodes".into();
-        let rate = rate(&own);
+        let id = short_id(node.node_id);
+        let state = "up, encoder only".into();
+        let throughput = format_throughput(&model);
         table.row([
             id,
             node.name.clone(),
             state,
             String::new(),
-            own.device,
-            own.name,
-            rate,
-            encoded,
+            model.device,
+            model.name,
+            throughput,
+            encoded_count,
         ]);
     }
     table.render()
 }
 
-/// The model that a node was started with.
+/// Returns the model that a node was started with.
 fn default_model(node: &NodeStatus) -> Option<&ModelStatus> {
     let name = name_in_cluster(&node.encoder.as_ref()?.model);
     node.models.iter().find(|model| model.name == name)
 }
 
-fn rate(model: &ModelStatus) -> String {
+fn format_throughput(model: &ModelStatus) -> String {
     match model.images_per_second {
         _ if !model.loaded => String::new(),
-        slow @ ..10.0 => format!("{slow:.1}"),
-        fast => thousands(fast.round() as u64),
+        rate @ ..10.0 => format!("{rate:.1}"),
+        rate => thousands(rate.round() as u64),
     }
 }
 
-/// A row for each model on each node, unless the nodes have only the model that they were started with.
-fn models(status: &GetClusterStatusResponse) -> String {
+/// Renders one row per model and node. Returns an empty string if every node has just its default model, loaded.
+fn model_table(status: &GetClusterStatusResponse) -> String {
     let shard_nodes = status.nodes.iter().map(|node| (&node.address, &node.models));
-    let nodes = Vec::from_iter(shard_nodes.chain(status.encoder_nodes.iter().map(|node| (&node.name, &node.models))));
+    let encoder_nodes = status.encoder_nodes.iter().map(|node| (&node.name, &node.models));
+    let nodes: Vec<_> = shard_nodes.chain(encoder_nodes).collect();
     if nodes
         .iter()
         .all(|(_, models)| models.len() <= 1 && models.iter().all(|model| model.loaded))
     {
         return String::new();
     }
-    let mut all = Vec::from_iter(
-        nodes
-            .iter()
-            .flat_map(|(node, models)| models.iter().map(move |model| (model, node))),
-    );
-    all.sort_by_key(|(model, _)| &model.name);
-    let mut table = Table::new(&["model", "node", "device", ">pictures/s", ">encoded", "state"]);
-    for (model, node) in all {
+    let mut instances: Vec<_> = nodes
+        .iter()
+        .flat_map(|(node, models)| models.iter().map(move |model| (model, node)))
+        .collect();
+    instances.sort_by_key(|(model, _)| &model.name);
+    let mut table = Table::new(&["model", "node", "device", ">images/s", ">encoded", "state"]);
+    for (model, node) in instances {
         let state = match model.error.as_str() {
             _ if model.loaded => "loaded".to_owned(),
             "" => "NOT LOADED".to_owned(),
-            problem => format!("NOT LOADED: {problem}"),
+            error => format!("NOT LOADED: {error}"),
         };
         let cells = [
             &model.name,
             *node,
             &model.device,
-            &rate(model),
+            &format_throughput(model),
             &thousands(model.images_encoded),
             &state,
         ];
@@ -234,7 +235,7 @@ fn models(status: &GetClusterStatusResponse) -> String {
     table.render() + "\n"
 }
 
-fn groups(status: &GetClusterStatusResponse) -> String {
+fn group_table(status: &GetClusterStatusResponse) -> String {
     let mut table = Table::new(&[
         "group",
         ">slots",
@@ -253,10 +254,10 @@ fn groups(status: &GetClusterStatusResponse) -> String {
         } else {
             group.group_id.to_string()
         };
-        // Only the first line of a group names it.
-        let mut first = [name, group.slot_count.to_string(), agreement(group)];
+        // These cells only appear in the group's first row.
+        let mut group_cells = [name, group.slot_count.to_string(), describe_sync_state(group)];
         for replica in &group.replicas {
-            let mut row = Vec::from(std::mem::take(&mut first));
+            let mut row = Vec::from(std::mem::take(&mut group_cells));
             row.push(address(status, replica.node_id));
             if replica.reachable {
                 row.extend([
@@ -276,31 +277,31 @@ fn groups(status: &GetClusterStatusResponse) -> String {
     table.render()
 }
 
-fn agreement(group: &GroupStatus) -> String {
-    match json::name(group.agreement()).as_str() {
+fn describe_sync_state(group: &GroupStatus) -> String {
+    match json::name(group.sync_state()).as_str() {
         _ if group.leader_node_id == 0 => "NO LEADER".into(),
-        "different" => "DIFFERENT".into(),
+        "diverged" => "DIVERGED".into(),
         other => other.replace('_', " "),
     }
 }
 
-/// "up, draining"
-fn state(node: &NodeStatus) -> String {
-    let reached = if node.reachable { "up" } else { "unreachable" };
+/// Formats a node's reachability and state, such as "up, draining".
+fn describe_node_state(node: &NodeStatus) -> String {
+    let reachability = if node.reachable { "up" } else { "unreachable" };
     match node.state() {
-        NodeState::Active | NodeState::Unspecified => reached.to_owned(),
-        state => format!("{reached}, {}", json::name(state)),
+        NodeState::Active | NodeState::Unspecified => reachability.to_owned(),
+        state => format!("{reachability}, {}", json::name(state)),
     }
 }
 
-/// Address of a node, or the end of its id if the cluster does not know it.
+/// Returns a node's address, or its shortened ID if the node is not in `status`.
 pub(super) fn address(status: &GetClusterStatusResponse, node_id: u64) -> String {
-    let known = status.nodes.iter().find(|n| n.node_id == node_id);
-    known.map_or_else(|| short(node_id), |n| n.address.clone())
+    let node = status.nodes.iter().find(|node| node.node_id == node_id);
+    node.map_or_else(|| short_id(node_id), |node| node.address.clone())
 }
 
-/// Shortens a node id to its last digits, which usually differ between nodes.
-fn short(node_id: u64) -> String {
+/// Shortens a node ID to its last digits, which usually differ between nodes.
+fn short_id(node_id: u64) -> String {
     format!("…{:04x}", node_id & 0xffff)
 }
 
@@ -320,14 +321,14 @@ mod tests {
             thumbnail_bytes: 20_470_000,
             ..Default::default()
         };
-        let gone = ReplicaStatus {
+        let unreachable_replica = ReplicaStatus {
             node_id: 2,
             ..Default::default()
         };
         let group = GroupStatus {
             group_id: 1,
             leader_node_id: 1,
-            replicas: vec![replica, gone],
+            replicas: vec![replica, unreachable_replica],
             sync_state: SyncState::Diverged.into(),
             ..Default::default()
         };
@@ -364,9 +365,9 @@ mod tests {
             groups: vec![group, leaderless],
             ..Default::default()
         };
-        let text = human(&status);
+        let text = render_text(&status);
         for part in [
-            "DIFFERENT",
+            "DIVERGED",
             "NO LEADER",
             "NOT LOADED: no memory",
             "WRONG MODEL: a:1",

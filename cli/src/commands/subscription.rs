@@ -1,4 +1,4 @@
-//! `omma subscription …`: stored queries, and the images that match them.
+//! `omma subscription`: manages saved queries, and streams the events for images that match them.
 
 use std::path::PathBuf;
 use std::pin::pin;
@@ -13,7 +13,7 @@ use omma_sync::{Limits, scale_to_fit};
 use serde_json::json;
 
 use super::Context;
-use super::search::{crop, number};
+use super::search::{float_in_range, parse_box};
 use crate::args::InCollection;
 use crate::exit::CliError;
 use crate::output::{note, print};
@@ -22,57 +22,62 @@ use crate::text::proto_duration;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SubscriptionCommand {
-    /// Create a subscription: each image that is stored or updated from now on and matches becomes an event
+    /// Create a subscription, which emits an event for each new or updated image that matches
     Create(Box<CreateArgs>),
     /// List the subscriptions of a collection
     List(InCollection),
-    /// Print the events of a subscription as they come, a line of JSON each
+    /// Stream a subscription's events as JSON Lines
     ///
-    /// Each event has a cursor. A reader that passes its last one to --cursor misses nothing, or gets {"missed":true}.
+    /// Each event has a cursor. Pass the last one to --cursor to resume without gaps. If events have expired in the
+    /// meantime, the output contains {"missed":true}.
     Follow(FollowArgs),
     /// Delete a subscription and its events
-    Delete(Named),
+    Delete(NameArgs),
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct Named {
-    /// Name of the subscription, with the same characters as the name of a collection.
+pub(crate) struct NameArgs {
+    /// Name of the subscription. The rules for collection names apply.
     name: String,
     #[command(flatten)]
-    within: InCollection,
+    scope: InCollection,
 }
 
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("target"))]
 pub(crate) struct CreateArgs {
     #[command(flatten)]
-    subscription: Named,
-    /// Watch for images that look like this picture file.
+    subscription: NameArgs,
+    /// Match images that are similar to this image file.
     #[arg(group = "target")]
-    picture: Option<PathBuf>,
-    /// Watch for images that show this.
-    #[arg(long, short, group = "target", value_name = "WORDS")]
+    image: Option<PathBuf>,
+    /// Match images that this text describes.
+    #[arg(long, short, group = "target", value_name = "TEXT")]
     text: Option<String>,
-    /// Watch for images that look like this stored image.
+    /// Match images that are similar to this stored image.
     #[arg(long, group = "target", value_name = "ID")]
     id: Option<String>,
-    /// Only this part of the picture or stored image; see `omma search --help`.
-    #[arg(long = "box", value_name = "LEFT,TOP,WIDTH,HEIGHT", value_parser = crop)]
+    /// Use only this region of the query image (see `omma search --help`).
+    #[arg(long = "box", value_name = "LEFT,TOP,WIDTH,HEIGHT", value_parser = parse_box)]
     crop: Option<BoundingBox>,
-    /// The collection's model or field to compare; as for a search if left out.
+    /// Model or field to use. Defaults to the one that a search would use.
     #[arg(long = "model", visible_alias = "field", value_name = "NAME")]
     field: Option<String>,
-    /// Only images whose attributes satisfy this filter. It may stand alone.
+    /// Only match images that satisfy this filter. Can be used without an image or text.
     #[arg(required_unless_present = "target")]
-    #[arg(long = "where", value_name = "FILTER", value_parser = |text: &str| filter::parse(text).map(|_| text.to_owned()))]
+    #[arg(
+        long = "where",
+        value_name = "FILTER",
+        value_parser = |text: &str| filter::parse(text).map(|_| text.to_owned())
+    )]
     filter: Option<String>,
-    /// The lowest score of a match, -1 to 1.
-    #[arg(long, value_name = "SCORE", allow_negative_numbers = true, value_parser = number(-1.0, 1.0))]
+    /// Minimum score of a match, from -1 to 1.
+    #[arg(long, value_name = "SCORE", allow_negative_numbers = true, value_parser = float_in_range(-1.0, 1.0))]
     min_score: Option<f32>,
-    /// The lowest relevance of a match, 0 to 1. Without this and --min-score it is 0.5: really alike.
-    #[arg(long, value_name = "RELEVANCE", value_parser = number(0.0, 1.0))]
+    /// Minimum relevance of a match, from 0 to 1. Defaults to 0.5 unless --min-score is set.
+    #[arg(long, value_name = "RELEVANCE", value_parser = float_in_range(0.0, 1.0))]
     min_relevance: Option<f32>,
-    /// How long events are kept: up to 90 days.
+    /// How long to keep events, up to 90 days.
     #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = humantime::parse_duration)]
     retention: Duration,
 }
@@ -80,17 +85,17 @@ pub(crate) struct CreateArgs {
 #[derive(Debug, Args)]
 pub(crate) struct FollowArgs {
     #[command(flatten)]
-    subscription: Named,
-    /// Go on after the event with this cursor. If left out: from the oldest event that is kept.
+    subscription: NameArgs,
+    /// Resume after the event with this cursor. By default, start with the oldest retained event.
     #[arg(long, allow_hyphen_values = true)]
     cursor: Option<String>,
-    /// Leave out the events until now.
+    /// Skip past events.
     #[arg(long, conflicts_with = "cursor")]
     only_new: bool,
-    /// End after the events that there are now.
+    /// Exit after printing the existing events.
     #[arg(long)]
     no_wait: bool,
-    /// Also print the attributes that each image has by now.
+    /// Include each image's current attributes.
     #[arg(long)]
     attributes: bool,
 }
@@ -99,41 +104,43 @@ pub(crate) async fn run(context: &Context, command: SubscriptionCommand) -> Resu
     let omma = context.connect().await?;
     match command {
         SubscriptionCommand::Create(args) => {
-            let collection = args.subscription.within.collection.clone();
-            let created = omma.create_subscription(request(*args).await?).await?;
-            let name = &created.name;
-            let least = created.min_score;
-            let next = format!("`omma subscription follow {name} -c {collection}` prints them");
-            let which = if created.field.is_empty() {
+            let collection = args.subscription.scope.collection.clone();
+            let subscription = omma.create_subscription(build_create_request(*args).await?).await?;
+            let name = &subscription.name;
+            let min_score = subscription.min_score;
+            let hint = format!("Run `omma subscription follow {name} -c {collection}` to stream its events");
+            let criterion = if subscription.field.is_empty() {
                 "that satisfy the filter".to_owned()
             } else {
-                format!("with a score of {least:.3} or more")
+                format!("with a score of {min_score:.3} or more")
             };
-            let text = || format!("From now on, images {which} are events of {name}. {next}.");
-            context.output.result(|| json!(created), text)
+            let text = || format!("Created the subscription {name} for images {criterion}. {hint}.");
+            context.output.result(|| json!(subscription), text)
         }
-        SubscriptionCommand::List(within) => {
-            let all = omma.list_subscriptions(&within.collection).await?;
+        SubscriptionCommand::List(scope) => {
+            let subscriptions = omma.list_subscriptions(&scope.collection).await?;
             let text = || {
-                if all.is_empty() {
-                    format!("{} has no subscriptions.", within.collection)
+                if subscriptions.is_empty() {
+                    format!("{} has no subscriptions.", scope.collection)
                 } else {
-                    table(&all)
+                    table(&subscriptions)
                 }
             };
-            context.output.result(|| json!({ "subscriptions": all }), text)
+            context
+                .output
+                .result(|| json!({ "subscriptions": subscriptions }), text)
         }
         SubscriptionCommand::Follow(args) => follow(&omma, args).await,
-        SubscriptionCommand::Delete(Named { name, within }) => {
-            omma.delete_subscription(&within.collection, &name).await?;
+        SubscriptionCommand::Delete(NameArgs { name, scope }) => {
+            omma.delete_subscription(&scope.collection, &name).await?;
             let text = || format!("Deleted the subscription {name} and its events.");
             context.output.result(|| json!({ "name": name, "deleted": true }), text)
         }
     }
 }
 
-async fn request(args: CreateArgs) -> Result<CreateSubscriptionRequest, CliError> {
-    let picture = match &args.picture {
+async fn build_create_request(args: CreateArgs) -> Result<CreateSubscriptionRequest, CliError> {
+    let image = match &args.image {
         Some(path) => scale_to_fit(
             tokio::fs::read(path).await.map_err(CliError::reading(path))?.into(),
             &Limits::default(),
@@ -141,9 +148,9 @@ async fn request(args: CreateArgs) -> Result<CreateSubscriptionRequest, CliError
         None => Default::default(),
     };
     Ok(CreateSubscriptionRequest {
-        collection: args.subscription.within.collection,
+        collection: args.subscription.scope.collection,
         subscription: args.subscription.name,
-        image: picture,
+        image,
         text: args.text.unwrap_or_default(),
         image_id: args.id.unwrap_or_default(),
         r#box: args.crop,
@@ -156,36 +163,43 @@ async fn request(args: CreateArgs) -> Result<CreateSubscriptionRequest, CliError
     })
 }
 
-fn table(all: &[Subscription]) -> String {
-    let mut table = Table::new(&["subscription", "watches for", "field", ">min score", "kept", "where"]);
-    for one in all {
-        let target = match (one.text.as_str(), one.image_id.as_str()) {
-            _ if one.field.is_empty() => "any image".to_owned(),
-            ("", "") => "a picture".to_owned(),
+fn table(subscriptions: &[Subscription]) -> String {
+    let mut table = Table::new(&["subscription", "query", "field", ">min score", "retention", "filter"]);
+    for subscription in subscriptions {
+        let target = match (subscription.text.as_str(), subscription.image_id.as_str()) {
+            _ if subscription.field.is_empty() => "any image".to_owned(),
+            ("", "") => "an image file".to_owned(),
             ("", id) => format!("the image {id}"),
             (text, _) => format!("{text:?}"),
         };
-        let kept = humantime::format_duration(proto_duration(one.retention.as_ref())).to_string();
-        let filter = json!(one.filter).as_str().unwrap_or_default().to_owned();
-        let least = if one.field.is_empty() {
+        let retention = humantime::format_duration(proto_duration(subscription.retention.as_ref())).to_string();
+        let filter = json!(subscription.filter).as_str().unwrap_or_default().to_owned();
+        let min_score = if subscription.field.is_empty() {
             String::new()
         } else {
-            format!("{:.3}", one.min_score)
+            format!("{:.3}", subscription.min_score)
         };
-        table.row([one.name.clone(), target, one.field.clone(), least, kept, filter]);
+        table.row([
+            subscription.name.clone(),
+            target,
+            subscription.field.clone(),
+            min_score,
+            retention,
+            filter,
+        ]);
     }
     table.render()
 }
 
 async fn follow(omma: &Omma, args: FollowArgs) -> Result<(), CliError> {
     let FollowArgs {
-        subscription: Named { name, within },
+        subscription: NameArgs { name, scope },
         cursor,
         only_new,
         no_wait,
         attributes,
     } = args;
-    let collection = within.collection;
+    let collection = scope.collection;
     let cursor = cursor.unwrap_or_default();
     let request = ListEventsRequest {
         collection,
@@ -198,23 +212,22 @@ async fn follow(omma: &Omma, args: FollowArgs) -> Result<(), CliError> {
     let mut pages = pin!(omma.follow_events(request.clone()));
     let mut cursor = request.cursor.clone();
     loop {
-        let page = match no_wait {
-            true => {
-                omma.list_events(ListEventsRequest {
-                    cursor,
-                    ..request.clone()
-                })
-                .await?
-            }
-            false => pages.try_next().await?.unwrap_or_default(),
+        let page = if no_wait {
+            omma.list_events(ListEventsRequest {
+                cursor,
+                ..request.clone()
+            })
+            .await?
+        } else {
+            pages.try_next().await?.unwrap_or_default()
         };
         if page.missed {
-            note("omma: some events after the cursor are not kept any more");
+            note("omma: some events after the cursor have expired");
             print(&json!({ "missed": true }).to_string())?;
         }
-        page.events
-            .iter()
-            .try_for_each(|event| print(&json!(event).to_string()))?;
+        for event in &page.events {
+            print(&json!(event).to_string())?;
+        }
         if no_wait && page.events.is_empty() {
             return Ok(());
         }

@@ -7,7 +7,7 @@ use omma_client::{Omma, attribute_update, filter};
 use omma_common::file_attributes;
 use serde_json::json;
 
-use super::nothing_found::{compared, tell_wrong_name};
+use super::nothing_found::{print_attribute_hint, required_attributes};
 use super::{Context, missing_counts};
 use crate::args::InCollection;
 use crate::exit::CliError;
@@ -18,33 +18,39 @@ use crate::text::{count, printable};
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("images").required(true), group = ArgGroup::new("change").required(true).multiple(true))]
 pub(crate) struct UpdateArgs {
-    /// Ids of the images.
+    /// IDs of the images.
     #[arg(group = "images", num_args = 1..=omma_common::limits::MAX_IDS)]
     ids: Vec<String>,
-    /// Update all images whose attributes satisfy this filter; see `omma search --help`. A job of the cluster does that, and goes
-    /// on if this command is interrupted: see `omma jobs`.
+    /// Update all images that match this filter (see `omma search --help`). The update runs as a background job, which
+    /// continues if this command is interrupted (see `omma jobs`).
     #[arg(long = "where", group = "images", value_name = "FILTER", value_parser = filter::parse)]
     filter: Option<Filter>,
-    /// Update all images, by a job.
+    /// Update all images in a background job.
     #[arg(long, group = "images")]
     all: bool,
-    /// Add or overwrite an attribute; may be repeated. The value is JSON or a time if it can be read so, and otherwise a text.
-    #[arg(long, group = "change", value_name = "NAME=VALUE", value_parser = assignment)]
+    /// Add or overwrite an attribute. VALUE is parsed as JSON or a timestamp if possible, and is a string otherwise.
+    /// May be repeated.
+    #[arg(long, group = "change", value_name = "NAME=VALUE", value_parser = parse_assignment)]
     set: Vec<(String, AttributeValue)>,
-    /// Remove an attribute that you have set; may be repeated. Values that come from an image's file, such as its caption, stay.
+    /// Remove an attribute that you have set. File metadata, such as a caption, cannot be removed. May be repeated.
     #[arg(long, group = "change", value_name = "NAME")]
     remove: Vec<String>,
-    /// Update each of the ids only if its image satisfies this filter. The others count as failed.
+    /// Only update the listed images that match this filter. The others are reported as failed.
     #[arg(long = "if", value_name = "FILTER", value_parser = filter::parse, conflicts_with_all = ["filter", "all"])]
     condition: Option<Filter>,
-    /// Update the image only if it still has this etag, which `omma get --json` shows.
-    #[arg(long, value_name = "ETAG", value_parser = clap::builder::NonEmptyStringValueParser::new(), conflicts_with_all = ["filter", "all"])]
+    /// Only update the image if it still has this ETag, as shown by `omma get --json`.
+    #[arg(
+        long,
+        value_name = "ETAG",
+        value_parser = clap::builder::NonEmptyStringValueParser::new(),
+        conflicts_with_all = ["filter", "all"]
+    )]
     if_match: Option<String>,
     #[command(flatten)]
-    within: InCollection,
+    scope: InCollection,
 }
 
-fn assignment(text: &str) -> Result<(String, AttributeValue), &'static str> {
+fn parse_assignment(text: &str) -> Result<(String, AttributeValue), &'static str> {
     let (name, text) = text.split_once('=').ok_or("expected NAME=VALUE, such as price=9.5")?;
     let value = serde_json::from_str(text)
         .ok()
@@ -56,60 +62,60 @@ pub(crate) async fn run(context: &Context, args: UpdateArgs) -> Result<(), CliEr
     let omma = context.connect().await?;
     for name in args.remove.iter().filter(|name| file_attributes::is_known(name)) {
         note(format!(
-            "{name} is also a file attribute. --remove only removes a value that you have set: a value that comes from the \
-             image's file stays, and filters still match it. To override it, use --set {name}=VALUE."
+            "{name} is also a file attribute. --remove only removes a value that you have set: a value that comes from \
+             the image's file stays, and filters still match it. To override it, use --set {name}=VALUE."
         ));
     }
 
     if args.ids.is_empty() {
-        by_filter(context, &omma, args).await
+        update_by_filter(context, &omma, args).await
     } else {
-        by_ids(context, &omma, args).await
+        update_by_ids(context, &omma, args).await
     }
 }
 
-async fn by_ids(context: &Context, omma: &Omma, args: UpdateArgs) -> Result<(), CliError> {
+async fn update_by_ids(context: &Context, omma: &Omma, args: UpdateArgs) -> Result<(), CliError> {
     let update = |id: &String| AttributeUpdate {
         remove: args.remove.clone(),
         condition: args.condition.clone(),
         if_match: args.if_match.clone().unwrap_or_default(),
         ..attribute_update(id, args.set.clone())
     };
-    let mut updated = 0u64;
-    let mut unchanged = 0u64;
-    let mut failed = Vec::new();
+    let mut updated_count = 0u64;
+    let mut unchanged_count = 0u64;
+    let mut failures = Vec::new();
     for outcome in omma
-        .update_attributes(&args.within.collection, args.ids.iter().map(update).collect())
+        .update_attributes(&args.scope.collection, args.ids.iter().map(update).collect())
         .await?
     {
         match outcome.result {
-            Ok(WriteEffect::Unchanged) => unchanged += 1,
-            Ok(_) => updated += 1,
+            Ok(WriteEffect::Unchanged) => unchanged_count += 1,
+            Ok(_) => updated_count += 1,
             Err(error) => {
                 note(printable(&format!("failed: {}: {error}", outcome.id)));
-                failed.push(json!({ "id": outcome.id, "error": crate::json::error(&error) }));
+                failures.push(json!({ "id": outcome.id, "error": crate::json::error(&error) }));
             }
         }
     }
-    let others = if unchanged > 0 {
-        format!("; {unchanged} unchanged")
+    let unchanged_note = if unchanged_count > 0 {
+        format!("; {unchanged_count} unchanged")
     } else {
         String::new()
     };
     context.output.result(
-        || json!({ "updated_count": updated, "unchanged_count": unchanged, "failed": failed }),
-        || format!("Updated {}{others}.", count(updated, "image", "images")),
+        || json!({ "updated_count": updated_count, "unchanged_count": unchanged_count, "failed": failures }),
+        || format!("Updated {}{unchanged_note}.", count(updated_count, "image", "images")),
     )?;
-    if failed.is_empty() {
+    if failures.is_empty() {
         Ok(())
     } else {
-        Err(CliError::Some(failed.len()))
+        Err(CliError::Incomplete(failures.len()))
     }
 }
 
-async fn by_filter(context: &Context, omma: &Omma, args: UpdateArgs) -> Result<(), CliError> {
+async fn update_by_filter(context: &Context, omma: &Omma, args: UpdateArgs) -> Result<(), CliError> {
     let request = UpdateMatchingImagesRequest {
-        collection: args.within.collection.clone(),
+        collection: args.scope.collection.clone(),
         filter: args.filter.clone(),
         all_images: args.all,
         set: args.set.into_iter().collect(),
@@ -122,12 +128,14 @@ async fn by_filter(context: &Context, omma: &Omma, args: UpdateArgs) -> Result<(
     if job.state() != JobState::Done {
         job = job_progress::follow(omma, job.job_id).await?;
     }
-    let sentence = job_progress::outcome(omma, &job).await?;
-    if let Some(filter) = args.filter.filter(|_| job.done_count == 0) {
-        // This is only a hint, and a key that may write need not be allowed to read.
-        let _ = tell_wrong_name(omma, &args.within.collection, compared(&filter)).await;
+    let message = job_progress::outcome(omma, &job).await?;
+    if job.done_count == 0
+        && let Some(filter) = args.filter
+    {
+        // Ignore errors: this is only a hint, and a key with write permission may lack read permission.
+        let _ = print_attribute_hint(omma, &args.scope.collection, required_attributes(&filter)).await;
     }
     context
         .output
-        .result(|| json!({ "updated_count": job.done_count }), || sentence)
+        .result(|| json!({ "updated_count": job.done_count }), || message)
 }

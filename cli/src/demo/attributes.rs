@@ -1,9 +1,9 @@
-//! The attributes that the demo gives its pictures.
+//! The example attributes that the demo stores with its images.
 
 use omma_client::attributes::{integer, string};
 use omma_sync::{Attributes, PictureFile};
 
-/// Something to filter by: the picture's folder, and its size.
+/// Returns attributes for trying out filters: the name of the file's folder, and its size.
 pub(super) fn attributes(file: &PictureFile) -> Attributes {
     let size = i64::try_from(file.stamp.bytes / 1000).unwrap_or_default();
     let mut attributes = Attributes::from([("kilobytes".to_owned(), integer(size))]);

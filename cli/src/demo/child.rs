@@ -1,4 +1,4 @@
-//! Runs a server as a separate process that ends together with the demo.
+//! Runs a server as a child process that is killed when the demo exits.
 
 use std::ffi::OsString;
 use std::fs::OpenOptions;
@@ -9,10 +9,10 @@ use tokio::process::{Child, Command};
 
 use crate::exit::CliError;
 
-/// How much of a log is shown when a process ends unexpectedly.
+/// The number of log lines to show when a process exits unexpectedly.
 const TAIL_LINES: usize = 15;
 
-/// A server process of this same binary. It is killed when dropped, however the demo ends.
+/// A child process that runs this executable as a server. It is killed when dropped.
 #[derive(Debug)]
 pub(super) struct ServerProcess {
     pub(super) name: String,
@@ -37,14 +37,14 @@ impl ServerProcess {
 
     /// Starts the process, or restarts it after `kill`.
     pub(super) fn start(&mut self) -> Result<(), CliError> {
-        let starting = || CliError::io(format!("start {}", self.name));
-        let binary = std::env::current_exe().map_err(starting())?;
+        let start_error = || CliError::io(format!("start {}", self.name));
+        let binary = std::env::current_exe().map_err(start_error())?;
         let log = OpenOptions::new()
             .create(true)
             .append(true)
             .open(&self.log)
             .map_err(CliError::writing(&self.log))?;
-        let both = log.try_clone().map_err(CliError::writing(&self.log))?;
+        let stderr_log = log.try_clone().map_err(CliError::writing(&self.log))?;
         let child = Command::new(binary)
             .args(&self.arguments)
             // The demo's own settings must not reach its servers.
@@ -53,10 +53,10 @@ impl ServerProcess {
             .env_remove("OMMA_ADMIN_LISTEN")
             .stdin(Stdio::null())
             .stdout(log)
-            .stderr(both)
+            .stderr(stderr_log)
             .kill_on_drop(true)
             .spawn()
-            .map_err(starting())?;
+            .map_err(start_error())?;
         self.child = Some(child);
         Ok(())
     }
@@ -76,7 +76,7 @@ impl ServerProcess {
         Ok(())
     }
 
-    /// Fails with the end of the log if the process has ended by itself.
+    /// Returns an error with the last lines of the log if the process has exited.
     pub(super) fn check(&mut self) -> Result<(), CliError> {
         let Some(status) = self.child.as_mut().and_then(|child| child.try_wait().ok().flatten()) else {
             return Ok(());
@@ -84,7 +84,7 @@ impl ServerProcess {
         let name = &self.name;
         let tail = self.tail();
         Err(CliError::Failed(format!(
-            "{name} ended unexpectedly ({status}). The end of its log:\n{tail}"
+            "{name} exited unexpectedly ({status}). Last lines of its log:\n{tail}"
         )))
     }
 
@@ -110,16 +110,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_of_a_log_is_short() {
+    fn last_lines_returns_the_indented_tail() {
         let text: String = (0..100).map(|n| format!("line {n}\n")).collect();
         assert_eq!(last_lines(&text, 2), "  line 98\n  line 99");
         assert_eq!(last_lines("", 2), "");
     }
 
     #[tokio::test]
-    async fn a_process_that_ends_by_itself_is_noticed() {
+    async fn unexpected_exit_is_detected() {
         let folder = tempfile::tempdir().unwrap();
-        // The test binary fails on the unknown flag and ends at once.
+        // The test binary rejects the unknown flag and exits immediately.
         let flags = vec!["--no-such-flag".into()];
         let mut process = ServerProcess::new("x".into(), "a:1", "shard", flags, folder.path().join("log"));
         process.start().unwrap();

@@ -1,4 +1,4 @@
-//! A real cluster on loopback: a coordinator and three shard nodes, each a process of its own.
+//! The demo's local cluster: a coordinator and three shard nodes, each in a separate process.
 
 use std::ffi::OsString;
 use std::net::TcpListener;
@@ -18,19 +18,18 @@ use crate::processes::{coordinator_flags, shard_flags};
 pub(super) const NODES: usize = 3;
 pub(super) const GROUPS: u32 = 3;
 /// Interval between two status requests.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) struct Cluster {
     /// The shard nodes, then the coordinator.
     servers: Vec<ServerProcess>,
     pub(super) omma: Omma,
     pub(super) endpoint: String,
-    /// Address of the web page.
-    pub(super) page: String,
+    pub(super) web_ui_url: String,
 }
 
 impl Cluster {
-    /// Starts the processes; returns before they are ready. Data and logs are in `folder`.
+    /// Starts the processes without waiting until they are ready. Their data and logs go into `folder`.
     pub(super) fn start(folder: &Path, encoder: &EncoderArgs, timeout: Duration) -> Result<Self, CliError> {
         let addresses: Vec<String> = free_ports(NODES + 2)?
             .iter()
@@ -60,48 +59,52 @@ impl Cluster {
             flags,
             log,
         ));
-        servers.iter_mut().try_for_each(ServerProcess::start)?;
+        for server in &mut servers {
+            server.start()?;
+        }
         let endpoint = format!("http://{}", public[0]);
         let omma = Omma::builder(&endpoint).timeout(timeout).connect_lazily()?;
         Ok(Self {
             servers,
             omma,
             endpoint,
-            page: format!("http://{}", public[1]),
+            web_ui_url: format!("http://{}", public[1]),
         })
     }
 
-    /// Requests the status until `settled` holds for it; returns that status and the time it took.
+    /// Polls the cluster status until `condition` holds. Returns that status and the elapsed time.
     pub(super) async fn wait_until(
         &mut self,
-        what: &str,
-        bound: Duration,
-        settled: impl Fn(&GetClusterStatusResponse) -> bool,
+        description: &str,
+        timeout: Duration,
+        condition: impl Fn(&GetClusterStatusResponse) -> bool,
     ) -> Result<(GetClusterStatusResponse, Duration), CliError> {
-        let started = Instant::now();
-        let quick = Omma::builder(&self.endpoint)
+        let start = Instant::now();
+        let client = Omma::builder(&self.endpoint)
             .retries(0)
             .timeout(Duration::from_secs(3))
             .connect_lazily()?;
         loop {
-            self.servers.iter_mut().try_for_each(ServerProcess::check)?;
-            let last = match quick.status().await {
-                Ok(status) if settled(&status) => return Ok((status, started.elapsed())),
+            for server in &mut self.servers {
+                server.check()?;
+            }
+            let last_state = match client.status().await {
+                Ok(status) if condition(&status) => return Ok((status, start.elapsed())),
                 Ok(status) => summary(&status),
                 Err(error) => error.to_string(),
             };
-            if started.elapsed() > bound {
-                return Err(self.gave_up(what, bound, &last));
+            if start.elapsed() > timeout {
+                return Err(self.timeout_error(description, timeout, &last_state));
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    fn gave_up(&self, what: &str, bound: Duration, last: &str) -> CliError {
-        let tail = |server: &ServerProcess| format!("The end of the log of {}:\n{}", server.name, server.tail());
+    fn timeout_error(&self, description: &str, timeout: Duration, last_state: &str) -> CliError {
+        let tail = |server: &ServerProcess| format!("Last log lines of {}:\n{}", server.name, server.tail());
         let tails: Vec<String> = self.servers.iter().map(tail).collect();
         CliError::Failed(format!(
-            "timed out after {bound:?}, waiting until {what}. Last seen: {last}\n{}",
+            "timed out after {timeout:?}, waiting until {description}. Last seen: {last_state}\n{}",
             tails.join("\n")
         ))
     }
@@ -112,57 +115,60 @@ impl Cluster {
     }
 }
 
-/// Whether all nodes answer, and all groups exist and have leaders that answer.
+/// Returns whether all nodes are reachable, and all groups exist and have a leader.
 pub(super) fn is_ready(status: &GetClusterStatusResponse) -> bool {
     status.nodes.iter().filter(|node| node.reachable).count() == NODES
         && status.groups.len() == GROUPS as usize + 1
         && has_leaders(status)
 }
 
-/// Whether every group has a leader that answers.
+/// Returns whether every group has a reachable leader.
 pub(super) fn has_leaders(status: &GetClusterStatusResponse) -> bool {
     let reachable = |id: u64| status.nodes.iter().any(|node| node.node_id == id && node.reachable);
     !status.groups.is_empty()
         && status
             .groups
             .iter()
-            .all(|g| g.leader_node_id != 0 && reachable(g.leader_node_id))
+            .all(|group| group.leader_node_id != 0 && reachable(group.leader_node_id))
 }
 
-/// Whether all replicas of all groups answer and have equal records.
-pub(super) fn all_equal(status: &GetClusterStatusResponse) -> bool {
+/// Returns whether all replicas of all groups are reachable and in sync.
+pub(super) fn all_in_sync(status: &GetClusterStatusResponse) -> bool {
     is_ready(status)
         && status.groups.iter().all(|group| {
             group.replicas.len() == NODES
                 && group.replicas.iter().all(|replica| replica.reachable)
-                && group.agreement() == SyncState::InSync
+                && group.sync_state() == SyncState::InSync
         })
 }
 
 fn summary(status: &GetClusterStatusResponse) -> String {
-    let up = status.nodes.iter().filter(|node| node.reachable).count();
-    let led = status.groups.iter().filter(|group| group.leader_node_id != 0).count();
-    let equal = status
+    let node_count = status.nodes.iter().filter(|node| node.reachable).count();
+    let leader_count = status.groups.iter().filter(|group| group.leader_node_id != 0).count();
+    let in_sync_count = status
         .groups
         .iter()
-        .filter(|group| group.agreement() == SyncState::InSync)
+        .filter(|group| group.sync_state() == SyncState::InSync)
         .count();
     let groups = status.groups.len();
-    format!("{up} nodes answer; of {groups} groups {led} have a leader and {equal} have equal replicas")
+    format!(
+        "{node_count} nodes are up; of {groups} groups, {leader_count} have a leader and {in_sync_count} are in sync"
+    )
 }
 
-/// Ports that are free now. If another process takes one before the server does, the server's log says so.
+/// Returns ports that are currently free. If another process takes one first, the server fails and logs the error.
 fn free_ports(count: usize) -> Result<Vec<u16>, CliError> {
-    let finding = || CliError::io("find free ports on 127.0.0.1");
-    // Opened all at once, so that they differ.
-    let held = (0..count)
+    let to_cli_error = || CliError::io("find free ports on 127.0.0.1");
+    // Keep all listeners open until the end, so that the ports are distinct.
+    let listeners = (0..count)
         .map(|_| TcpListener::bind("127.0.0.1:0"))
         .collect::<Result<Vec<_>, _>>()
-        .map_err(finding())?;
-    held.iter()
-        .map(|listener| listener.local_addr().map(|a| a.port()))
+        .map_err(to_cli_error())?;
+    listeners
+        .iter()
+        .map(|listener| listener.local_addr().map(|address| address.port()))
         .collect::<Result<_, _>>()
-        .map_err(finding())
+        .map_err(to_cli_error())
 }
 
 #[cfg(test)]
@@ -197,24 +203,26 @@ mod tests {
     }
 
     #[test]
-    fn a_dead_leader_is_no_leader() {
+    fn unreachable_leader_does_not_count() {
         let mut status = status();
-        assert!(is_ready(&status) && all_equal(&status));
+        assert!(is_ready(&status) && all_in_sync(&status));
         status.nodes[0].reachable = false;
         assert!(!has_leaders(&status) && !is_ready(&status));
-        status.groups.iter_mut().for_each(|group| group.leader_node_id = 2);
+        for group in &mut status.groups {
+            group.leader_node_id = 2;
+        }
         assert!(has_leaders(&status) && !is_ready(&status));
     }
 
     #[test]
-    fn equal_means_all_replicas_of_all_groups() {
+    fn in_sync_requires_all_replicas_of_all_groups() {
         let mut behind = status();
         behind.groups[2].sync_state = SyncState::CatchingUp.into();
-        let mut gone = status();
-        gone.groups[0].replicas[1].reachable = false;
+        let mut unreachable = status();
+        unreachable.groups[0].replicas[1].reachable = false;
         let mut missing = status();
         missing.groups.pop();
-        assert!(![behind, gone, missing].iter().any(all_equal));
+        assert!(![behind, unreachable, missing].iter().any(all_in_sync));
     }
 
     #[test]

@@ -1,53 +1,53 @@
-//! Stores altered copies among the pictures, and lets the cluster find them.
+//! Demonstrates duplicate detection by storing altered copies of some images.
 
 use omma_client::proto::{DuplicateGroup, DuplicateKind};
 use omma_client::{Omma, image_from_content};
 use omma_sync::PictureFile;
 
-use super::searching::{prepare, spread};
+use super::image_search::{alter_image, evenly_spaced_indexes};
 use super::transforms::TRANSFORMS;
-use crate::commands::duplicates::{groups_of, table_of};
+use crate::commands::duplicates::{group_table, list_groups};
 use crate::exit::CliError;
 use crate::job_progress::outcome;
 use crate::output::Output;
 
-/// Most groups that are printed.
-const SHOWN: usize = 12;
+const MAX_PRINTED_GROUPS: usize = 12;
 
-/// Prints the groups. Returns them, and a sentence about them.
+/// Stores the copies, finds duplicates, and prints the groups. Returns the groups and a one-sentence summary.
 pub(super) async fn find(
     omma: &Omma,
     collection: &str,
-    stored: &[PictureFile],
+    stored_files: &[PictureFile],
     output: Output,
 ) -> Result<(Vec<DuplicateGroup>, String), CliError> {
     let mut pairs = Vec::new();
-    for (transform, at) in TRANSFORMS.iter().zip(spread(stored.len(), TRANSFORMS.len())) {
-        let Some((copy, _)) = prepare(&stored[at], transform).await else {
+    for (transform, index) in TRANSFORMS
+        .iter()
+        .zip(evenly_spaced_indexes(stored_files.len(), TRANSFORMS.len()))
+    {
+        let Some((copy, _)) = alter_image(&stored_files[index], transform).await else {
             continue;
         };
         let id = format!("copies/{}.jpg", transform.label);
         omma.upsert_images(collection, vec![image_from_content(&id, copy)])
             .await?;
-        pairs.push([id, stored[at].id.clone()]);
+        pairs.push([id, stored_files[index].id.clone()]);
     }
     let job = omma
         .wait_for_job(omma.find_duplicates(collection).await?.job_id, |_| {})
         .await?;
     outcome(omma, &job).await?;
-    let groups = groups_of(omma, collection, DuplicateKind::Unspecified).await?;
-    let has = |group: &DuplicateGroup, id: &String| group.images.iter().any(|image| image.id == *id);
-    let found = pairs
+    let groups = list_groups(omma, collection, DuplicateKind::Unspecified).await?;
+    let contains = |group: &DuplicateGroup, id: &String| group.images.iter().any(|image| image.id == *id);
+    let match_count = pairs
         .iter()
-        .filter(|pair| groups.iter().any(|group| pair.iter().all(|id| has(group, id))))
+        .filter(|pair| groups.iter().any(|group| pair.iter().all(|id| contains(group, id))))
         .count();
-    let sentence = format!(
-        "With the altered copies stored, `omma duplicates` put {found} of {} beside their originals.",
+    let summary = format!(
+        "`omma duplicates` grouped {match_count} of {} altered copies with their originals.",
         pairs.len()
     );
-    let table = table_of(&groups[..groups.len().min(SHOWN)]);
-    output.say(format!(
-        "\n{sentence} The web page shows them under Duplicates.\n{table}"
-    ))?;
-    Ok((groups, sentence))
+    let table = group_table(&groups[..groups.len().min(MAX_PRINTED_GROUPS)]);
+    output.message(format!("\n{summary} The web UI shows them under Duplicates.\n{table}"))?;
+    Ok((groups, summary))
 }

@@ -1,4 +1,4 @@
-//! Draws the map of the pictures.
+//! Demonstrates the embedding map.
 
 use omma_client::Omma;
 use omma_client::proto::Field;
@@ -7,9 +7,9 @@ use omma_common::schema::source;
 use crate::exit::CliError;
 use crate::output::Output;
 
-/// Prints the names of its clusters.
+/// Adds a map field, waits until it is computed, and prints the names of its clusters.
 pub(super) async fn draw(omma: &Omma, collection: &str, output: Output) -> Result<(), CliError> {
-    let added = omma
+    let response = omma
         .add_field(
             collection,
             Field {
@@ -18,14 +18,14 @@ pub(super) async fn draw(omma: &Omma, collection: &str, output: Output) -> Resul
             },
         )
         .await?;
-    omma.wait_for_job(added.job_id, |_| {}).await?;
-    let names = added
+    omma.wait_for_job(response.job_id, |_| {}).await?;
+    let names = response
         .collection
-        .and_then(|mut own| own.fields.pop())
+        .and_then(|mut collection| collection.fields.pop())
         .unwrap_or_default()
         .words
         .join(", ");
-    output.say(format!(
-        "\nThe web page shows all pictures under Map, in these clusters: {names}."
+    output.message(format!(
+        "\nThe web UI shows all images under Map, in these clusters: {names}."
     ))
 }

@@ -1,4 +1,4 @@
-//! Kills a node, watches searches and writes meanwhile, and waits until all replicas are equal again.
+//! Demonstrates failover: kills a node while searches and writes run, restarts it, and waits until it has caught up.
 
 use std::time::Duration;
 
@@ -11,54 +11,54 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::attributes::attributes;
-use super::cluster::{Cluster, all_equal, has_leaders, is_ready};
-use super::probe::{Gaps, probe};
+use super::cluster::{Cluster, all_in_sync, has_leaders, is_ready};
+use super::probe::{ProbeStats, probe};
 use crate::exit::CliError;
 use crate::output::Output;
 use crate::text::{count, duration};
 
-/// Longest time until the groups of a dead leader have a new one. Elections take far less.
-const ELECTION_BOUND: Duration = Duration::from_secs(60);
-/// Longest time until a restarted node has caught up.
-const CATCH_UP_BOUND: Duration = Duration::from_secs(180);
-/// How long searches are watched before the kill and after the elections.
-const WATCH: Duration = Duration::from_millis(700);
+/// The maximum time to wait for new leaders. Elections are normally much faster.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
+/// The maximum time to wait for a restarted node to catch up.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(180);
+/// How long searches run before the kill, and again after the elections.
+const OBSERVATION_TIME: Duration = Duration::from_millis(700);
 /// A search that takes longer than this counts as failed, and is sent again.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
-pub(super) struct Outage {
-    pub(super) facts: Vec<String>,
+pub(super) struct OutageReport {
+    pub(super) observations: Vec<String>,
     pub(super) json: Value,
 }
 
-/// The node that leads most groups.
+/// The node to kill, which is the one that leads the most groups.
 #[derive(Debug, PartialEq, Eq)]
 struct Victim {
     node_id: u64,
     address: String,
-    led: Vec<u32>,
+    led_groups: Vec<u32>,
 }
 
 fn choose_victim(status: &GetClusterStatusResponse) -> Option<Victim> {
     let victims = status.nodes.iter().filter(|node| node.reachable).map(|node| {
-        let led = status
+        let led_groups = status
             .groups
             .iter()
-            .filter(|g| g.leader_node_id == node.node_id)
-            .map(|g| g.group_id)
+            .filter(|group| group.leader_node_id == node.node_id)
+            .map(|group| group.group_id)
             .collect();
         Victim {
             node_id: node.node_id,
             address: node.address.clone(),
-            led,
+            led_groups,
         }
     });
-    victims.max_by_key(|victim| (victim.led.len(), victim.node_id))
+    victims.max_by_key(|victim| (victim.led_groups.len(), victim.node_id))
 }
 
-/// "the metadata group and shard group 3", or "no group".
-fn name_groups(groups: &[u32]) -> String {
+/// Formats a list of groups, such as "the metadata group and shard group 3".
+fn format_groups(groups: &[u32]) -> String {
     let name = |id: &u32| {
         if *id == 0 {
             "the metadata group".to_owned()
@@ -69,228 +69,229 @@ fn name_groups(groups: &[u32]) -> String {
     let names: Vec<String> = groups.iter().map(name).collect();
     match names.as_slice() {
         [] => "no group".into(),
-        [one] => one.clone(),
+        [name] => name.clone(),
         [rest @ .., last] => format!("{} and {last}", rest.join(", ")),
     }
 }
 
-/// Kills a node, continues to search and write, restarts the node, and waits until all replicas are equal.
-pub(super) async fn outage(
+/// Kills a node, continues to search and write, restarts the node, and waits until all replicas are in sync.
+pub(super) async fn simulate_outage(
     cluster: &mut Cluster,
     collection: &str,
-    known: &PictureFile,
+    query_file: &PictureFile,
     held_back: Vec<PictureFile>,
     output: Output,
-) -> Result<Outage, CliError> {
-    let (before, _) = cluster
-        .wait_until("the cluster is whole", ELECTION_BOUND, is_ready)
+) -> Result<OutageReport, CliError> {
+    let (status, _) = cluster
+        .wait_until("the cluster is ready", ELECTION_TIMEOUT, is_ready)
         .await?;
-    let victim = choose_victim(&before).ok_or_else(|| CliError::Failed("no shard node answers".into()))?;
+    let victim = choose_victim(&status).ok_or_else(|| CliError::Failed("no shard node is reachable".into()))?;
     let options = ReadOptions {
         include_embeddings: true,
         ..ReadOptions::default()
     };
-    let image = cluster.omma.get_image(collection, &known.id, &options).await?;
+    let image = cluster.omma.get_image(collection, &query_file.id, &options).await?;
     let vector = image
         .embeddings
         .into_values()
         .next()
-        .map(|e| e.values)
+        .map(|embedding| embedding.values)
         .unwrap_or_default();
-    let seen = kill(cluster, collection, &victim, vector, held_back, output).await?;
-    let sentences = seen.sentences();
-    output.say(sentences.join("\n"))?;
+    let measurements = kill_and_measure(cluster, collection, &victim, vector, held_back, output).await?;
+    let lines = measurements.describe();
+    output.message(lines.join("\n"))?;
 
     let process = cluster.server_at(&victim.address)?;
     let name = process.name.clone();
-    output.say(format!("\nStarting {name} again …"))?;
+    output.message(format!("\nStarting {name} again …"))?;
     process.start()?;
-    let (after, caught_up) = cluster
-        .wait_until("all replicas are equal", CATCH_UP_BOUND, all_equal)
+    let (status, catch_up_time) = cluster
+        .wait_until("all replicas are in sync", CATCH_UP_TIMEOUT, all_in_sync)
         .await?;
-    let missing = missing(&cluster.omma, collection, &seen.written.ids).await?;
-    let images: u64 = after
+    let missing = find_missing(&cluster.omma, collection, &measurements.writes.ids).await?;
+    let images: u64 = status
         .groups
         .iter()
-        .filter_map(|g| g.replicas.iter().map(|r| r.image_count).max())
+        .filter_map(|group| group.replicas.iter().map(|replica| replica.image_count).max())
         .sum();
-    let restarted = format!(
-        "{name} was started again; {} later all replicas of all groups had the same applied index and the same digest, \
-         with {} in all.",
-        duration(caught_up),
+    let restart_summary = format!(
+        "{name} was restarted. After {}, all replicas of each group had the same applied index and digest, with {} in \
+         total.",
+        duration(catch_up_time),
         count(images, "image", "images")
     );
-    let kept = match missing.len() {
+    let durability_summary = match missing.len() {
         0 => "Every image that was acknowledged during the outage is there.".into(),
         n => format!(
             "LOST: {} that had been acknowledged.",
             count(n as u64, "image", "images")
         ),
     };
-    output.say(format!("{restarted}\n{kept}"))?;
+    output.message(format!("{restart_summary}\n{durability_summary}"))?;
     let json = json!({
-        "killed": { "address": victim.address, "node_id": victim.node_id.to_string(), "led_groups": victim.led },
-        "seconds_until_all_groups_had_leaders": seen.elected.as_secs_f64(),
-        "search_any": seen.any.to_json(),
-        "search_linearizable": seen.linearizable.to_json(),
+        "killed": { "address": victim.address, "node_id": victim.node_id.to_string(), "led_groups": victim.led_groups },
+        "seconds_until_all_groups_had_leaders": measurements.election_time.as_secs_f64(),
+        "search_any": measurements.any.to_json(),
+        "search_linearizable": measurements.linearizable.to_json(),
         "writes": {
-            "acknowledged": seen.written.ids.len(),
-            "refused": seen.written.refused,
-            "longest_wait_seconds": seen.written.longest.as_secs_f64(),
+            "acknowledged": measurements.writes.ids.len(),
+            "rejected": measurements.writes.errors,
+            "longest_wait_seconds": measurements.writes.max_latency.as_secs_f64(),
         },
         "acknowledged_but_missing": missing,
-        "seconds_until_replicas_were_equal": caught_up.as_secs_f64(),
+        "seconds_until_replicas_were_in_sync": catch_up_time.as_secs_f64(),
     });
-    let mut facts = vec![format!(
+    let mut observations = vec![format!(
         "{name} was killed with SIGKILL while it led {}.",
-        name_groups(&victim.led)
+        format_groups(&victim.led_groups)
     )];
-    facts.extend(sentences.into_iter().chain([restarted, kept]));
-    Ok(Outage { facts, json })
+    observations.extend(lines.into_iter().chain([restart_summary, durability_summary]));
+    Ok(OutageReport { observations, json })
 }
 
-/// Results of the searches and writes, until every group had a leader again.
-struct Observations {
-    elected: Duration,
-    any: Gaps,
-    linearizable: Gaps,
-    written: Written,
+/// The behavior of searches and writes during the failover.
+struct Measurements {
+    election_time: Duration,
+    any: ProbeStats,
+    linearizable: ProbeStats,
+    writes: WriteStats,
 }
 
-/// Kills a node while searches run, and writes from then on.
-async fn kill(
+/// Kills `victim` while searches are running, and starts writing `files` at the same moment.
+async fn kill_and_measure(
     cluster: &mut Cluster,
     collection: &str,
     victim: &Victim,
     vector: Vec<f32>,
-    pictures: Vec<PictureFile>,
+    files: Vec<PictureFile>,
     output: Output,
-) -> Result<Observations, CliError> {
+) -> Result<Measurements, CliError> {
     // Without retries, so that the results show the cluster's behavior and not the client's.
     let searcher = Omma::builder(&cluster.endpoint)
         .retries(0)
         .timeout(SEARCH_TIMEOUT)
         .connect_lazily()?;
     let writer = Omma::builder(&cluster.endpoint)
-        .timeout(ELECTION_BOUND)
+        .timeout(ELECTION_TIMEOUT)
         .connect_lazily()?;
-    let (stop, stopping) = shutdown::channel();
-    let (killing, killed) = shutdown::channel();
+    let (stop, stop_signal) = shutdown::channel();
+    let (start_writes, start_signal) = shutdown::channel();
     let kill = async {
-        tokio::time::sleep(WATCH).await;
+        tokio::time::sleep(OBSERVATION_TIME).await;
         let process = cluster.server_at(&victim.address)?;
         let name = &process.name;
         let pid = process.pid().unwrap_or_default();
-        let led = name_groups(&victim.led);
-        output.say(format!(
-            "\nKilling {name} (process {pid}, {}) with SIGKILL. It led {led}.",
+        let led_groups = format_groups(&victim.led_groups);
+        output.message(format!(
+            "\nKilling {name} (process {pid}, {}) with SIGKILL. It led {led_groups}.",
             victim.address
         ))?;
-        killing.fire();
+        start_writes.fire();
         process.kill().await?;
-        let settled = |status: &GetClusterStatusResponse| {
+        let has_failed_over = |status: &GetClusterStatusResponse| {
             has_leaders(status) && status.groups.iter().all(|group| group.leader_node_id != victim.node_id)
         };
-        let (_, elected) = cluster
-            .wait_until("every group has a leader again", ELECTION_BOUND, settled)
+        let (_, election_time) = cluster
+            .wait_until("every group has a leader again", ELECTION_TIMEOUT, has_failed_over)
             .await?;
-        tokio::time::sleep(WATCH).await;
-        Ok::<_, CliError>(elected)
+        tokio::time::sleep(OBSERVATION_TIME).await;
+        Ok::<_, CliError>(election_time)
     };
     let outage = async {
-        let ended = tokio::try_join!(kill, async {
-            Ok::<_, CliError>(write(&writer, collection, pictures, killed).await)
+        let result = tokio::try_join!(kill, async {
+            Ok::<_, CliError>(write(&writer, collection, files, start_signal).await)
         });
         stop.fire();
-        ended
+        result
     };
-    let search = |consistency| probe(&searcher, collection, &vector, consistency, &stopping);
-    let (ended, any, linearizable) = tokio::join!(outage, search(Consistency::Any), search(Consistency::Linearizable));
-    let (elected, written) = ended?;
-    Ok(Observations {
-        elected,
+    let search = |consistency| probe(&searcher, collection, &vector, consistency, &stop_signal);
+    let (result, any, linearizable) = tokio::join!(outage, search(Consistency::Any), search(Consistency::Linearizable));
+    let (election_time, writes) = result?;
+    Ok(Measurements {
+        election_time,
         any,
         linearizable,
-        written,
+        writes,
     })
 }
 
 #[derive(Debug, Default)]
-struct Written {
+struct WriteStats {
     ids: Vec<String>,
-    refused: Vec<String>,
-    longest: Duration,
+    errors: Vec<String>,
+    max_latency: Duration,
 }
 
-/// Stores pictures one after the other, once `begun` fires.
-async fn write(omma: &Omma, collection: &str, pictures: Vec<PictureFile>, begun: Shutdown) -> Written {
-    begun.begun().await;
-    let mut written = Written::default();
-    for picture in pictures {
-        let started = Instant::now();
-        match write_one(omma, collection, &picture).await {
-            Ok(_) => written.ids.push(picture.id),
-            Err(reason) => written.refused.push(format!("{}: {reason}", picture.id)),
+/// Waits for `start_signal`, and then upserts the files one at a time.
+async fn write(omma: &Omma, collection: &str, files: Vec<PictureFile>, start_signal: Shutdown) -> WriteStats {
+    start_signal.begun().await;
+    let mut writes = WriteStats::default();
+    for file in files {
+        let start = Instant::now();
+        match write_one(omma, collection, &file).await {
+            Ok(_) => writes.ids.push(file.id),
+            Err(reason) => writes.errors.push(format!("{}: {reason}", file.id)),
         }
-        written.longest = written.longest.max(started.elapsed());
+        writes.max_latency = writes.max_latency.max(start.elapsed());
     }
-    written
+    writes
 }
 
-async fn write_one(omma: &Omma, collection: &str, picture: &PictureFile) -> Result<WriteEffect, String> {
-    let bytes = tokio::fs::read(&picture.path).await.map_err(|e| e.to_string())?;
-    let mut image = image_from_content(picture.id.clone(), bytes);
-    image.attributes = attributes(picture);
+async fn write_one(omma: &Omma, collection: &str, file: &PictureFile) -> Result<WriteEffect, String> {
+    let bytes = tokio::fs::read(&file.path).await.map_err(|error| error.to_string())?;
+    let mut image = image_from_content(file.id.clone(), bytes);
+    image.attributes = attributes(file);
     let outcomes = omma
         .upsert_images(collection, vec![image])
         .await
-        .map_err(|e: ClientError| e.to_string())?;
-    let outcome = outcomes.into_iter().next().ok_or("the answer is empty")?;
-    outcome.result.map_err(|e| e.to_string())
+        .map_err(|error: ClientError| error.to_string())?;
+    let outcome = outcomes.into_iter().next().ok_or("the response is empty")?;
+    outcome.result.map_err(|error| error.to_string())
 }
 
-/// Those of `ids` that a linearizable read does not find.
-async fn missing(omma: &Omma, collection: &str, ids: &[String]) -> Result<Vec<String>, CliError> {
+/// Returns the `ids` that a linearizable read does not find.
+async fn find_missing(omma: &Omma, collection: &str, ids: &[String]) -> Result<Vec<String>, CliError> {
     let mut missing = Vec::new();
-    for part in ids.chunks(MAX_IDS) {
-        let found = omma
-            .batch_get_images(collection, part.to_vec(), &ReadOptions::default())
+    for batch in ids.chunks(MAX_IDS) {
+        let images = omma
+            .batch_get_images(collection, batch.to_vec(), &ReadOptions::default())
             .await?;
         missing.extend(
-            part.iter()
-                .filter(|id| !found.iter().any(|image| image.id == **id))
+            batch
+                .iter()
+                .filter(|id| !images.iter().any(|image| image.id == **id))
                 .cloned(),
         );
     }
     Ok(missing)
 }
 
-impl Observations {
-    fn sentences(&self) -> Vec<String> {
-        let searches = |name: &str, gaps: &Gaps| {
+impl Measurements {
+    fn describe(&self) -> Vec<String> {
+        let searches = |name: &str, stats: &ProbeStats| {
             format!(
-                "{name} searches: {} answered, {} failed; the longest time without an answer was {}.",
-                gaps.successes,
-                gaps.failures,
-                duration(gaps.longest)
+                "{name} searches: {} succeeded, {} failed; the longest gap between responses was {}.",
+                stats.successes,
+                stats.failures,
+                duration(stats.longest_gap)
             )
         };
-        let written = &self.written;
-        let elected = duration(self.elected);
-        let mut sentences = vec![
-            format!("Every group had a leader again, and the status showed it, {elected} after the kill."),
+        let writes = &self.writes;
+        let election_time = duration(self.election_time);
+        let mut lines = vec![
+            format!("The status showed a leader for every group {election_time} after the kill."),
             searches("ANY", &self.any),
             searches("LINEARIZABLE", &self.linearizable),
         ];
-        if !written.ids.is_empty() || !written.refused.is_empty() {
-            sentences.push(format!(
-                "{} acknowledged from the kill on; the longest wait for one was {}.",
-                count(written.ids.len() as u64, "more image was", "more images were"),
-                duration(written.longest)
+        if !writes.ids.is_empty() || !writes.errors.is_empty() {
+            lines.push(format!(
+                "{} acknowledged after the kill, with a maximum latency of {}.",
+                count(writes.ids.len() as u64, "more image was", "more images were"),
+                duration(writes.max_latency)
             ));
         }
-        sentences.extend(written.refused.iter().map(|refused| format!("Not stored: {refused}")));
-        sentences
+        lines.extend(writes.errors.iter().map(|error| format!("Not stored: {error}")));
+        lines
     }
 }
 
@@ -326,16 +327,19 @@ mod tests {
             ..Default::default()
         };
         let victim = choose_victim(&status).unwrap();
-        assert_eq!((victim.address.as_str(), victim.led.as_slice()), ("a:2", &[0, 1][..]));
+        assert_eq!(
+            (victim.address.as_str(), victim.led_groups.as_slice()),
+            ("a:2", &[0, 1][..])
+        );
         assert_eq!(choose_victim(&GetClusterStatusResponse::default()), None);
     }
 
     #[test]
-    fn groups_are_named_in_words() {
-        assert_eq!(name_groups(&[]), "no group");
-        assert_eq!(name_groups(&[2]), "shard group 2");
+    fn groups_are_formatted_as_a_list() {
+        assert_eq!(format_groups(&[]), "no group");
+        assert_eq!(format_groups(&[2]), "shard group 2");
         assert_eq!(
-            name_groups(&[0, 1, 3]),
+            format_groups(&[0, 1, 3]),
             "the metadata group, shard group 1 and shard group 3"
         );
     }

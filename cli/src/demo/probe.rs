@@ -1,4 +1,4 @@
-//! Repeats a search during the outage, and measures the longest time without an answer.
+//! Repeats a search during the outage, and measures the longest time without a successful response.
 
 use std::time::Duration;
 
@@ -8,59 +8,59 @@ use omma_common::shutdown::Shutdown;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-/// Successes and failures over time.
+/// The outcomes of the repeated searches.
 #[derive(Debug, Clone)]
-pub(super) struct Gaps {
+pub(super) struct ProbeStats {
     last_success: Instant,
     pub(super) successes: u64,
     pub(super) failures: u64,
     /// The longest time from one success to the next.
-    pub(super) longest: Duration,
+    pub(super) longest_gap: Duration,
     last_error: Option<String>,
 }
 
-impl Gaps {
+impl ProbeStats {
     fn new(now: Instant) -> Self {
         Self {
             last_success: now,
             successes: 0,
             failures: 0,
-            longest: Duration::ZERO,
+            longest_gap: Duration::ZERO,
             last_error: None,
         }
     }
 
-    fn succeeded(&mut self, now: Instant) {
+    fn record_success(&mut self, now: Instant) {
         self.successes += 1;
-        self.longest = self.longest.max(now - self.last_success);
+        self.longest_gap = self.longest_gap.max(now - self.last_success);
         self.last_success = now;
     }
 
-    fn failed(&mut self, error: &ClientError) {
+    fn record_failure(&mut self, error: &ClientError) {
         self.failures += 1;
         self.last_error = Some(error.to_string());
     }
 
     /// Ends the measurement. The time since the last success counts as a gap, too.
     fn finish(mut self, now: Instant) -> Self {
-        self.longest = self.longest.max(now - self.last_success);
+        self.longest_gap = self.longest_gap.max(now - self.last_success);
         self
     }
 
     pub(super) fn to_json(&self) -> Value {
         json!({
-            "answered": self.successes,
+            "succeeded": self.successes,
             "failed": self.failures,
-            "longest_gap_seconds": self.longest.as_secs_f64(),
+            "longest_gap_seconds": self.longest_gap.as_secs_f64(),
             "last_error": self.last_error,
         })
     }
 }
 
-/// Pause after a failure. Failures may come at once, and must not use up the CPU.
-const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(5);
-/// Pause after a success.
-const PAUSE: Duration = Duration::from_millis(2);
+/// The delay after a failed search, which prevents a busy loop if requests fail immediately.
+const RETRY_INTERVAL: Duration = Duration::from_millis(5);
+/// The delay after a successful search.
+const PROBE_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Repeats a search until `stop`.
 pub(super) async fn probe(
@@ -69,29 +69,29 @@ pub(super) async fn probe(
     vector: &[f32],
     consistency: Consistency,
     stop: &Shutdown,
-) -> Gaps {
+) -> ProbeStats {
     let options = SearchOptions {
         consistency,
         ..SearchOptions::default()
     };
-    let mut gaps = Gaps::new(Instant::now());
+    let mut stats = ProbeStats::new(Instant::now());
     while !stop.has_begun() {
-        let pause = match omma
+        let delay = match omma
             .search(collection, query::embedding(vector.to_vec(), 5), &options)
             .await
         {
             Ok(_) => {
-                gaps.succeeded(Instant::now());
-                PAUSE
+                stats.record_success(Instant::now());
+                PROBE_INTERVAL
             }
             Err(error) => {
-                gaps.failed(&error);
-                PAUSE_AFTER_FAILURE
+                stats.record_failure(&error);
+                RETRY_INTERVAL
             }
         };
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep(delay).await;
     }
-    gaps.finish(Instant::now())
+    stats.finish(Instant::now())
 }
 
 #[cfg(test)]
@@ -102,15 +102,15 @@ mod tests {
     fn the_longest_gap_is_between_successes() {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
-        let mut gaps = Gaps::new(start);
-        gaps.succeeded(at(10));
-        gaps.failed(&tonic::Status::unavailable("x").into());
-        gaps.succeeded(at(310));
-        gaps.succeeded(at(320));
+        let mut stats = ProbeStats::new(start);
+        stats.record_success(at(10));
+        stats.record_failure(&tonic::Status::unavailable("x").into());
+        stats.record_success(at(310));
+        stats.record_success(at(320));
         assert_eq!(
-            (gaps.successes, gaps.failures, gaps.longest),
+            (stats.successes, stats.failures, stats.longest_gap),
             (3, 1, Duration::from_millis(300))
         );
-        assert_eq!(gaps.finish(at(1320)).longest, Duration::from_secs(1));
+        assert_eq!(stats.finish(at(1320)).longest_gap, Duration::from_secs(1));
     }
 }

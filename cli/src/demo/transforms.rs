@@ -1,14 +1,14 @@
-//! Alters copies of pictures, which are then used as queries.
+//! The image transforms with which the demo makes altered copies to use as queries.
 
 use std::io::Cursor;
 use std::path::Path;
 
-use image::codecs::jpeg::JpegEncoder;
+use image::codecs::encode_jpeg::JpegEncoder;
 use image::imageops::FilterType;
 use image::{DynamicImage, GenericImageView, ImageDecoder, ImageReader};
 
 /// Longest side of a thumbnail, in pixels.
-const THUMBNAIL: u32 = 240;
+const THUMBNAIL_SIZE: u32 = 240;
 
 pub(super) struct Transform {
     /// Description such as "mirrored".
@@ -23,55 +23,61 @@ const fn transform(label: &'static str, quality: u8, alter: fn(&DynamicImage) ->
 }
 
 pub(super) static TRANSFORMS: [Transform; 8] = [
-    transform("cropped to the middle 70 %", 90, |picture| {
-        crop(picture, 70, |whole, _| whole * 15 / 100)
+    transform("cropped to the middle 70 %", 90, |image| {
+        crop(image, 70, |full_length, _| full_length * 15 / 100)
     }),
     transform("recompressed as JPEG of quality 25", 25, DynamicImage::clone),
     transform("mirrored", 90, DynamicImage::fliph),
-    transform("shrunk to 160 pixels", 90, |picture| {
-        picture.resize(160, 160, FilterType::Triangle)
+    transform("shrunk to 160 pixels", 90, |image| {
+        image.resize(160, 160, FilterType::Triangle)
     }),
-    transform("cropped to its lower right", 90, |picture| {
-        crop(picture, 75, |whole, part| whole - part)
+    transform("cropped to its lower right", 90, |image| {
+        crop(image, 75, |full_length, crop_length| full_length - crop_length)
     }),
-    transform("brightened, with less contrast", 90, |picture| {
-        picture.brighten(35).adjust_contrast(-20.0)
+    transform("brightened, with less contrast", 90, |image| {
+        image.brighten(35).adjust_contrast(-20.0)
     }),
-    transform("in grey", 90, DynamicImage::grayscale),
-    transform("blurred", 90, |picture| {
-        picture.fast_blur((picture.width().min(picture.height()) as f32 / 200.0).max(0.8))
+    transform("converted to grayscale", 90, DynamicImage::grayscale),
+    transform("blurred", 90, |image| {
+        image.fast_blur((image.width().min(image.height()) as f32 / 200.0).max(0.8))
     }),
 ];
 
-/// Cuts out `percent` of the width and of the height. `begin` returns where, given a whole side and the part of it.
-fn crop(picture: &DynamicImage, percent: u32, begin: fn(u32, u32) -> u32) -> DynamicImage {
-    let (width, height) = picture.dimensions();
-    let [w, h] = [width, height].map(|side| (side * percent / 100).max(1));
-    picture.crop_imm(begin(width, w), begin(height, h), w, h)
+/// Crops to `percent` of the width and height. `offset` computes where the crop starts on each axis, from the full and
+/// the cropped length.
+fn crop(image: &DynamicImage, percent: u32, offset: fn(u32, u32) -> u32) -> DynamicImage {
+    let (width, height) = image.dimensions();
+    let [crop_width, crop_height] = [width, height].map(|side| (side * percent / 100).max(1));
+    image.crop_imm(
+        offset(width, crop_width),
+        offset(height, crop_height),
+        crop_width,
+        crop_height,
+    )
 }
 
 impl Transform {
-    pub(super) fn encode(&self, picture: &DynamicImage) -> image::ImageResult<Vec<u8>> {
-        jpeg(&(self.alter)(picture), self.quality)
+    pub(super) fn encode(&self, image: &DynamicImage) -> image::ImageResult<Vec<u8>> {
+        encode_jpeg(&(self.alter)(image), self.quality)
     }
 }
 
-pub(super) fn thumbnail(picture: &DynamicImage) -> image::ImageResult<Vec<u8>> {
-    jpeg(&picture.thumbnail(THUMBNAIL, THUMBNAIL), 80)
+pub(super) fn thumbnail(image: &DynamicImage) -> image::ImageResult<Vec<u8>> {
+    encode_jpeg(&image.thumbnail(THUMBNAIL_SIZE, THUMBNAIL_SIZE), 80)
 }
 
-/// Decodes a file and turns the picture as its EXIF orientation says.
+/// Decodes a file and applies its EXIF orientation.
 pub(super) fn open(path: &Path) -> image::ImageResult<DynamicImage> {
     let mut decoder = ImageReader::open(path)?.with_guessed_format()?.into_decoder()?;
     let orientation = decoder.orientation()?;
-    let mut picture = DynamicImage::from_decoder(decoder)?;
-    picture.apply_orientation(orientation);
-    Ok(picture)
+    let mut image = DynamicImage::from_decoder(decoder)?;
+    image.apply_orientation(orientation);
+    Ok(image)
 }
 
-fn jpeg(picture: &DynamicImage, quality: u8) -> image::ImageResult<Vec<u8>> {
+fn encode_jpeg(image: &DynamicImage, quality: u8) -> image::ImageResult<Vec<u8>> {
     let mut bytes = Cursor::new(Vec::new());
-    JpegEncoder::new_with_quality(&mut bytes, quality).encode_image(&picture.to_rgb8())?;
+    JpegEncoder::new_with_quality(&mut bytes, quality).encode_image(&image.to_rgb8())?;
     Ok(bytes.into_inner())
 }
 
@@ -79,8 +85,8 @@ fn jpeg(picture: &DynamicImage, quality: u8) -> image::ImageResult<Vec<u8>> {
 mod tests {
     use super::*;
 
-    /// A picture in which no two columns and no two rows are the same.
-    fn picture() -> DynamicImage {
+    /// Returns an image in which all rows and all columns are distinct.
+    fn gradient() -> DynamicImage {
         image::RgbImage::from_fn(320, 240, |x, y| {
             image::Rgb([(x * 255 / 319) as u8, y as u8, (x + y) as u8])
         })
@@ -88,10 +94,10 @@ mod tests {
     }
 
     #[test]
-    fn every_transform_gives_a_picture_of_the_right_size() {
-        let picture = picture();
+    fn every_transform_produces_the_expected_size() {
+        let image = gradient();
         for transform in &TRANSFORMS {
-            let decoded = image::load_from_memory(&transform.encode(&picture).unwrap()).unwrap();
+            let decoded = image::load_from_memory(&transform.encode(&image).unwrap()).unwrap();
             let expected = match transform.label {
                 "cropped to the middle 70 %" => (224, 168),
                 "cropped to its lower right" => (240, 180),
@@ -100,7 +106,7 @@ mod tests {
             };
             assert_eq!(decoded.dimensions(), expected, "{}", transform.label);
             assert!(
-                decoded.to_rgb8() != picture.to_rgb8(),
+                decoded.to_rgb8() != image.to_rgb8(),
                 "{} changes nothing",
                 transform.label
             );
@@ -109,13 +115,13 @@ mod tests {
 
     #[test]
     fn mirroring_swaps_left_and_right() {
-        let picture = picture();
-        let mirrored = (TRANSFORMS[2].alter)(&picture);
-        assert_eq!(mirrored.get_pixel(0, 5), picture.get_pixel(319, 5));
+        let image = gradient();
+        let mirrored = (TRANSFORMS[2].alter)(&image);
+        assert_eq!(mirrored.get_pixel(0, 5), image.get_pixel(319, 5));
     }
 
     #[test]
-    fn tiny_and_transparent_pictures_are_no_problem() {
+    fn tiny_and_transparent_images_are_supported() {
         let dot = DynamicImage::new_rgba8(1, 1);
         for transform in &TRANSFORMS {
             assert!(transform.encode(&dot).is_ok(), "{}", transform.label);

@@ -15,65 +15,66 @@ use crate::exit::{CliError, blocking};
 use crate::output::note;
 use crate::text::count;
 
-/// Names of the column with the class. The first existing one is used.
+/// The default names of the class column, in order of preference.
 const CLASS_COLUMNS: [&str; 3] = ["label", "class", "category"];
 
-/// The class of each id, from a `column` of the table in a file. `prefix` turns its file names into ids.
+/// Reads each image's class from `column` of a table file. Image IDs are the file names with `prefix` prepended.
 pub(crate) async fn read_labels(path: PathBuf, column: Option<String>, prefix: &str) -> Result<Labels, CliError> {
     let read = move || read_column(&path, column.as_deref(), &CLASS_COLUMNS);
-    Ok(by_id(
-        blocking("reading the table", read).await?.map_err(CliError::Usage)?,
-        prefix,
-    ))
+    let classes_by_name = blocking("reading the table", read).await?.map_err(CliError::Usage)?;
+    Ok(key_by_id(classes_by_name, prefix))
 }
 
-/// The class of each image by its id, which is its name in the table after the prefix.
-fn by_id(named: HashMap<String, String>, prefix: &str) -> Labels {
+/// Converts the table's file names to image IDs, by normalizing them and prepending `prefix`.
+fn key_by_id(classes_by_name: HashMap<String, String>, prefix: &str) -> Labels {
     let id = |name: &str| format!("{prefix}{}", name.trim_start_matches("./").replace('\\', "/"));
-    named.into_iter().map(|(name, class)| (id(&name), class)).collect()
+    classes_by_name
+        .into_iter()
+        .map(|(name, class)| (id(&name), class))
+        .collect()
 }
 
-/// The class of each image that has a text, an integer or a boolean in `attribute`. Fails if none has.
-pub(super) async fn of_attribute(omma: &Omma, collection: &str, attribute: &str) -> Result<Labels, CliError> {
+/// Reads each image's class from a string, integer or boolean attribute. Fails if no image has one.
+pub(super) async fn from_attribute(omma: &Omma, collection: &str, attribute: &str) -> Result<Labels, CliError> {
     let options = ListOptions {
         filter: Some(exists(attribute)),
         page_size: MAX_IDS as u32,
         ..ListOptions::default()
     };
     let mut labels = Labels::new();
-    let mut others = 0;
-    let take = |image: Image| {
-        let class = class_of(&image, attribute);
-        others += u64::from(class.is_none());
-        labels.extend(class.map(|class| (image.id, class)));
+    let mut skipped_count = 0;
+    let collect_label = |image: Image| {
+        if let Some(class) = image_class(&image, attribute) {
+            labels.insert(image.id, class);
+        } else {
+            skipped_count += 1;
+        }
         true
     };
-    omma.each_image(collection, &options, take).await?;
+    omma.each_image(collection, &options, collect_label).await?;
     if labels.is_empty() {
         return Err(CliError::Usage(format!(
-            "no image has a text, an integer or a boolean in {attribute:?}"
+            "no image has a string, an integer or a boolean in {attribute:?}"
         )));
     }
-    if others > 0 {
-        let images = count(others, "image", "images");
+    if skipped_count > 0 {
+        let images = count(skipped_count, "image", "images");
         note(format!(
-            "omma: left out {images} whose {attribute:?} is no text, integer or boolean"
+            "omma: skipped {images} whose {attribute:?} is not a string, integer or boolean"
         ));
     }
     Ok(labels)
 }
 
-fn class_of(image: &Image, attribute: &str) -> Option<String> {
-    match image
+fn image_class(image: &Image, attribute: &str) -> Option<String> {
+    let value = image
         .attributes
         .get(attribute)
-        .or_else(|| image.file_attributes.get(attribute))?
-        .kind
-        .as_ref()?
-    {
+        .or_else(|| image.file_attributes.get(attribute))?;
+    match value.kind.as_ref()? {
         Kind::StringValue(text) => Some(text.clone()),
         Kind::IntegerValue(number) => Some(number.to_string()),
-        Kind::BoolValue(is) => Some(is.to_string()),
+        Kind::BoolValue(flag) => Some(flag.to_string()),
         _ => None,
     }
 }
@@ -84,12 +85,12 @@ mod tests {
 
     #[test]
     fn names_become_ids() {
-        let named = [("./a.jpg", "cat"), ("sub\\b.jpg", "dog")]
+        let classes_by_name = [("./a.jpg", "cat"), ("sub\\b.jpg", "dog")]
             .map(|(name, class)| (name.into(), class.into()))
             .into();
         let expected: Labels = [("p/a.jpg", "cat"), ("p/sub/b.jpg", "dog")]
-            .map(|(a, b)| (a.into(), b.into()))
+            .map(|(id, class)| (id.into(), class.into()))
             .into();
-        assert_eq!(by_id(named, "p/"), expected);
+        assert_eq!(key_by_id(classes_by_name, "p/"), expected);
     }
 }

@@ -1,85 +1,91 @@
-//! Measures the quality of rankings, given a class for each image. Pure.
+//! Retrieval metrics: precision@k, recall@k and average precision.
 
 use std::collections::{BTreeMap, HashMap};
 
-/// The class of each image, by its id.
+/// Maps each image ID to its class.
 pub(crate) type Labels = HashMap<String, String>;
 
 /// Quality of one ranking, or the mean of several. All values are from 0 to 1.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(super) struct Quality {
-    /// Share of the first k images that are of the query's class.
+    /// The fraction of the top k hits that have the query's class.
     pub(super) precision: f64,
-    /// Share of all images of that class that are among the first k.
+    /// The fraction of the images in the query's class that are among the top k hits.
     pub(super) recall: f64,
-    /// Precision at each image of that class, on average; those that are not found count as 0.
+    /// The mean of the precision at the rank of each relevant image. Relevant images that are not retrieved count as 0.
     pub(super) average_precision: f64,
 }
 
-/// Judges the ranking `found` for a query of a class that has `relevant` other images. Ignores images without a class,
-/// because it is unknown whether they are right. `None` if there is nothing to find.
-pub(super) fn judge<'a>(
+/// Scores the `ranking` for a query whose class has `relevant_count` other images, or returns `None` if there are none.
+/// Unlabeled hits are ignored, because their relevance is unknown.
+pub(super) fn score_ranking<'a>(
     class: &str,
-    found: impl Iterator<Item = &'a str>,
+    ranking: impl Iterator<Item = &'a str>,
     labels: &Labels,
-    relevant: usize,
+    relevant_count: usize,
     k: usize,
 ) -> Option<Quality> {
-    let mut right = 0;
-    let mut right_within_k = 0;
-    let mut sum = 0.0;
-    for (place, label) in (1..).zip(found.filter_map(|id| labels.get(id))) {
+    if relevant_count == 0 {
+        return None;
+    }
+
+    let mut correct_count = 0;
+    let mut correct_in_top_k = 0;
+    let mut precision_sum = 0.0;
+    for (rank, label) in (1..).zip(ranking.filter_map(|id| labels.get(id))) {
         if label == class {
-            right += 1;
-            right_within_k += usize::from(place <= k);
-            sum += f64::from(right) / f64::from(place as u32);
+            correct_count += 1;
+            correct_in_top_k += usize::from(rank <= k);
+            precision_sum += f64::from(correct_count) / f64::from(rank as u32);
         }
     }
-    let all = relevant as f64;
-    let quality = || Quality {
-        precision: right_within_k as f64 / k as f64,
-        recall: right_within_k as f64 / all,
-        average_precision: sum / all,
-    };
-    (relevant > 0).then(quality)
+    Some(Quality {
+        precision: correct_in_top_k as f64 / k as f64,
+        recall: correct_in_top_k as f64 / relevant_count as f64,
+        average_precision: precision_sum / relevant_count as f64,
+    })
 }
 
-/// The qualities of all queries, by class.
+/// The metrics of all queries, grouped by class.
 #[derive(Debug, Default)]
-pub(super) struct Means(BTreeMap<String, Vec<Quality>>);
+pub(super) struct Metrics(BTreeMap<String, Vec<Quality>>);
 
-impl Means {
+impl Metrics {
     pub(super) fn add(&mut self, class: &str, quality: Quality) {
         self.0.entry(class.to_owned()).or_default().push(quality);
     }
 
-    /// The number of queries, and the mean over them.
-    pub(super) fn all(&self) -> (usize, Quality) {
+    /// Returns the number of queries and their mean quality.
+    pub(super) fn overall(&self) -> (usize, Quality) {
         mean(self.0.values().flatten())
     }
 
-    /// As [`Means::all`], for each class.
+    /// Returns the number of queries and their mean quality for each class.
     pub(super) fn by_class(&self) -> impl Iterator<Item = (&str, (usize, Quality))> {
-        self.0.iter().map(|(class, all)| (class.as_str(), mean(all)))
+        self.0
+            .iter()
+            .map(|(class, qualities)| (class.as_str(), mean(qualities)))
     }
 
-    /// As [`Means::all`], for one class.
-    pub(super) fn of_class(&self, class: &str) -> Option<(usize, Quality)> {
+    /// Returns the number of queries and their mean quality for one class.
+    pub(super) fn for_class(&self, class: &str) -> Option<(usize, Quality)> {
         self.0.get(class).map(mean)
     }
 }
 
-fn mean<'a>(all: impl IntoIterator<Item = &'a Quality>) -> (usize, Quality) {
-    let all: Vec<&Quality> = all.into_iter().collect();
-    let mean = |of: fn(&Quality) -> f64| all.iter().map(|quality| of(quality)).sum::<f64>() / all.len().max(1) as f64;
-    let precision = mean(|q| q.precision);
-    let recall = mean(|q| q.recall);
+fn mean<'a>(qualities: impl IntoIterator<Item = &'a Quality>) -> (usize, Quality) {
+    let qualities: Vec<&Quality> = qualities.into_iter().collect();
+    let mean = |metric: fn(&Quality) -> f64| {
+        qualities.iter().map(|quality| metric(quality)).sum::<f64>() / qualities.len().max(1) as f64
+    };
+    let precision = mean(|quality| quality.precision);
+    let recall = mean(|quality| quality.recall);
     (
-        all.len(),
+        qualities.len(),
         Quality {
             precision,
             recall,
-            average_precision: mean(|q| q.average_precision),
+            average_precision: mean(|quality| quality.average_precision),
         },
     )
 }
@@ -89,24 +95,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_ranking_is_judged_by_hand() {
+    fn metrics_match_a_manual_calculation() {
         let labels: Labels = [("a", "cat"), ("b", "cat"), ("c", "dog"), ("d", "cat")]
-            .map(|(id, c)| (id.into(), c.into()))
+            .map(|(id, class)| (id.into(), class.into()))
             .into();
         // "x" has no class.
-        let found = ["x", "a", "c", "d"];
-        let quality = judge("cat", found.into_iter(), &labels, 3, 2).unwrap();
+        let ranking = ["x", "a", "c", "d"];
+        let quality = score_ranking("cat", ranking.into_iter(), &labels, 3, 2).unwrap();
         let close = |a: f64, b: f64| (a - b).abs() < 1e-9;
         assert!(
             close(quality.precision, 0.5) && close(quality.recall, 1.0 / 3.0),
             "{quality:?}"
         );
         assert!(close(quality.average_precision, (1.0 + 2.0 / 3.0) / 3.0), "{quality:?}");
-        assert_eq!(judge("dog", found.into_iter(), &labels, 0, 2), None);
+        assert_eq!(score_ranking("dog", ranking.into_iter(), &labels, 0, 2), None);
 
-        let mut means = Means::default();
-        means.add("cat", quality);
-        means.add(
+        let mut metrics = Metrics::default();
+        metrics.add("cat", quality);
+        metrics.add(
             "cat",
             Quality {
                 precision: 0.0,
@@ -114,7 +120,7 @@ mod tests {
                 average_precision: 0.0,
             },
         );
-        means.add(
+        metrics.add(
             "dog",
             Quality {
                 precision: 1.0,
@@ -122,10 +128,10 @@ mod tests {
                 average_precision: 1.0,
             },
         );
-        let (queries, all) = means.all();
-        assert!(queries == 3 && close(all.precision, 0.5), "{all:?}");
+        let (queries, overall) = metrics.overall();
+        assert!(queries == 3 && close(overall.precision, 0.5), "{overall:?}");
         assert_eq!(
-            means.by_class().map(|(class, (n, _))| (class, n)).collect::<Vec<_>>(),
+            metrics.by_class().map(|(class, (n, _))| (class, n)).collect::<Vec<_>>(),
             [("cat", 2), ("dog", 1)]
         );
     }

@@ -14,13 +14,13 @@ pub(crate) use labels::read_labels;
 use measure::Labels;
 use models::Combination;
 use omma_common::limits::MAX_K;
-use report::{as_json, as_table};
+use report::{render_json, render_table};
 use run::{Outcome, Variant};
 use serde_json::json;
 
 use crate::args::InCollection;
 use crate::commands::Context;
-use crate::commands::search::number;
+use crate::commands::search::float_in_range;
 use crate::exit::CliError;
 use crate::output::note;
 use crate::text::count;
@@ -28,44 +28,46 @@ use crate::text::count;
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("labels").required(true).multiple(true))]
 pub(crate) struct EvalArgs {
-    /// Table with an image's id or file name and its class in each line, as spreadsheets save it.
+    /// CSV or TSV file with an image ID or file name and its class on each line.
     #[arg(value_name = "LABELS", group = "labels")]
     file: Option<PathBuf>,
     #[command(flatten)]
-    within: InCollection,
-    /// The table's column with the class; if left out, the one called label, class or category. Without a table: the attribute.
+    scope: InCollection,
+    /// Column that holds the class. Defaults to the column named label, class or category. Without a LABELS file, this
+    /// names the attribute that holds the class.
     #[arg(long, value_name = "NAME", group = "labels")]
     label: Option<String>,
     /// Prefix that `omma index --prefix` has added to the file names.
     #[arg(long, value_name = "PREFIX", default_value = "", requires = "file")]
     prefix: String,
-    /// Number of first hits that count for precision and recall.
+    /// Number of top hits over which precision and recall are computed.
     #[arg(short, value_name = "HITS", default_value_t = 10,
           value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_K)))]
     k: u32,
-    /// Most queries. If there are more labeled images, an evenly spread sample of them is used.
+    /// Maximum number of queries. If there are more labeled images, they are sampled evenly.
     #[arg(long, value_name = "N", default_value_t = 5_000, value_parser = clap::value_parser!(u32).range(1..))]
     queries: u32,
-    /// How thoroughly to search; see `omma search --help`.
-    #[arg(long, value_name = "FACTOR", value_parser = number(0.1, 100.0))]
+    /// Search accuracy (see `omma search --help`).
+    #[arg(long, value_name = "FACTOR", value_parser = float_in_range(0.1, 100.0))]
     accuracy: Option<f32>,
-    /// Also measure these models together, as in "siglip2,dinov2-small:2"; repeat it for other combinations. Each model of
-    /// the collection is measured alone anyway, or only the default if there is an --against flag.
+    /// Also evaluate this combination of models, as in "siglip2,dinov2-small:2". May be repeated.
+    ///
+    /// Each of the collection's models is always evaluated individually. With any --against flag, only the default is.
     #[arg(long = "model", value_name = "NAME[:WEIGHT],…", value_parser = Combination::parse)]
     combinations: Vec<Combination>,
-    /// Compare with this collection. It must have the same ids.
+    /// Compare with this collection. It must have the same IDs.
     #[arg(long, value_name = "NAME")]
     against: Option<String>,
     /// Compare with another server.
     #[arg(long, value_name = "URL")]
     against_endpoint: Option<String>,
     /// Compare with searches of this accuracy.
-    #[arg(long, value_name = "FACTOR", value_parser = number(0.1, 100.0))]
+    #[arg(long, value_name = "FACTOR", value_parser = float_in_range(0.1, 100.0))]
     against_accuracy: Option<f32>,
-    /// File for a contact sheet of the worst queries.
+    /// HTML file to write the worst queries and their hits to.
     #[arg(long, value_name = "FILE", default_value = "omma-eval.html")]
     sheet: PathBuf,
-    /// Queries on the contact sheet; 0 for no sheet.
+    /// Number of queries to include in the HTML file, or 0 to write no file.
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u16).range(..=200))]
     worst: u16,
 }
@@ -75,88 +77,94 @@ pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliErro
         Some(path) => read_labels(path.clone(), args.label.clone(), &args.prefix).await?,
         None => {
             let attribute = args.label.as_deref().unwrap_or_default();
-            labels::of_attribute(&context.connect().await?, &args.within.collection, attribute).await?
+            labels::from_attribute(&context.connect().await?, &args.scope.collection, attribute).await?
         }
     };
     let k = args.k as usize;
     let queries = args.queries as usize;
-    let sides = sides(context, &args).await?;
+    let variants = build_variants(context, &args).await?;
     let mut outcomes = Vec::new();
-    for (place, side) in sides.iter().enumerate() {
-        let worst = if place == 0 { usize::from(args.worst) } else { 0 };
-        let outcome = side.measure(&labels, k, queries, worst).await?;
-        if outcome.images == 0 {
+    for (index, variant) in variants.iter().enumerate() {
+        let worst = if index == 0 { usize::from(args.worst) } else { 0 };
+        let outcome = variant.measure(&labels, k, queries, worst).await?;
+        if outcome.image_count == 0 {
             let example = labels.keys().min().map(String::as_str).unwrap_or_default();
             return Err(CliError::Failed(format!(
-                "{} has none of the {}, such as {example:?}: index them, or name the --prefix of their ids",
-                side.name,
+                "{} has none of the {}, such as {example:?}: index them, or pass the --prefix of their IDs",
+                variant.name,
                 count(labels.len() as u64, "labeled image", "labeled images")
             )));
         }
-        if outcome.means.all().0 == 0 {
+        if outcome.metrics.overall().0 == 0 {
             return Err(CliError::Failed(format!(
-                "{}: there is nothing to measure, as each labeled image is the only one of its class; is --label the right \
-                 column?",
-                side.name
+                "{}: there is nothing to measure, as each labeled image is the only one of its class; is --label the \
+                 right column?",
+                variant.name
             )));
         }
-        tell_missing(&labels, side, &outcome, outcomes.last());
+        warn_about_labels(&labels, variant, &outcome, outcomes.last());
         outcomes.push(outcome);
     }
     let sheet = match args.worst {
         0 => None,
-        _ => Some(worst::write(&sides[0], &outcomes[0], &labels, &args.sheet).await?),
+        _ => Some(worst::write(&variants[0], &outcomes[0], &labels, &args.sheet).await?),
     };
     context.output.result(
         || {
-            let side = |(side, outcome): (&Variant, &Outcome)| as_json(side, outcome);
-            let runs: Vec<_> = sides.iter().zip(&outcomes).map(side).collect();
+            let runs: Vec<_> = variants
+                .iter()
+                .zip(&outcomes)
+                .map(|(variant, outcome)| render_json(variant, outcome))
+                .collect();
             json!({ "k": k, "runs": runs, "contact_sheet": sheet.as_ref().map(|path| path.display().to_string()) })
         },
         || {
             let sheet = sheet
                 .as_ref()
                 .map(|path| format!("\nThe worst queries: {}\n", path.display()));
-            format!("{}{}", as_table(&sides, &outcomes, k), sheet.unwrap_or_default())
+            format!("{}{}", render_table(&variants, &outcomes, k), sheet.unwrap_or_default())
         },
     )
 }
 
-/// All that is compared; the collection with its default model comes first.
-async fn sides(context: &Context, args: &EvalArgs) -> Result<Vec<Variant>, CliError> {
-    let collection = &args.within.collection;
-    let own = side(context, collection, None, args.accuracy).await?;
-    let has_rival = args.against.is_some() || args.against_endpoint.is_some() || args.against_accuracy.is_some();
-    let found = own.omma.get_collection(collection).await?;
-    let (chosen, warnings) = models::choose(&found, !has_rival, &args.combinations).map_err(CliError::Usage)?;
-    warnings.iter().for_each(|warning| note(format!("omma: {warning}")));
-    let with = |Combination { name, fields }| {
-        let name = if has_rival {
-            format!("{}: {name}", own.name)
+/// Returns the configurations to compare. The first is the collection with its default model.
+async fn build_variants(context: &Context, args: &EvalArgs) -> Result<Vec<Variant>, CliError> {
+    let collection = &args.scope.collection;
+    let baseline = connect_variant(context, collection, None, args.accuracy).await?;
+    let has_comparison = args.against.is_some() || args.against_endpoint.is_some() || args.against_accuracy.is_some();
+    let collection_info = baseline.omma.get_collection(collection).await?;
+    let (combinations, warnings) =
+        models::choose(&collection_info, !has_comparison, &args.combinations).map_err(CliError::Usage)?;
+    for warning in warnings {
+        note(format!("omma: {warning}"));
+    }
+    let to_variant = |Combination { name, fields }| {
+        let name = if has_comparison {
+            format!("{}: {name}", baseline.name)
         } else {
             name
         };
         Variant {
             name,
             fields,
-            ..own.clone()
+            ..baseline.clone()
         }
     };
-    let mut sides = if chosen.len() > 1 {
-        chosen.into_iter().map(with).collect()
+    let mut variants = if combinations.len() > 1 {
+        combinations.into_iter().map(to_variant).collect()
     } else {
-        vec![own.clone()]
+        vec![baseline.clone()]
     };
-    if has_rival {
+    if has_comparison {
         let endpoint = args.against_endpoint.as_ref();
         let accuracy = args.against_accuracy.or(args.accuracy);
-        sides.push(side(context, args.against.as_ref().unwrap_or(collection), endpoint, accuracy).await?);
+        variants.push(connect_variant(context, args.against.as_ref().unwrap_or(collection), endpoint, accuracy).await?);
     }
-    Ok(sides)
+    Ok(variants)
 }
 
-/// One side of the comparison. `endpoint`: another server than usual.
-async fn side(
+/// Creates a variant that searches the default field. `endpoint` overrides the global `--endpoint`.
+async fn connect_variant(
     context: &Context,
     collection: &str,
     endpoint: Option<&String>,
@@ -180,30 +188,32 @@ async fn side(
     })
 }
 
-/// Says what distorts the figures, unless the side `before` had the same gaps.
-fn tell_missing(labels: &Labels, side: &Variant, outcome: &Outcome, before: Option<&Outcome>) {
-    let missing = labels.len() - outcome.images;
-    if missing > 0 && before.is_none_or(|before| before.images != outcome.images) {
-        let name = if side.fields.is_empty() {
-            &side.name
+/// Warns about missing or unusable labels, without repeating the warnings for the `previous` variant.
+fn warn_about_labels(labels: &Labels, variant: &Variant, outcome: &Outcome, previous: Option<&Outcome>) {
+    let missing = labels.len() - outcome.image_count;
+    if missing > 0 && previous.is_none_or(|previous| previous.image_count != outcome.image_count) {
+        let name = if variant.fields.is_empty() {
+            &variant.name
         } else {
-            &side.collection
+            &variant.collection
         };
         note(format!(
-            "omma: {name} is without {missing} of {} labeled images",
+            "omma: {name} is missing {missing} of {} labeled images",
             labels.len()
         ));
     }
-    if outcome.alone > 0 && before.is_none_or(|before| before.alone != outcome.alone) {
+    if outcome.singleton_count > 0
+        && previous.is_none_or(|previous| previous.singleton_count != outcome.singleton_count)
+    {
         note(format!(
-            "omma: {} not measured, being the only ones of their class",
-            count(outcome.alone as u64, "image was", "images were")
+            "omma: {} skipped, because no other image has the same class",
+            count(outcome.singleton_count as u64, "image was", "images were")
         ));
     }
-    if outcome.crowded > 0 {
+    if outcome.mostly_unlabeled_count > 0 {
         note(format!(
-            "omma: the figures are too low: of {}, nearly all of the nearest {MAX_K} images have no label",
-            count(outcome.crowded as u64, "query", "queries")
+            "omma: the metrics are underestimated: for {}, nearly all of the top {MAX_K} hits have no label",
+            count(outcome.mostly_unlabeled_count as u64, "query", "queries")
         ));
     }
 }

@@ -1,29 +1,29 @@
-//! Chooses the models of a collection that are compared. Pure.
+//! Selects the models and model combinations to evaluate.
 
 use omma_client::proto::{Collection, FieldState, WeightedField};
 use omma_common::schema::{FieldView, Schema};
 
-use crate::commands::search::weighted;
+use crate::commands::search::parse_weighted_field;
 use crate::text::thousands;
 
-/// Fields that give one ranking.
+/// One or more weighted fields that are searched together.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Combination {
-    /// As the user writes it.
+    /// The combination in the syntax of `--model`.
     pub(super) name: String,
     pub(super) fields: Vec<WeightedField>,
 }
 
 impl Combination {
-    /// Reads `NAME[:WEIGHT],…`.
+    /// Parses `NAME[:WEIGHT],…`.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         Ok(Self {
             name: text.to_owned(),
-            fields: text.split(',').map(weighted).collect::<Result<_, _>>()?,
+            fields: text.split(',').map(parse_weighted_field).collect::<Result<_, _>>()?,
         })
     }
 
-    fn of(field: FieldView) -> Self {
+    fn from_field(field: FieldView) -> Self {
         Self {
             name: field.name.clone(),
             fields: vec![WeightedField {
@@ -34,23 +34,23 @@ impl Combination {
     }
 }
 
-/// The default field, the other ones that are ready if `each`, and then those that were `asked` for. Also a warning for
-/// each field that lacks images, since its figures are too low.
+/// Returns the combinations to evaluate: the default field, all other ready fields if `include_all` is set, and then
+/// the `requested` ones. Also returns a warning for each field that is missing for some images.
 pub(super) fn choose(
     collection: &Collection,
-    each: bool,
-    asked: &[Combination],
+    include_all: bool,
+    requested: &[Combination],
 ) -> Result<(Vec<Combination>, Vec<String>), String> {
-    let mut names = asked
+    let mut names = requested
         .iter()
         .flat_map(|combination| &combination.fields)
         .map(|field| &field.name);
     if let Some(unknown) = names.find(|name| collection.fields.iter().all(|field| field.name != **name)) {
-        let known: Vec<_> = collection.fields.iter().map(|field| field.name.as_str()).collect();
+        let field_names: Vec<_> = collection.fields.iter().map(|field| field.name.as_str()).collect();
         return Err(format!(
             "{} has no model {unknown}; it has {}",
             collection.name,
-            known.join(", ")
+            field_names.join(", ")
         ));
     }
     let (default, others): (Vec<_>, Vec<_>) = Schema::from(collection)
@@ -58,45 +58,49 @@ pub(super) fn choose(
         .filter(|field| field.is_vector())
         .partition(|field| field.name == collection.default_field);
     let is_usable = |field: &FieldView| {
-        // A model can encode a query that lacks its field; nothing can do that for a supplied one.
-        let least = if field.has_model() { 1 } else { collection.image_count() };
-        each && field.state() == FieldState::Ready && field.image_count() >= least
+        // A query image that lacks the field can be embedded on demand, but only if the field has a model.
+        let min_count = if field.has_model() { 1 } else { collection.image_count() };
+        include_all && field.state() == FieldState::Ready && field.image_count() >= min_count
     };
-    let mut chosen: Vec<_> = default
+    let mut combinations: Vec<_> = default
         .into_iter()
         .chain(others.into_iter().filter(is_usable))
-        .map(Combination::of)
+        .map(Combination::from_field)
         .collect();
-    for combination in asked {
-        if !chosen.contains(combination) {
-            chosen.push(combination.clone());
+    for combination in requested {
+        if !combinations.contains(combination) {
+            combinations.push(combination.clone());
         }
     }
     let warning = |field: FieldView| {
-        let is_chosen = chosen
+        let is_chosen = combinations
             .iter()
-            .flat_map(|chosen| &chosen.fields)
-            .any(|chosen| chosen.name == field.name);
-        let so = if is_chosen {
-            "its figures are too low"
+            .flat_map(|combination| &combination.fields)
+            .any(|selected| selected.name == field.name);
+        let consequence = if is_chosen {
+            "its metrics are underestimated"
         } else {
-            "it is left out"
+            "it is skipped"
         };
-        let has = thousands(field.image_count());
-        let all = thousands(collection.image_count());
-        (field.image_count() < collection.image_count() && (each || is_chosen))
-            .then(|| format!("{} has only {has} of {all} images, so {so}", field.name))
+        let field_count = thousands(field.image_count());
+        let total = thousands(collection.image_count());
+        (field.image_count() < collection.image_count() && (include_all || is_chosen)).then(|| {
+            format!(
+                "{} has only {field_count} of {total} images, so {consequence}",
+                field.name
+            )
+        })
     };
     let warnings = Schema::from(collection)
         .added()
         .filter(|field| field.is_vector())
         .filter_map(warning)
         .collect();
-    Ok((chosen, warnings))
+    Ok((combinations, warnings))
 }
 
-/// The names of those `fields` that were learned from labels. No fields stand for the default one.
-pub(super) fn learned(collection: &Collection, fields: &[WeightedField]) -> Vec<String> {
+/// Returns the names of the `fields` that were trained on labels. An empty slice selects the default field.
+pub(super) fn learned_fields(collection: &Collection, fields: &[WeightedField]) -> Vec<String> {
     let is_compared = |name: &str| match fields {
         [] => name == collection.default_field,
         _ => fields.iter().any(|field| field.name == name),
@@ -117,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_default_comes_first_and_what_is_filling_only_on_request() {
+    fn default_comes_first_and_backfilling_fields_must_be_requested() {
         let fields = [
             ("old", FieldState::Ready, 9),
             ("new", FieldState::Ready, 9),
@@ -138,13 +142,13 @@ mod tests {
             image_count: Some(9),
             ..Collection::default()
         };
-        let choose = |each, asked: &[&str]| {
-            let asked: Vec<_> = asked.iter().map(|text| Combination::parse(text).unwrap()).collect();
-            let (chosen, warnings) = choose(&collection, each, &asked)?;
+        let choose = |include_all, requested: &[&str]| {
+            let requested: Vec<_> = requested.iter().map(|text| Combination::parse(text).unwrap()).collect();
+            let (combinations, warnings) = choose(&collection, include_all, &requested)?;
             Ok::<_, String>(
-                chosen
+                combinations
                     .into_iter()
-                    .map(|chosen| chosen.name)
+                    .map(|combination| combination.name)
                     .chain(warnings)
                     .collect::<Vec<_>>(),
             )
@@ -152,7 +156,7 @@ mod tests {
         assert_eq!(choose(false, &[]).unwrap(), ["new"]);
         assert_eq!(
             choose(true, &["old"]).unwrap(),
-            ["new", "old", "next has only 4 of 9 images, so it is left out"]
+            ["new", "old", "next has only 4 of 9 images, so it is skipped"]
         );
         let both = choose(false, &["old,next:2"]).unwrap();
         assert_eq!(
@@ -160,7 +164,7 @@ mod tests {
             [
                 "new",
                 "old,next:2",
-                "next has only 4 of 9 images, so its figures are too low"
+                "next has only 4 of 9 images, so its metrics are underestimated"
             ]
         );
         assert!(

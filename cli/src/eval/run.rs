@@ -8,23 +8,22 @@ use omma_client::{ClientError, Omma, ReadOptions, SearchOptions, query};
 use omma_common::error::Reason;
 use omma_common::limits::{MAX_IDS, MAX_K};
 
-use super::measure::{Labels, Means, Quality, judge};
+use super::measure::{Labels, Metrics, Quality, score_ranking};
 use super::models;
 use crate::exit::CliError;
 use crate::progress;
 
-/// Queries of one request.
-const PER_CALL: usize = 4;
-/// Requests that run at once.
-const CALLS: usize = 4;
+const QUERIES_PER_REQUEST: usize = 4;
+const CONCURRENT_REQUESTS: usize = 4;
 
+/// One search configuration to evaluate.
 #[derive(Clone)]
 pub(super) struct Variant {
     pub(super) omma: Omma,
     pub(super) collection: String,
-    /// `accuracy` of the searches; `None` is the server's default.
+    /// The search accuracy, or `None` for the server's default.
     pub(super) accuracy: Option<f32>,
-    /// The fields that searches compare; none for the collection's default.
+    /// The fields to search. If empty, the collection's default field is used.
     pub(super) fields: Vec<WeightedField>,
     /// Name in the report.
     pub(super) name: String,
@@ -35,63 +34,63 @@ pub(super) struct QueryResult {
     pub(super) id: String,
     pub(super) class: String,
     pub(super) quality: Quality,
-    /// The first hits, with their scores.
+    /// The IDs and scores of the top hits.
     pub(super) hits: Vec<(String, f32)>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Outcome {
-    pub(super) means: Means,
-    /// Worst first.
+    pub(super) metrics: Metrics,
+    /// The queries with the lowest average precision, worst first.
     pub(super) worst: Vec<QueryResult>,
-    /// Labeled images that are in the collection.
-    pub(super) images: usize,
-    /// Queries whose image is the only one of its class, so that there is nothing to find.
-    pub(super) alone: usize,
-    /// Queries with so many unlabeled hits that the figures are too low.
-    pub(super) crowded: usize,
-    /// The compared fields that were learned, perhaps from these very images: the cluster does not keep their ids.
-    pub(super) learned: Vec<String>,
+    /// The number of labeled images that exist in the collection.
+    pub(super) image_count: usize,
+    /// The number of queries that were skipped because no other image has their class.
+    pub(super) singleton_count: usize,
+    /// The number of queries with so many unlabeled hits that their metrics are underestimated.
+    pub(super) mostly_unlabeled_count: usize,
+    /// The searched fields that were trained on labels. Their training set is not recorded, so it may include the queries.
+    pub(super) learned_fields: Vec<String>,
 }
 
 impl Variant {
-    /// The labels of the images that the collection has.
-    async fn present(&self, labels: &Labels) -> Result<Labels, ClientError> {
+    /// Returns the labels of the images that exist in the collection.
+    async fn existing_labels(&self, labels: &Labels) -> Result<Labels, ClientError> {
         let mut ids: Vec<String> = labels.keys().cloned().collect();
         ids.sort_unstable();
-        let mut present = Labels::new();
-        for some in ids.chunks(MAX_IDS) {
+        let mut existing_labels = Labels::new();
+        for batch in ids.chunks(MAX_IDS) {
             let images = self
                 .omma
-                .batch_get_images(&self.collection, some.to_vec(), &ReadOptions::default())
+                .batch_get_images(&self.collection, batch.to_vec(), &ReadOptions::default())
                 .await?;
-            present.extend(
+            existing_labels.extend(
                 images
                     .into_iter()
                     .filter_map(|image| Some((image.id.clone(), labels.get(&image.id)?.clone()))),
             );
         }
-        Ok(present)
+        Ok(existing_labels)
     }
 
-    /// Searches with up to `queries` of the labeled images, and keeps the `worst`, each with its first `k` hits.
+    /// Runs up to `max_queries` labeled images as queries. Keeps the top `k` hits of the `worst_count` worst queries.
     pub(super) async fn measure(
         &self,
         labels: &Labels,
         k: usize,
-        queries: usize,
-        worst: usize,
+        max_queries: usize,
+        worst_count: usize,
     ) -> Result<Outcome, CliError> {
-        let labels = &self.present(labels).await?;
-        let mut sizes = HashMap::<&str, usize>::new();
-        labels
-            .values()
-            .for_each(|class| *sizes.entry(class.as_str()).or_default() += 1);
-        let mut asked: Vec<(&String, &String)> = labels.iter().collect();
-        asked.sort_unstable();
-        let asked = spread(asked, queries);
-        let bar = progress::bar(asked.len() as u64, "eval").with_message(self.name.clone());
-        let calls = asked.chunks(PER_CALL).map(|some| {
+        let labels = &self.existing_labels(labels).await?;
+        let mut class_sizes = HashMap::<&str, usize>::new();
+        for class in labels.values() {
+            *class_sizes.entry(class.as_str()).or_default() += 1;
+        }
+        let mut query_images: Vec<(&String, &String)> = labels.iter().collect();
+        query_images.sort_unstable();
+        let query_images = sample_evenly(query_images, max_queries);
+        let bar = progress::bar(query_images.len() as u64, "eval").with_message(self.name.clone());
+        let requests = query_images.chunks(QUERIES_PER_REQUEST).map(|batch| {
             let query = |(id, _): &(&String, &String)| {
                 let query = query::stored((*id).clone(), MAX_K);
                 Query {
@@ -100,69 +99,78 @@ impl Variant {
                     ..query
                 }
             };
-            let queries = some.iter().map(query).collect();
+            let queries = batch.iter().map(query).collect();
             let bar = &bar;
             async move {
-                let answers = self
+                let responses = self
                     .omma
                     .batch_search(&self.collection, queries, &SearchOptions::default())
                     .await?;
-                bar.inc(some.len() as u64);
-                Ok::<_, ClientError>(some.iter().zip(answers))
+                bar.inc(batch.len() as u64);
+                Ok::<_, ClientError>(batch.iter().zip(responses))
             }
         });
-        let answers: Vec<_> = stream::iter(calls).buffered(CALLS).try_collect().await?;
+        let responses: Vec<_> = stream::iter(requests)
+            .buffered(CONCURRENT_REQUESTS)
+            .try_collect()
+            .await?;
         bar.finish_and_clear();
-        let learned = models::learned(&self.omma.get_collection(&self.collection).await?, &self.fields);
+        let learned_fields = models::learned_fields(&self.omma.get_collection(&self.collection).await?, &self.fields);
         let mut outcome = Outcome {
-            images: labels.len(),
-            learned,
+            image_count: labels.len(),
+            learned_fields,
             ..Outcome::default()
         };
-        let mut all = Vec::new();
-        for ((id, class), answer) in answers.into_iter().flatten() {
-            let hits = match answer {
-                Ok(answer) => answer.hits,
+        let mut results = Vec::new();
+        for ((id, class), response) in responses.into_iter().flatten() {
+            let hits = match response {
+                Ok(response) => response.hits,
                 // The image was deleted after the lookup, or lacks the field.
                 Err(error) if error.reason() == Some(Reason::ImageNotFound) => continue,
                 Err(error) => return Err(error.into()),
             };
-            let relevant = sizes.get(class.as_str()).copied().unwrap_or_default().saturating_sub(1);
-            let Some(quality) = judge(class, hits.iter().map(|hit| hit.id.as_str()), labels, relevant, k) else {
-                outcome.alone += 1;
+            let relevant_count = class_sizes
+                .get(class.as_str())
+                .copied()
+                .unwrap_or_default()
+                .saturating_sub(1);
+            let Some(quality) = score_ranking(class, hits.iter().map(|hit| hit.id.as_str()), labels, relevant_count, k)
+            else {
+                outcome.singleton_count += 1;
                 continue;
             };
-            let labeled = hits.iter().filter(|hit| labels.contains_key(&hit.id)).count();
+            let labeled_count = hits.iter().filter(|hit| labels.contains_key(&hit.id)).count();
             // The image itself is not among the hits.
-            outcome.crowded += usize::from(hits.len() + 1 >= MAX_K as usize && labeled < relevant.min(k));
-            outcome.means.add(class, quality);
+            outcome.mostly_unlabeled_count +=
+                usize::from(hits.len() + 1 >= MAX_K as usize && labeled_count < relevant_count.min(k));
+            outcome.metrics.add(class, quality);
             let hits = hits.into_iter().take(k).map(|hit| (hit.id, hit.score)).collect();
-            all.push(QueryResult {
+            results.push(QueryResult {
                 id: (*id).clone(),
                 class: (*class).clone(),
                 quality,
                 hits,
             });
         }
-        all.sort_by(|a, b| {
+        results.sort_by(|a, b| {
             a.quality
                 .average_precision
                 .total_cmp(&b.quality.average_precision)
                 .then(a.id.cmp(&b.id))
         });
-        all.truncate(worst);
-        outcome.worst = all;
+        results.truncate(worst_count);
+        outcome.worst = results;
         Ok(outcome)
     }
 }
 
-/// Up to `most` items, evenly spread.
-fn spread<T: Copy>(all: Vec<T>, most: usize) -> Vec<T> {
-    let n = all.len();
-    if n <= most {
-        all
+/// Returns up to `limit` evenly spaced items.
+fn sample_evenly<T: Copy>(items: Vec<T>, limit: usize) -> Vec<T> {
+    let n = items.len();
+    if n <= limit {
+        items
     } else {
-        (0..most).map(|i| all[i * n / most]).collect()
+        (0..limit).map(|i| items[i * n / limit]).collect()
     }
 }
 
@@ -171,8 +179,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn queries_come_from_all_over() {
-        assert_eq!(spread(vec![1, 2, 3], 5), [1, 2, 3]);
-        assert_eq!(spread((0..100).collect(), 4), [0, 25, 50, 75]);
+    fn samples_are_evenly_spaced() {
+        assert_eq!(sample_evenly(vec![1, 2, 3], 5), [1, 2, 3]);
+        assert_eq!(sample_evenly((0..100).collect(), 4), [0, 25, 50, 75]);
     }
 }

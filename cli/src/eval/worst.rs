@@ -10,39 +10,38 @@ use super::run::{Outcome, QueryResult, Variant};
 use crate::exit::CliError;
 use crate::sheet::{Query, Row, Sheet, Tile};
 
-/// Hits of each query on the sheet.
-const HITS: usize = 10;
+const MAX_HITS_PER_QUERY: usize = 10;
 
 /// Writes the sheet. Returns its full path.
 pub(super) async fn write(
-    side: &Variant,
+    variant: &Variant,
     outcome: &Outcome,
     labels: &Labels,
     path: &Path,
 ) -> Result<PathBuf, CliError> {
     let mut rows = Vec::new();
-    for judged in &outcome.worst {
-        rows.push(row(side, judged, labels).await?);
+    for result in &outcome.worst {
+        rows.push(build_row(variant, result, labels).await?);
     }
-    let lead = format!(
-        "The worst {} of {} queries in {}. Left: a stored picture. Right: its nearest pictures with their scores; those of \
-         the same class are framed.",
+    let introduction = format!(
+        "The worst {} of {} queries in {}. Left: a stored image. Right: its nearest images and their scores, with \
+         those of the same class highlighted.",
         rows.len(),
-        outcome.means.all().0,
-        side.name
+        outcome.metrics.overall().0,
+        variant.name
     );
     Sheet {
         title: "Omma: the worst queries".into(),
-        lead,
+        introduction,
         rows,
-        facts: Vec::new(),
+        observations: Vec::new(),
     }
     .write(path)
 }
 
-async fn row(side: &Variant, judged: &QueryResult, labels: &Labels) -> Result<Row, CliError> {
-    let hits = &judged.hits[..judged.hits.len().min(HITS)];
-    let ids = std::iter::once(&judged.id)
+async fn build_row(variant: &Variant, result: &QueryResult, labels: &Labels) -> Result<Row, CliError> {
+    let hits = &result.hits[..result.hits.len().min(MAX_HITS_PER_QUERY)];
+    let ids = std::iter::once(&result.id)
         .chain(hits.iter().map(|(id, _)| id))
         .cloned()
         .collect();
@@ -50,27 +49,30 @@ async fn row(side: &Variant, judged: &QueryResult, labels: &Labels) -> Result<Ro
         include_thumbnail: true,
         ..ReadOptions::default()
     };
-    let images = side.omma.batch_get_images(&side.collection, ids, &options).await?;
+    let images = variant
+        .omma
+        .batch_get_images(&variant.collection, ids, &options)
+        .await?;
     let mut thumbnails: HashMap<String, Vec<u8>> = images
         .into_iter()
         .filter(|image| !image.thumbnail.is_empty())
-        .map(|i| (i.id, i.thumbnail))
+        .map(|image| (image.id, image.thumbnail))
         .collect();
-    let query = thumbnails.get(&judged.id).cloned();
+    let query = thumbnails.get(&result.id).cloned();
     let tile = |(id, score): &(String, f32)| {
         let class = labels.get(id).map(|class| format!("{class}: ")).unwrap_or_default();
         Tile {
             caption: format!("{class}{id}"),
             score: *score,
             thumbnail: thumbnails.remove(id),
-            is_framed: labels.get(id) == Some(&judged.class),
+            is_relevant: labels.get(id) == Some(&result.class),
         }
     };
     Ok(Row {
-        title: judged.class.clone(),
-        note: format!("average precision {:.3}", judged.quality.average_precision),
-        query: Query::Picture {
-            caption: judged.id.clone(),
+        title: result.class.clone(),
+        note: format!("average precision {:.3}", result.quality.average_precision),
+        query: Query::Image {
+            caption: result.id.clone(),
             thumbnail: query,
         },
         hits: hits.iter().map(tile).collect(),

@@ -1,5 +1,5 @@
-//! The cache of the hub's own tools, such as `transformers`. Omma shares files with it by hard links, so a model is
-//! fetched and stored once, and stays usable when either side deletes it.
+//! The Hugging Face cache, which tools such as `transformers` use. Omma shares files with it through hard links, so a
+//! model is downloaded and stored only once, and either side can delete its copy without affecting the other.
 //!
 //! A repository's folder has the files in `blobs/DIGEST`, symbolic links to them in `snapshots/COMMIT/PATH`, and the
 //! commit of each branch in `refs/BRANCH`.
@@ -12,44 +12,44 @@ use tokio::fs;
 
 use super::listing::{HubFile, is_digest};
 
-/// The cache's folder, by the variables that the hub's tools read. It may not exist.
+/// Locates the cache from the same environment variables as the Hugging Face tools. The folder may not exist.
 pub(super) fn folder(variable: impl Fn(&str) -> Option<OsString>) -> Option<PathBuf> {
-    let places = [
+    let candidates = [
         ("HF_HUB_CACHE", ""),
         ("HF_HOME", "hub"),
         ("XDG_CACHE_HOME", "huggingface/hub"),
         ("HOME", ".cache/huggingface/hub"),
     ];
-    let below = |(name, path)| {
+    let resolve = |(name, path)| {
         variable(name)
             .filter(|value| !value.is_empty())
-            .map(|v| Path::new(&v).join(path))
+            .map(|value| Path::new(&value).join(path))
     };
-    places.into_iter().find_map(below)
+    candidates.into_iter().find_map(resolve)
 }
 
-/// What the cache has of one repository.
+/// One repository's folder in the cache.
 #[derive(Debug)]
 pub(super) struct CachedRepository {
     folder: PathBuf,
 }
 
 impl CachedRepository {
-    /// `None` if there is no such cache: Omma does not create one.
+    /// Returns `None` if the cache does not exist. Omma never creates it.
     pub(super) fn open(cache: &Path, repository: &str) -> Option<Self> {
         cache.is_dir().then(|| Self {
             folder: cache.join(format!("models--{}", repository.replace('/', "--"))),
         })
     }
 
-    /// The commit that a branch or tag had when it was last fetched.
+    /// Returns the commit that a branch or tag pointed to when it was last fetched.
     pub(super) fn commit(&self, revision: &str) -> Option<String> {
         std::fs::read_to_string(self.folder.join("refs").join(revision))
             .ok()
             .filter(|commit| is_digest(commit))
     }
 
-    /// The files that it has of `commit`, which need not be all.
+    /// Lists the cached files of `commit`. The list may be incomplete.
     pub(super) fn listing(&self, commit: &str) -> Vec<HubFile> {
         let file = |link: PathBuf| {
             let blob = link.read_link().ok()?;
@@ -66,13 +66,13 @@ impl CachedRepository {
         entries.filter_map(|entry| file(entry.path())).collect()
     }
 
-    /// The cache's copy of `file`, if it has one of the right size. Its content is not checked.
+    /// Returns the path of the cached copy of `file`, if there is one with the right size. Its content is not verified.
     pub(super) fn blob(&self, file: &HubFile) -> Option<PathBuf> {
         let blob = self.folder.join("blobs").join(&file.digest).canonicalize().ok()?;
         (blob.metadata().ok()?.len() == file.size).then_some(blob)
     }
 
-    /// Adds the checked file at `from`, if that is on the same file system. What the cache has already is left alone.
+    /// Links the verified file `from` into the cache. Fails across file systems, and never replaces an existing file.
     pub(super) async fn add(&self, commit: &str, file: &HubFile, from: &Path) -> io::Result<()> {
         let blobs = self.folder.join("blobs");
         let snapshot = self.folder.join("snapshots").join(commit);
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn the_more_specific_variable_wins() {
-        let set = [
+        let variables = [
             ("HF_HUB_CACHE", "/a"),
             ("HF_HOME", "/b"),
             ("XDG_CACHE_HOME", "/c"),
@@ -112,9 +112,9 @@ mod tests {
         let expected = ["/a", "/b/hub", "/c/huggingface/hub", "/d/.cache/huggingface/hub"];
         for (first, expected) in expected.into_iter().enumerate() {
             let value = |name: &str| {
-                set[first..]
+                variables[first..]
                     .iter()
-                    .find(|(set, _)| *set == name)
+                    .find(|(variable, _)| *variable == name)
                     .map_or("", |(_, value)| value)
             };
             assert_eq!(folder(|name| Some(value(name).into())), Some(expected.into()));

@@ -1,4 +1,4 @@
-//! Downloads one file. Continues an interrupted download.
+//! Downloads a single file, with retries and resumption.
 
 use std::path::Path;
 use std::time::Duration;
@@ -10,17 +10,17 @@ use tokio::fs::File;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufWriter};
 
 use super::listing::HubFile;
-use super::request::{broken, get};
+use super::request::{connection_error, get};
 use crate::causes::innermost;
 use crate::exit::CliError;
 use crate::http_client::HttpClient;
 
-const ATTEMPTS: u32 = 5;
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
-const BUFFER: usize = 1 << 20;
+const MAX_ATTEMPTS: u32 = 5;
+const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
+const BUFFER_BYTES: usize = 1 << 20;
 
-/// Fetches `url` into `to`, unless that file is complete. An incomplete file has another name, which contains the
-/// expected digest. So the next download can continue it safely.
+/// Downloads `url` to `to`, unless that file already has the expected content. Partial downloads use a temporary name
+/// that contains the expected digest, so a later run only resumes a download of the same content.
 pub(super) async fn download(
     client: &HttpClient,
     url: &str,
@@ -28,27 +28,27 @@ pub(super) async fn download(
     to: &Path,
     progress: &ProgressBar,
 ) -> Result<(), CliError> {
-    let before = progress.position();
+    let start_position = progress.position();
     if to.is_file() {
-        let (hasher, bytes) = hashed(to, file).await?;
-        if bytes == file.size && file.is(hasher) {
-            progress.set_position(before + bytes);
+        let (hasher, bytes) = hash_file(to, file).await?;
+        if bytes == file.size && file.matches_digest(hasher) {
+            progress.set_position(start_position + bytes);
             return Ok(());
         }
     }
-    let part = to.with_added_extension(format!("{}.part", file.short_digest()));
-    let mut pause = FIRST_PAUSE;
+    let partial_path = to.with_added_extension(format!("{}.part", file.short_digest()));
+    let mut backoff = INITIAL_BACKOFF;
     for attempt in 1.. {
-        match resume(client, url, file, &part, before, progress).await {
+        match resume(client, url, file, &partial_path, start_position, progress).await {
             Ok(()) => break,
-            Err(CliError::Unavailable(_)) if attempt < ATTEMPTS => {
-                tokio::time::sleep(pause).await;
-                pause *= 2;
+            Err(CliError::Unavailable(_)) if attempt < MAX_ATTEMPTS => {
+                tokio::time::sleep(backoff).await;
+                backoff *= 2;
             }
             Err(error) => return Err(error),
         }
     }
-    std::fs::rename(&part, to).map_err(CliError::writing(to))
+    std::fs::rename(&partial_path, to).map_err(CliError::writing(to))
 }
 
 /// Appends the missing bytes to `part`, and checks the whole file.
@@ -56,67 +56,71 @@ async fn resume(
     client: &HttpClient,
     url: &str,
     file: &HubFile,
-    part: &Path,
-    before: u64,
+    partial_path: &Path,
+    start_position: u64,
     progress: &ProgressBar,
 ) -> Result<(), CliError> {
-    let (mut hasher, mut written) = if part.is_file() {
-        hashed(part, file).await?
+    let (mut hasher, mut bytes_written) = if partial_path.is_file() {
+        hash_file(partial_path, file).await?
     } else {
         (file.hasher(), 0)
     };
-    let failed = || CliError::writing(part);
-    if written < file.size {
-        let mut answer = get(client, url, written).await?;
-        if written > 0 && answer.status() != StatusCode::PARTIAL_CONTENT {
+    let write_error = || CliError::writing(partial_path);
+    if bytes_written < file.size {
+        let mut response = get(client, url, bytes_written).await?;
+        if bytes_written > 0 && response.status() != StatusCode::PARTIAL_CONTENT {
             // The server sends the whole file again.
-            (hasher, written) = (file.hasher(), 0);
+            hasher = file.hasher();
+            bytes_written = 0;
         }
         let mut options = File::options();
         options
             .create(true)
             .write(true)
-            .truncate(written == 0)
-            .append(written > 0);
-        let mut out = BufWriter::with_capacity(BUFFER, options.open(part).await.map_err(failed())?);
-        let ended = loop {
-            progress.set_position(before + written);
-            let bytes = match answer.chunk().await {
+            .truncate(bytes_written == 0)
+            .append(bytes_written > 0);
+        let mut out = BufWriter::with_capacity(BUFFER_BYTES, options.open(partial_path).await.map_err(write_error())?);
+        let result = loop {
+            progress.set_position(start_position + bytes_written);
+            let bytes = match response.chunk().await {
                 Ok(Some(bytes)) => bytes,
                 Ok(None) => break Ok(()),
-                Err(error) => break Err(broken(url, innermost(&error))),
+                Err(error) => break Err(connection_error(url, innermost(&error))),
             };
-            written += bytes.len() as u64;
-            if written > file.size {
+            bytes_written += bytes.len() as u64;
+            if bytes_written > file.size {
                 break Ok(());
             }
             hasher.update(&bytes);
-            out.write_all(&bytes).await.map_err(failed())?;
+            out.write_all(&bytes).await.map_err(write_error())?;
         };
         // Keeps the received bytes, even if the download failed.
-        out.flush().await.map_err(failed())?;
-        ended?;
-        out.get_ref().sync_all().await.map_err(failed())?;
+        out.flush().await.map_err(write_error())?;
+        result?;
+        out.get_ref().sync_all().await.map_err(write_error())?;
     }
-    if written < file.size {
-        return Err(broken(url, format!("it ended after {written} of {} bytes", file.size)));
+    if bytes_written < file.size {
+        return Err(connection_error(
+            url,
+            format!("it ended after {bytes_written} of {} bytes", file.size),
+        ));
     }
-    if written > file.size || !file.is(hasher) {
-        std::fs::remove_file(part).map_err(failed())?;
+    if bytes_written > file.size || !file.matches_digest(hasher) {
+        std::fs::remove_file(partial_path).map_err(write_error())?;
         let path = &file.path;
-        let digest = file.whole_digest();
-        let why = format!("{path} does not have the digest {digest} that the hub gives for it; it was deleted");
-        return Err(CliError::Failed(why));
+        let digest = file.prefixed_digest();
+        let message = format!("{path} does not have the digest {digest} that the hub lists, so it was deleted");
+        return Err(CliError::Failed(message));
     }
     Ok(())
 }
 
-/// The digest so far, and the size, of the file at `path`.
-async fn hashed(path: &Path, file: &HubFile) -> Result<(Context, u64), CliError> {
+/// Hashes the file at `path`. Returns the unfinished hash state and the number of bytes read.
+async fn hash_file(path: &Path, file: &HubFile) -> Result<(Context, u64), CliError> {
     let mut hasher = file.hasher();
     let mut bytes = 0;
     let mut content = File::open(path).await.map_err(CliError::writing(path))?;
-    let mut buffer = vec![0; BUFFER];
+    let mut buffer = vec![0; BUFFER_BYTES];
     loop {
         match content.read(&mut buffer).await.map_err(CliError::writing(path))? {
             0 => return Ok((hasher, bytes)),

@@ -1,4 +1,4 @@
-//! A hub with one repository, in this process.
+//! An in-process fake of the Hugging Face Hub that serves one repository.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
@@ -13,11 +13,11 @@ use crate::text::hex;
 pub(super) const REPOSITORY: &str = "someone/small";
 pub(super) const COMMIT: &str = "0123456789abcdef0123456789abcdef01234567";
 
-/// Files by their paths.
+/// Pairs of a file's path and its content.
 pub(super) type Files = Vec<(&'static str, Vec<u8>)>;
 
-/// The hub's digest of a file.
-pub(super) fn digest_of(path: &str, bytes: &[u8]) -> String {
+/// Computes a file's digest as the Hub does: SHA-256 for Git LFS files, and the Git object ID otherwise.
+pub(super) fn hub_digest(path: &str, bytes: &[u8]) -> String {
     if path.ends_with(".safetensors") {
         return hex(digest(&SHA256, bytes).as_ref());
     }
@@ -28,16 +28,16 @@ pub(super) fn digest_of(path: &str, bytes: &[u8]) -> String {
     .as_ref())
 }
 
-/// What goes wrong with the weights.
+/// Faults to inject into downloads of weight files.
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Faults {
-    /// The number of answers that break off half-way.
-    pub(super) breaks: usize,
+    /// The number of responses to cut off halfway.
+    pub(super) truncated_responses: usize,
     pub(super) ignores_ranges: bool,
     pub(super) flips_a_bit: bool,
 }
 
-/// Weights are behind a redirect to `/elsewhere`, as on the real hub.
+/// The fake server. Like the real Hub, it redirects requests for weight files, in this case to `/elsewhere`.
 pub(super) struct FakeHub {
     pub(super) url: String,
     requests: Arc<Mutex<Vec<String>>>,
@@ -53,18 +53,18 @@ impl FakeHub {
         let requests = hub.requests.clone();
         std::thread::spawn(move || {
             for stream in listener.incoming() {
-                answer(stream.unwrap(), &files, &mut faults, &requests);
+                handle_request(stream.unwrap(), &files, &mut faults, &requests);
             }
         });
         hub
     }
 
-    /// The requests whose paths contain `part`, each as its path and the first byte that it asked for.
-    pub(super) fn requests_of(&self, part: &str) -> Vec<String> {
+    /// Returns the requests whose path contains `pattern`, each formatted as "PATH RANGE_START".
+    pub(super) fn requests_matching(&self, pattern: &str) -> Vec<String> {
         self.requests
             .lock()
             .iter()
-            .filter(|line| line.contains(part))
+            .filter(|line| line.contains(pattern))
             .cloned()
             .collect()
     }
@@ -72,11 +72,12 @@ impl FakeHub {
 
 fn tree(files: &Files) -> Value {
     let entry = |(path, bytes): &(&str, Vec<u8>)| {
-        let oid = digest_of(path, bytes);
+        let oid = hub_digest(path, bytes);
         let size = bytes.len();
-        match path.ends_with(".safetensors") {
-            true => json!({ "type": "file", "path": path, "oid": "x", "size": 1, "lfs": { "oid": oid, "size": size } }),
-            false => json!({ "type": "file", "path": path, "oid": oid, "size": size }),
+        if path.ends_with(".safetensors") {
+            json!({ "type": "file", "path": path, "oid": "x", "size": 1, "lfs": { "oid": oid, "size": size } })
+        } else {
+            json!({ "type": "file", "path": path, "oid": oid, "size": size })
         }
     };
     files
@@ -86,7 +87,7 @@ fn tree(files: &Files) -> Value {
         .collect()
 }
 
-fn answer(mut stream: TcpStream, files: &Files, faults: &mut Faults, requests: &Mutex<Vec<String>>) {
+fn handle_request(mut stream: TcpStream, files: &Files, faults: &mut Faults, requests: &Mutex<Vec<String>>) {
     let lines: Vec<String> = BufReader::new(&stream)
         .lines()
         .map_while(Result::ok)
@@ -98,20 +99,24 @@ fn answer(mut stream: TcpStream, files: &Files, faults: &mut Faults, requests: &
     let range = lines
         .iter()
         .find_map(|line| line.to_lowercase().strip_prefix("range: bytes=").map(str::to_owned));
-    let begin: usize = range
+    let range_start: usize = range
         .as_deref()
         .and_then(|range| range.strip_suffix('-')?.parse().ok())
         .unwrap_or(0);
-    requests.lock().push(format!("{path} {begin}"));
-    // Those of OCR are other names of the same repository.
-    let as_own = |path: String, source: &omma_ocr::DownloadSource| {
-        path.replace(source.repository, REPOSITORY)
-            .replace(source.commit, COMMIT)
-    };
-    let path = &omma_ocr::DEFAULT_MODEL_SOURCES.iter().fold(path.to_owned(), as_own);
+    requests.lock().push(format!("{path} {range_start}"));
+
+    // Serve the OCR repositories as aliases of the fake repository.
+    let mut path = path.to_owned();
+    for source in omma_ocr::DEFAULT_MODEL_SOURCES {
+        path = path
+            .replace(source.repository, REPOSITORY)
+            .replace(source.commit, COMMIT);
+    }
+
     let api = path.strip_prefix(&format!("/api/models/{REPOSITORY}/"));
-    let file = |prefix: &str| files.iter().find(|(name, _)| path.strip_prefix(prefix) == Some(name));
-    let (file, weights) = (file(&format!("/{REPOSITORY}/resolve/{COMMIT}/")), file("/elsewhere/"));
+    let find_file = |prefix: &str| files.iter().find(|(name, _)| path.strip_prefix(prefix) == Some(name));
+    let file = find_file(&format!("/{REPOSITORY}/resolve/{COMMIT}/"));
+    let weights = find_file("/elsewhere/");
     let (status, mut body) = match (api, file, weights) {
         (Some("revision/main" | "revision/refs%2Fpr%2F3"), ..) => {
             ("200 OK".into(), json!({ "sha": COMMIT }).to_string().into())
@@ -120,8 +125,8 @@ fn answer(mut stream: TcpStream, files: &Files, faults: &mut Faults, requests: &
         (_, Some((name, _)), _) if name.ends_with(".safetensors") => {
             (format!("302 Found\r\nlocation: /elsewhere/{name}"), Vec::new())
         }
-        (.., Some((_, bytes))) if begin > 0 && !faults.ignores_ranges => {
-            ("206 Partial Content".into(), bytes[begin..].to_vec())
+        (.., Some((_, bytes))) if range_start > 0 && !faults.ignores_ranges => {
+            ("206 Partial Content".into(), bytes[range_start..].to_vec())
         }
         (_, Some((_, bytes)), _) | (.., Some((_, bytes))) => ("200 OK".into(), bytes.clone()),
         _ => ("404 Not Found".into(), Vec::new()),
@@ -134,8 +139,8 @@ fn answer(mut stream: TcpStream, files: &Files, faults: &mut Faults, requests: &
     .unwrap();
     if weights.is_some() {
         body[0] ^= u8::from(faults.flips_a_bit);
-        if faults.breaks > 0 {
-            faults.breaks -= 1;
+        if faults.truncated_responses > 0 {
+            faults.truncated_responses -= 1;
             body.truncate(body.len() / 2);
         }
     }

@@ -5,25 +5,25 @@ use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA256};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::request::{no_hub, read};
+use super::request::{protocol_error, read};
 use crate::exit::CliError;
 use crate::http_client::HttpClient;
 use crate::text::hex;
 
-/// A revision such as `refs/pr/3` is one segment of a URL.
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+/// The characters to percent-encode in a revision, so that one such as `refs/pr/3` stays a single URL segment.
+const SEGMENT_ENCODE_SET: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
 #[derive(Debug, Clone)]
 pub(super) struct HubFile {
     pub(super) path: String,
     pub(super) size: u64,
-    /// Lower-case hexadecimal. Of a large file, it is the SHA-256 that Git LFS knows. Of a small one, it is git's
-    /// object id: SHA-1 over "blob", the size and the bytes.
+    /// The digest in lowercase hexadecimal. For Git LFS files, it is the SHA-256 of the content. For other files, it is
+    /// the Git object ID: the SHA-1 of "blob", the size and the content.
     pub(super) digest: String,
 }
 
 impl HubFile {
-    /// `None` if `digest` is not valid.
+    /// Returns `None` if `digest` is invalid.
     pub(super) fn new(path: &str, size: u64, digest: &str) -> Option<Self> {
         is_digest(digest).then(|| Self {
             path: path.to_owned(),
@@ -32,12 +32,12 @@ impl HubFile {
         })
     }
 
-    fn is_large(&self) -> bool {
+    fn is_lfs(&self) -> bool {
         self.digest.len() == 2 * SHA256.output_len()
     }
 
     pub(super) fn hasher(&self) -> Context {
-        if self.is_large() {
+        if self.is_lfs() {
             return Context::new(&SHA256);
         }
         let mut hasher = Context::new(&SHA1_FOR_LEGACY_USE_ONLY);
@@ -45,24 +45,24 @@ impl HubFile {
         hasher
     }
 
-    /// Whether `hasher` has seen the bytes of the file.
-    pub(super) fn is(&self, hasher: Context) -> bool {
+    /// Finishes `hasher`, and returns whether the result equals the file's digest.
+    pub(super) fn matches_digest(&self, hasher: Context) -> bool {
         hex(hasher.finish().as_ref()) == self.digest
     }
 
     pub(super) fn has_content(&self, bytes: &[u8]) -> bool {
         let mut hasher = self.hasher();
         hasher.update(bytes);
-        self.is(hasher)
+        self.matches_digest(hasher)
     }
 
-    /// The first digits of the digest, for the names of unfinished files.
+    /// Returns a prefix of the digest, for use in the names of partial downloads.
     pub(super) fn short_digest(&self) -> &str {
         self.digest.get(..16).unwrap_or(&self.digest)
     }
 
-    pub(super) fn whole_digest(&self) -> String {
-        format!("{}:{}", if self.is_large() { "sha256" } else { "git" }, self.digest)
+    pub(super) fn prefixed_digest(&self) -> String {
+        format!("{}:{}", if self.is_lfs() { "sha256" } else { "git" }, self.digest)
     }
 }
 
@@ -77,7 +77,7 @@ struct Entry {
     kind: String,
     path: String,
     #[serde(flatten)]
-    small: Blob,
+    git_blob: Blob,
     lfs: Option<Blob>,
 }
 
@@ -88,7 +88,7 @@ struct Blob {
     size: u64,
 }
 
-/// The commit of `repository` at `revision`, a branch or tag.
+/// Resolves the branch or tag `revision` to a commit hash.
 pub(super) async fn commit(
     client: &HttpClient,
     hub: &str,
@@ -97,11 +97,11 @@ pub(super) async fn commit(
 ) -> Result<String, CliError> {
     let url = format!(
         "{hub}/api/models/{repository}/revision/{}",
-        utf8_percent_encode(revision, ESCAPED)
+        utf8_percent_encode(revision, SEGMENT_ENCODE_SET)
     );
-    let Revision { sha } = json(client, &url).await?;
+    let Revision { sha } = get_json(client, &url).await?;
     if !is_digest(&sha) {
-        return Err(no_hub(
+        return Err(protocol_error(
             &url,
             "its listing is not valid, since the commit is not a hexadecimal digest",
         ));
@@ -109,7 +109,7 @@ pub(super) async fn commit(
     Ok(sha)
 }
 
-/// The files at the top of `repository`.
+/// Lists the files in the root folder of `repository`.
 pub(super) async fn files(
     client: &HttpClient,
     hub: &str,
@@ -117,11 +117,13 @@ pub(super) async fn files(
     commit: &str,
 ) -> Result<Vec<HubFile>, CliError> {
     let url = format!("{hub}/api/models/{repository}/tree/{commit}");
-    let tree: Vec<Entry> = json(client, &url).await?;
-    let file = |Entry { path, small, lfs, .. }: Entry| {
-        let Blob { oid, size } = lfs.unwrap_or(small);
+    let tree: Vec<Entry> = get_json(client, &url).await?;
+    let file = |Entry {
+                    path, git_blob, lfs, ..
+                }: Entry| {
+        let Blob { oid, size } = lfs.unwrap_or(git_blob);
         let invalid = || {
-            no_hub(
+            protocol_error(
                 &url,
                 format!("its listing is not valid, since {path:?} has no hexadecimal digest"),
             )
@@ -134,13 +136,13 @@ pub(super) async fn files(
         .collect()
 }
 
-/// Whether a text of the hub is a SHA-1 or SHA-256. It becomes a part of URLs and file names.
+/// Returns whether `text` is a hex SHA-1 or SHA-256 digest, which makes it safe to use in URLs and file names.
 pub(super) fn is_digest(text: &str) -> bool {
     [40, 64].contains(&text.len()) && text.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
 }
 
-async fn json<T: DeserializeOwned>(client: &HttpClient, url: &str) -> Result<T, CliError> {
-    serde_json::from_slice(&read(client, url).await?).map_err(|e| no_hub(url, e))
+async fn get_json<T: DeserializeOwned>(client: &HttpClient, url: &str) -> Result<T, CliError> {
+    serde_json::from_slice(&read(client, url).await?).map_err(|error| protocol_error(url, error))
 }
 
 #[cfg(test)]
@@ -148,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn digests_are_those_of_git_and_sha256sum() {
+    fn digests_match_git_and_sha256sum() {
         // `printf 'hello\n' | git hash-object --stdin`, and `| sha256sum`.
         let git = "ce013625030ba8dba906f756967f9e9ca394464a";
         let sha256 = "5891b5b522d5df086d0ff0b110fbd9d21bb4fc7163af34d08286a2e846f6be03";

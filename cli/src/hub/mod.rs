@@ -1,7 +1,7 @@
-//! Fetches models from a hub with Hugging Face's API, or takes them from the cache of its tools. Each file is checked
-//! against the hub's digest, and interrupted downloads are continued.
+//! Downloads models from the Hugging Face Hub or a mirror, reusing files from the local Hugging Face cache. Each file
+//! is verified against the Hub's digest, and interrupted downloads are resumed.
 //!
-//! The hub's own crate is not used: it builds a second HTTP client, without our rules for TLS, proxies and redirects.
+//! The `hf-hub` crate is not used, because its HTTP client would bypass our rules for TLS, proxies and redirects.
 
 mod cache;
 mod download;
@@ -23,26 +23,25 @@ use crate::text::thousands;
 use cache::CachedRepository;
 use listing::HubFile;
 pub(crate) use record::Record;
-pub(crate) use resized::resized;
+pub(crate) use resized::create_resized;
 
-/// The hub that is asked unless the user names a mirror.
 pub(crate) const DEFAULT_URL: &str = "https://huggingface.co";
-/// The variable that names a mirror.
+/// The environment variable that selects a mirror.
 pub(crate) const URL_VARIABLE: &str = "HF_ENDPOINT";
 
-/// The cache of the hub's tools on this machine. It may not exist.
+/// Returns the path of the local Hugging Face cache, which may not exist.
 pub(crate) fn cache_folder() -> Option<PathBuf> {
     cache::folder(|name| std::env::var_os(name))
 }
 
-/// A model's repository, on the hub and in the cache of its tools.
+/// A model repository on the Hub, together with its copy in the local Hugging Face cache.
 #[derive(Debug)]
 pub(crate) struct Repository<'a> {
     client: HttpClient,
     hub: &'a str,
     name: &'a str,
     cached: Option<CachedRepository>,
-    /// Its files, unless they follow from its configuration.
+    /// The files to download. If empty, they are derived from the model's configuration.
     paths: &'a [&'a str],
 }
 
@@ -60,42 +59,42 @@ impl<'a> Repository<'a> {
         })
     }
 
-    /// The same, for just these files.
+    /// Restricts the download to the given files.
     pub(crate) fn with_files(self, paths: &'a [&'a str]) -> Self {
         Self { paths, ..self }
     }
 
-    /// Fetches the model into `folder`, which appears when all files are there. `revision` is a branch, tag or commit.
-    /// A model that Omma cannot use is refused before anything is written.
+    /// Downloads the model at `revision` (a branch, tag or commit) into `folder`, which is created atomically at the
+    /// end. Unsupported models are rejected before anything is written.
     pub(crate) async fn fetch(&self, revision: &str, folder: &Path) -> Result<Record, CliError> {
-        // The commit is resolved first, so that all files are of the same one.
+        // Resolve the commit first, so that all files come from the same one.
         let commit = self.commit(revision).await?;
         let files = self.files(&commit).await?;
-        let unfinished = folder.with_added_extension("unfinished");
-        let _lock = lock(&unfinished)?;
-        self.fill(&unfinished, &commit, &files).await?;
+        let staging_folder = folder.with_added_extension("unfinished");
+        let _lock = lock(&staging_folder)?;
+        self.download_files(&staging_folder, &commit, &files).await?;
         let files = files
             .iter()
-            .map(|file| (file.path.clone(), file.whole_digest()))
+            .map(|file| (file.path.clone(), file.prefixed_digest()))
             .collect();
         let record = Record {
             repository: self.name.to_owned(),
             revision: commit,
             files,
         };
-        remove_others(&unfinished, &record).map_err(CliError::writing(&unfinished))?;
-        record.write(&unfinished)?;
-        std::fs::rename(&unfinished, folder).map_err(CliError::writing(folder))?;
+        remove_stale_files(&staging_folder, &record).map_err(CliError::writing(&staging_folder))?;
+        record.write(&staging_folder)?;
+        std::fs::rename(&staging_folder, folder).map_err(CliError::writing(folder))?;
         Ok(record)
     }
 
-    /// The commit of `revision`; if the hub does not tell it, the one that the cache knows.
+    /// Resolves `revision` to a commit hash. Falls back to the cache if the request fails.
     pub(crate) async fn commit(&self, revision: &str) -> Result<String, CliError> {
         if listing::is_digest(revision) {
             return Ok(revision.to_owned());
         }
-        let answer = listing::commit(&self.client, self.hub, self.name, revision).await;
-        answer.or_else(|error| {
+        let result = listing::commit(&self.client, self.hub, self.name, revision).await;
+        result.or_else(|error| {
             self.cached
                 .as_ref()
                 .and_then(|cached| cached.commit(revision))
@@ -103,7 +102,7 @@ impl<'a> Repository<'a> {
         })
     }
 
-    /// The model's files. The hub is asked first, since only it knows the size of a file that the cache has truncated.
+    /// Lists the model's files. Prefers the Hub to the cache, because a cached file could be truncated.
     async fn files(&self, commit: &str) -> Result<Vec<HubFile>, CliError> {
         match listing::files(&self.client, self.hub, self.name, commit).await {
             Ok(listing) => self.select(commit, &listing).await,
@@ -118,29 +117,32 @@ impl<'a> Repository<'a> {
         }
     }
 
-    /// The model's files among those of `listing`.
+    /// Selects the files that the model needs from `listing`.
     async fn select(&self, commit: &str, listing: &[HubFile]) -> Result<Vec<HubFile>, CliError> {
-        let unusable = |why| CliError::Failed(format!("{} cannot be used: {why}", self.name));
+        let to_cli_error = |reason| CliError::Failed(format!("{} cannot be used: {reason}", self.name));
         if !self.paths.is_empty() {
             return self
                 .paths
                 .iter()
-                .map(|path| selection::find(listing, path).cloned().map_err(unusable))
+                .map(|path| selection::find(listing, path).cloned().map_err(to_cli_error))
                 .collect();
         }
         let config = self
-            .read(commit, selection::find(listing, selection::CONFIG).map_err(unusable)?)
+            .read(
+                commit,
+                selection::find(listing, selection::CONFIG).map_err(to_cli_error)?,
+            )
             .await?;
         let index = match selection::index(listing) {
             Some(index) => Some(self.read(commit, index).await?),
             None => None,
         };
-        selection::select(listing, &config, index.as_deref()).map_err(unusable)
+        selection::select(listing, &config, index.as_deref()).map_err(to_cli_error)
     }
 
-    /// The content of a small text file.
+    /// Reads a small text file, from the cache if it has an intact copy.
     async fn read(&self, commit: &str, file: &HubFile) -> Result<String, CliError> {
-        let blob = self.blob(file).filter(|_| file.size <= request::MOST_BYTES as u64);
+        let blob = self.blob(file).filter(|_| file.size <= request::MAX_BODY_BYTES as u64);
         let bytes = match blob
             .and_then(|blob| std::fs::read(blob).ok())
             .filter(|bytes| file.has_content(bytes))
@@ -151,13 +153,13 @@ impl<'a> Repository<'a> {
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     }
 
-    /// Puts checked copies of `files` into `folder`.
-    async fn fill(&self, folder: &Path, commit: &str, files: &[HubFile]) -> Result<(), CliError> {
+    /// Links or downloads `files` into `folder`, and verifies them.
+    async fn download_files(&self, folder: &Path, commit: &str, files: &[HubFile]) -> Result<(), CliError> {
         let name = self.name;
         let hub = without_password(self.hub);
         match total_size(files.iter().filter(|file| self.blob(file).is_none())) {
             0 => note(format!(
-                "{name} is in the hub's cache on this machine; checking its files …"
+                "{name} is in the local Hugging Face cache; checking its files …"
             )),
             bytes => note(format!(
                 "Fetching {} MB from {hub}/{name} …",
@@ -173,7 +175,7 @@ impl<'a> Repository<'a> {
             }
             download::download(&self.client, &self.url(commit, file), file, &to, &progress).await?;
             if let Some(cached) = &self.cached {
-                // The cache may be read-only, or have the file already. Omma does not depend on it.
+                // Sharing is best effort: the cache may be read-only, or already have the file.
                 let _ = cached.add(commit, file, &to).await;
             }
         }
@@ -194,23 +196,23 @@ fn total_size<'a>(files: impl Iterator<Item = &'a HubFile>) -> u64 {
     files.map(|file| file.size).fold(0, u64::saturating_add)
 }
 
-/// Creates `folder`, and keeps other processes from fetching into it while the result lives.
+/// Creates `folder` and locks it against concurrent downloads, until the returned file is dropped.
 fn lock(folder: &Path) -> Result<File, CliError> {
     let file = std::fs::create_dir_all(folder)
         .and_then(|()| File::open(folder))
         .map_err(CliError::writing(folder))?;
-    // Some network file systems cannot lock folders. The digests still keep damaged files out.
+    // Some network file systems cannot lock folders. Continue in that case, because digests still detect corruption.
     if let Err(TryLockError::WouldBlock) = file.try_lock() {
         let folder = folder.display();
         return Err(CliError::Failed(format!(
-            "another process is fetching into {folder}; wait until it has ended"
+            "another process is fetching into {folder}; wait until it has finished"
         )));
     }
     Ok(file)
 }
 
-/// Removes what an interrupted download of another commit has left.
-fn remove_others(folder: &Path, record: &Record) -> std::io::Result<()> {
+/// Removes files that an interrupted download of another commit has left behind.
+fn remove_stale_files(folder: &Path, record: &Record) -> std::io::Result<()> {
     for entry in std::fs::read_dir(folder)? {
         let entry = entry?;
         if entry.file_type()?.is_file() && !record.files.contains_key(&*entry.file_name().to_string_lossy()) {

@@ -1,31 +1,31 @@
-//! Fetches the model that reads text, whose graphs are in two repositories.
+//! Downloads the OCR model, whose detection and recognition networks are in separate repositories.
 
 use std::path::{Path, PathBuf};
 
 use super::Repository;
 use crate::exit::{CliError, blocking};
 
-/// What users call it.
+/// The model's name on the command line.
 pub(crate) const NAME: &str = "ocr";
 const FILES: [&str; 2] = ["inference.yml", "inference.onnx"];
 
-/// Where it is unless the user names another folder. It may not exist.
+/// Returns the model's default folder, which may not exist.
 pub(crate) fn folder() -> Option<PathBuf> {
     Some(omma_common::cache::folder()?.join("models/PaddlePaddle").join(NAME))
 }
 
-/// Fetches what `folder` lacks from `hub`, and checks the rest. `cache` is that of the hub's tools.
+/// Downloads the networks that are missing from `folder`, and verifies the others. `cache` is the Hugging Face cache.
 pub(crate) async fn fetch(hub: &str, cache: Option<&Path>, folder: &Path) -> Result<(), CliError> {
     for source in omma_ocr::DEFAULT_MODEL_SOURCES {
-        let own = folder.join(source.subfolder);
-        if own.exists() {
+        let subfolder = folder.join(source.subfolder);
+        if subfolder.exists() {
             let check =
-                move || omma_encoder::check_fetched_model(&own).map_err(|damaged| CliError::Failed(damaged.message));
+                move || omma_encoder::check_fetched_model(&subfolder).map_err(|error| CliError::Failed(error.message));
             blocking("checking the model's files", check).await??;
         } else {
             Repository::new(hub, source.repository, cache)?
                 .with_files(&FILES)
-                .fetch(source.commit, &own)
+                .fetch(source.commit, &subfolder)
                 .await?;
         }
     }

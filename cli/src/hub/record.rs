@@ -1,4 +1,4 @@
-//! The file in a fetched model's folder that says where the model is from.
+//! The file in a downloaded model's folder that records its source and digests.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,14 +11,14 @@ use crate::exit::CliError;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Record {
     pub(crate) repository: String,
-    /// The commit.
+    /// The commit hash.
     pub(crate) revision: String,
-    /// The digest of each file.
+    /// Maps each file name to its digest.
     pub(crate) files: BTreeMap<String, String>,
 }
 
 impl Record {
-    /// `None` if Omma has fetched no model into `folder`.
+    /// Returns `None` if `folder` has no valid record.
     pub(crate) fn read(folder: &Path) -> Option<Self> {
         serde_json::from_slice(&std::fs::read(folder.join(MODEL_RECORD)).ok()?).ok()
     }

@@ -1,4 +1,4 @@
-//! Requests to a hub, and their errors.
+//! HTTP requests to the Hugging Face Hub.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -12,52 +12,59 @@ use crate::causes::innermost;
 use crate::exit::CliError;
 use crate::http_client::{HttpClient, RequestError, read_at_most, without_password};
 
-/// Size limit of an answer that is read as a whole.
-pub(super) const MOST_BYTES: usize = 8 << 20;
-/// Time limit for the body of such an answer.
-const TIMEOUT: Duration = Duration::from_secs(30);
+/// The maximum size of a response body that is buffered in memory.
+pub(super) const MAX_BODY_BYTES: usize = 8 << 20;
+/// The timeout for reading a buffered response body.
+const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The connection failed or broke.
-pub(super) fn broken(url: &str, reason: impl Display) -> CliError {
-    let advice = "What was fetched is kept: run the command again to go on";
+/// Returns the error for a failed or interrupted connection.
+pub(super) fn connection_error(url: &str, reason: impl Display) -> CliError {
+    let advice = "Run the command again to resume the download";
     CliError::Unavailable(format!("cannot read {}: {reason}. {advice}", without_password(url)))
 }
 
-/// The answer is not valid.
-pub(super) fn no_hub(url: &str, reason: impl Display) -> CliError {
+/// Returns the error for an invalid URL or response.
+pub(super) fn protocol_error(url: &str, reason: impl Display) -> CliError {
     CliError::Failed(format!(
         "{} is not a hub with Hugging Face's API: {reason}",
         without_password(url)
     ))
 }
 
-/// The answer to a request for all bytes of `url` from `begin` on. Its status may be 200 where ranges are not
-/// supported.
-pub(super) async fn get(client: &HttpClient, url: &str, begin: u64) -> Result<Response, CliError> {
-    // Of a compressed answer, a range would count the compressed bytes.
+/// Requests the bytes of `url` starting at `offset`. A server without range support returns the whole file with status
+/// 200.
+pub(super) async fn get(client: &HttpClient, url: &str, offset: u64) -> Result<Response, CliError> {
+    // Disable compression, because a range would refer to the compressed bytes.
     let mut headers = HeaderMap::from_iter([(ACCEPT_ENCODING, HeaderValue::from_static("identity"))]);
-    if begin > 0 {
-        headers.insert(RANGE, format!("bytes={begin}-").parse().map_err(|e| no_hub(url, e))?);
+    if offset > 0 {
+        headers.insert(
+            RANGE,
+            format!("bytes={offset}-")
+                .parse()
+                .map_err(|error| protocol_error(url, error))?,
+        );
     }
-    let answer = client.get(Url::parse(url).map_err(|e| no_hub(url, e))?, &headers).await;
-    let answer = answer.map_err(|error| match error {
-        RequestError::Unreachable(_) | RequestError::GivenUp(_) => broken(url, error),
+    let response = client
+        .get(Url::parse(url).map_err(|error| protocol_error(url, error))?, &headers)
+        .await;
+    let response = response.map_err(|error| match error {
+        RequestError::Unreachable(_) | RequestError::GivenUp(_) => connection_error(url, error),
         RequestError::Plaintext(_) | RequestError::Unusable(_) => {
             CliError::Failed(format!("cannot read {}: {error}", without_password(url)))
         }
     })?;
-    let status = answer.status();
-    let at = answer.url();
+    let status = response.status();
+    let final_url = response.url();
     if status.is_success() {
-        return Ok(answer);
+        return Ok(response);
     }
-    let is_passing = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
-    let error = if is_passing {
+    let is_transient = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
+    let error = if is_transient {
         CliError::Unavailable
     } else {
         CliError::Failed
     };
-    // The hub answers 401 for a repository that does not exist, too.
+    // The Hub also returns 401 for a repository that does not exist.
     let advice = match status {
         StatusCode::UNAUTHORIZED | StatusCode::NOT_FOUND => {
             "; check the name and the revision of the repository, which must be public"
@@ -65,18 +72,18 @@ pub(super) async fn get(client: &HttpClient, url: &str, begin: u64) -> Result<Re
         _ => "",
     };
     Err(error(format!(
-        "{} answered {status}{}{advice}",
-        without_password(at.as_str()),
-        client.route(at)
+        "{} returned {status}{}{advice}",
+        without_password(final_url.as_str()),
+        client.route(final_url)
     )))
 }
 
-/// The whole of a small answer.
+/// Reads a small response body into memory.
 pub(super) async fn read(client: &HttpClient, url: &str) -> Result<Bytes, CliError> {
-    let mut answer = get(client, url, 0).await?;
-    let body = tokio::time::timeout(TIMEOUT, read_at_most(&mut answer, MOST_BYTES)).await;
+    let mut response = get(client, url, 0).await?;
+    let body = tokio::time::timeout(BODY_TIMEOUT, read_at_most(&mut response, MAX_BODY_BYTES)).await;
     let body = body
-        .map_err(|late| broken(url, late))?
-        .map_err(|error| broken(url, innermost(&error)))?;
-    body.ok_or_else(|| no_hub(url, format!("its answer is larger than {} MiB", MOST_BYTES >> 20)))
+        .map_err(|error| connection_error(url, error))?
+        .map_err(|error| connection_error(url, innermost(&error)))?;
+    body.ok_or_else(|| protocol_error(url, format!("its response is larger than {} MiB", MAX_BODY_BYTES >> 20)))
 }

@@ -1,4 +1,4 @@
-//! Makes a model that sees smaller pictures from a fetched one. Both share their weights on the disk.
+//! Derives a model with a smaller input size from a downloaded one. The two share their weights through hard links.
 
 use std::path::Path;
 
@@ -7,26 +7,31 @@ use serde_json::{Value, json};
 use super::{Record, cache, lock};
 use crate::exit::CliError;
 
-const PREPROCESSOR: &str = "preprocessor_config.json";
+const PREPROCESSOR_CONFIG: &str = "preprocessor_config.json";
 
-/// Creates `folder` with the model in `original`, for pictures of `side` × `side` pixels.
-pub(crate) async fn resized(original: &Path, mut record: Record, side: u32, folder: &Path) -> Result<Record, CliError> {
-    let unfinished = folder.with_added_extension("unfinished");
-    let _lock = lock(&unfinished)?;
-    record.files.remove(PREPROCESSOR);
+/// Creates `folder` as a copy of the model in `original`, with an input size of `side` × `side` pixels.
+pub(crate) async fn create_resized(
+    original: &Path,
+    mut record: Record,
+    side: u32,
+    folder: &Path,
+) -> Result<Record, CliError> {
+    let staging_folder = folder.with_added_extension("unfinished");
+    let _lock = lock(&staging_folder)?;
+    record.files.remove(PREPROCESSOR_CONFIG);
     for file in record.files.keys() {
-        let to = unfinished.join(file);
+        let to = staging_folder.join(file);
         cache::link_or_copy(&original.join(file), &to)
             .await
             .map_err(CliError::writing(&to))?;
     }
-    let from = original.join(PREPROCESSOR);
-    let to = unfinished.join(PREPROCESSOR);
-    let read = std::fs::read(&from).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
-    let mut steps: serde_json::Map<String, Value> = read.map_err(CliError::reading(&from))?;
-    steps.insert("size".into(), json!({ "height": side, "width": side }));
-    std::fs::write(&to, format!("{:#}\n", Value::Object(steps))).map_err(CliError::writing(&to))?;
-    record.write(&unfinished)?;
-    std::fs::rename(&unfinished, folder).map_err(CliError::writing(folder))?;
+    let from = original.join(PREPROCESSOR_CONFIG);
+    let to = staging_folder.join(PREPROCESSOR_CONFIG);
+    let parsed = std::fs::read(&from).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
+    let mut config: serde_json::Map<String, Value> = parsed.map_err(CliError::reading(&from))?;
+    config.insert("size".into(), json!({ "height": side, "width": side }));
+    std::fs::write(&to, format!("{:#}\n", Value::Object(config))).map_err(CliError::writing(&to))?;
+    record.write(&staging_folder)?;
+    std::fs::rename(&staging_folder, folder).map_err(CliError::writing(folder))?;
     Ok(record)
 }

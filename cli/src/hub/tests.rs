@@ -1,4 +1,4 @@
-//! Against a hub in this process.
+//! Tests of model downloads, mostly against an in-process fake Hub.
 
 #[path = "../../common/src/http_client/test_server.rs"]
 mod test_server;
@@ -10,7 +10,7 @@ use serde_json::json;
 use tempfile::{TempDir, tempdir};
 
 use self::test_server::serve;
-use super::fake_hub::{COMMIT, FakeHub, Faults, Files, REPOSITORY, digest_of};
+use super::fake_hub::{COMMIT, FakeHub, Faults, Files, REPOSITORY, hub_digest};
 use super::*;
 
 const WEIGHTS: &str = "model.safetensors";
@@ -29,16 +29,16 @@ fn model() -> Files {
     ]
 }
 
-/// The model without the files `removed`, and with `added`.
-fn changed(removed: &[&str], added: &[(&'static str, &str)]) -> Files {
+/// Returns the test model's files, without `removed` and with `added`.
+fn modified_model(removed: &[&str], added: &[(&'static str, &str)]) -> Files {
     let kept = model().into_iter().filter(|(path, _)| !removed.contains(path));
     kept.chain(added.iter().map(|(path, text)| (*path, text.as_bytes().to_vec())))
         .collect()
 }
 
-fn in_parts(second: &'static str) -> Files {
+fn sharded_model(second: &'static str) -> Files {
     let index = json!({ "weight_map": { "a": "1.safetensors", "b": second, "c": second } }).to_string();
-    changed(
+    modified_model(
         &[WEIGHTS],
         &[
             ("model.safetensors.index.json", &index),
@@ -48,13 +48,13 @@ fn in_parts(second: &'static str) -> Files {
     )
 }
 
-/// Fetches into `model` in `home`, where `cache` is the hub's cache if it exists.
+/// Downloads into `home/model`, using `home/cache` as the Hugging Face cache if it exists.
 async fn fetch(hub: &str, revision: &str, home: &TempDir) -> Result<Record, CliError> {
     let repository = Repository::new(hub, REPOSITORY, Some(&home.path().join("cache")))?;
     repository.fetch(revision, &home.path().join("model")).await
 }
 
-fn entries(folder: &Path) -> usize {
+fn count_entries(folder: &Path) -> usize {
     std::fs::read_dir(folder).unwrap().count()
 }
 
@@ -63,19 +63,23 @@ fn assert_fetched(home: &TempDir, files: &Files) {
     for (path, bytes) in files {
         assert!(std::fs::read(folder.join(path)).unwrap() == *bytes, "{path}");
     }
-    assert_eq!(entries(&folder), files.len() + 1, "only the record is there, too");
+    assert_eq!(
+        count_entries(&folder),
+        files.len() + 1,
+        "the record must be the only extra file"
+    );
     assert_eq!(Record::read(&folder).unwrap().revision, COMMIT);
     assert!(!home.path().join("model.unfinished").exists());
 }
 
-fn no_hub() -> String {
+fn unreachable_url() -> String {
     format!(
         "http://{}",
         TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
     )
 }
 
-/// A home whose cache has `files`, as the hub's tools store them. Also returns the repository's folder there.
+/// Creates a home folder whose Hugging Face cache contains `files`. Also returns the repository's folder in the cache.
 fn home_with_cache(files: &Files) -> (TempDir, PathBuf) {
     let home = tempdir().unwrap();
     let cached = home.path().join("cache/models--someone--small");
@@ -85,7 +89,7 @@ fn home_with_cache(files: &Files) -> (TempDir, PathBuf) {
     }
     std::fs::write(cached.join("refs/main"), COMMIT).unwrap();
     for (path, bytes) in files {
-        let blob = format!("blobs/{}", digest_of(path, bytes));
+        let blob = format!("blobs/{}", hub_digest(path, bytes));
         std::fs::write(cached.join(&blob), bytes).unwrap();
         std::os::unix::fs::symlink(format!("../../{blob}"), snapshot.join(path)).unwrap();
     }
@@ -95,46 +99,46 @@ fn home_with_cache(files: &Files) -> (TempDir, PathBuf) {
 #[tokio::test]
 async fn only_the_files_of_the_model_are_fetched() {
     let tokenizer = ["config.json", "tokenizer.json", "tokenizer_config.json"];
-    let one_tower = changed(&tokenizer, &[("config.json", r#"{"model_type": "dinov2"}"#)]);
+    let image_only = modified_model(&tokenizer, &[("config.json", r#"{"model_type": "dinov2"}"#)]);
     for (files, revision) in [
         (model(), "main"),
-        (in_parts("2.safetensors"), "refs/pr/3"),
-        (one_tower, COMMIT),
+        (sharded_model("2.safetensors"), "refs/pr/3"),
+        (image_only, COMMIT),
     ] {
         let others = vec![("pytorch_model.bin", vec![1]), ("open_clip_model.safetensors", vec![2])];
         let hub = FakeHub::start([files.clone(), others].concat(), Faults::default());
         let home = tempdir().unwrap();
         fetch(&hub.url, revision, &home).await.unwrap();
         assert_fetched(&home, &files);
-        assert_eq!(entries(home.path()), 1, "no cache is created");
+        assert_eq!(count_entries(home.path()), 1, "no cache is created");
     }
 }
 
 #[tokio::test]
-async fn an_unusable_model_is_refused_before_its_weights_are_fetched() {
-    let config = |text| changed(&["config.json"], &[("config.json", text)]);
+async fn unsupported_model_is_rejected_before_its_weights_are_fetched() {
+    let config = |text| modified_model(&["config.json"], &[("config.json", text)]);
     let naflex = r#"{"model_type": "siglip2"}"#;
     let mut cases = vec![
         (config(naflex), omma_encoder::check_architecture(naflex).unwrap_err()),
         (config("<html>"), String::new()),
-        (in_parts("../2.safetensors"), "not a file of weights".into()),
-        (in_parts("omma-model.json"), "not a file of weights".into()),
+        (sharded_model("../2.safetensors"), "not a weight file".into()),
+        (sharded_model("omma-model.json"), "not a weight file".into()),
     ];
     cases.extend(
         model()
             .iter()
-            .map(|(path, _)| (changed(&[path], &[]), format!("it has no {path}"))),
+            .map(|(path, _)| (modified_model(&[path], &[]), format!("it has no {path}"))),
     );
-    for (files, why) in cases {
+    for (files, reason) in cases {
         let hub = FakeHub::start(files, Faults::default());
         let home = tempdir().unwrap();
         let error = fetch(&hub.url, "main", &home).await.unwrap_err().to_string();
         assert!(
-            error.starts_with("someone/small cannot be used: ") && error.contains(&why),
+            error.starts_with("someone/small cannot be used: ") && error.contains(&reason),
             "{error}"
         );
         assert_eq!(
-            (hub.requests_of(".safetensors ").len(), entries(home.path())),
+            (hub.requests_matching(".safetensors ").len(), count_entries(home.path())),
             (0, 0),
             "{error}"
         );
@@ -142,12 +146,12 @@ async fn an_unusable_model_is_refused_before_its_weights_are_fetched() {
 }
 
 #[tokio::test]
-async fn a_download_that_breaks_off_goes_on() {
+async fn interrupted_download_is_resumed() {
     for (ignores_ranges, last) in [(false, " 225000"), (true, " 150000")] {
         let hub = FakeHub::start(
             model(),
             Faults {
-                breaks: 2,
+                truncated_responses: 2,
                 ignores_ranges,
                 ..Faults::default()
             },
@@ -155,29 +159,32 @@ async fn a_download_that_breaks_off_goes_on() {
         let home = tempdir().unwrap();
         fetch(&hub.url, "main", &home).await.unwrap();
         assert_fetched(&home, &model());
-        let asked = hub.requests_of("/elsewhere");
-        assert!(asked.len() == 3 && asked[2].ends_with(last), "{asked:?}");
+        let requests = hub.requests_matching("/elsewhere");
+        assert!(requests.len() == 3 && requests[2].ends_with(last), "{requests:?}");
     }
 }
 
 #[tokio::test]
-async fn the_next_run_goes_on_once_the_first_has_ended() {
+async fn second_run_resumes_after_the_lock_is_released() {
     let hub = FakeHub::start(model(), Faults::default());
     let home = tempdir().unwrap();
-    let unfinished = home.path().join("model.unfinished");
-    let first = lock(&unfinished).unwrap();
-    let part = format!("{WEIGHTS}.{}.part", &digest_of(WEIGHTS, &weights())[..16]);
-    std::fs::write(unfinished.join(part), &weights()[..299_999]).unwrap();
-    std::fs::write(unfinished.join("tokenizer.json"), "tokens").unwrap();
-    std::fs::write(unfinished.join("of-another-commit.safetensors"), "old").unwrap();
+    let staging_folder = home.path().join("model.unfinished");
+    let first_run_lock = lock(&staging_folder).unwrap();
+    let part = format!("{WEIGHTS}.{}.part", &hub_digest(WEIGHTS, &weights())[..16]);
+    std::fs::write(staging_folder.join(part), &weights()[..299_999]).unwrap();
+    std::fs::write(staging_folder.join("tokenizer.json"), "tokens").unwrap();
+    std::fs::write(staging_folder.join("of-another-commit.safetensors"), "old").unwrap();
     let error = fetch(&hub.url, "main", &home).await.unwrap_err();
     assert!(error.to_string().starts_with("another process is fetching"), "{error}");
-    // Closing is not enough while another test forks.
-    first.unlock().unwrap();
+    // Unlock explicitly, because a child process of another test may have inherited the file descriptor.
+    first_run_lock.unlock().unwrap();
     fetch(&hub.url, "main", &home).await.unwrap();
     assert_fetched(&home, &model());
-    assert_eq!(hub.requests_of("/elsewhere"), ["/elsewhere/model.safetensors 299999"]);
-    assert!(hub.requests_of("tokenizer.json").is_empty());
+    assert_eq!(
+        hub.requests_matching("/elsewhere"),
+        ["/elsewhere/model.safetensors 299999"]
+    );
+    assert!(hub.requests_matching("tokenizer.json").is_empty());
 }
 
 #[tokio::test]
@@ -199,16 +206,16 @@ async fn files_with_a_wrong_digest_are_deleted() {
     );
     assert!(!home.path().join("model").exists());
     assert_eq!(
-        [home.path().join("model.unfinished"), cached.join("blobs")].map(|f| entries(&f)),
+        [home.path().join("model.unfinished"), cached.join("blobs")].map(|folder| count_entries(&folder)),
         [4, 4]
     );
 }
 
 #[tokio::test]
 async fn a_cached_model_needs_no_hub_and_outlives_the_cache() {
-    for (files, revision) in [(model(), COMMIT), (in_parts("2.safetensors"), "main")] {
+    for (files, revision) in [(model(), COMMIT), (sharded_model("2.safetensors"), "main")] {
         let (home, cached) = home_with_cache(&files);
-        fetch(&no_hub(), revision, &home).await.unwrap();
+        fetch(&unreachable_url(), revision, &home).await.unwrap();
         assert_eq!(home.path().join("model/tokenizer.json").metadata().unwrap().nlink(), 2);
         std::fs::remove_dir_all(cached).unwrap();
         assert_fetched(&home, &files);
@@ -216,13 +223,13 @@ async fn a_cached_model_needs_no_hub_and_outlives_the_cache() {
 }
 
 #[tokio::test]
-async fn only_what_the_cache_lacks_is_fetched_and_then_shared() {
+async fn only_uncached_files_are_fetched_and_added_to_the_cache() {
     let hub = FakeHub::start(model(), Faults::default());
-    let (home, cached) = home_with_cache(&changed(&["tokenizer.json"], &[]));
+    let (home, cached) = home_with_cache(&modified_model(&["tokenizer.json"], &[]));
     fetch(&hub.url, "main", &home).await.unwrap();
     assert_fetched(&home, &model());
     assert_eq!(
-        hub.requests_of("/resolve/"),
+        hub.requests_matching("/resolve/"),
         [format!("/{REPOSITORY}/resolve/{COMMIT}/tokenizer.json 0")]
     );
     assert_eq!(
@@ -237,7 +244,7 @@ async fn a_damaged_file_of_the_cache_is_neither_used_nor_changed() {
         for damaged in [vec![b'x'; bytes.len()], bytes[1..].to_vec()] {
             let hub = FakeHub::start(model(), Faults::default());
             let (home, cached) = home_with_cache(&model());
-            let blob = cached.join("blobs").join(digest_of(path, &bytes));
+            let blob = cached.join("blobs").join(hub_digest(path, &bytes));
             std::fs::write(&blob, &damaged).unwrap();
             fetch(&hub.url, COMMIT, &home).await.unwrap();
             assert_fetched(&home, &model());
@@ -252,10 +259,10 @@ async fn a_missing_branch_differs_from_a_missing_hub() {
     let home = tempdir().unwrap();
     let error = fetch(&hub.url, "no-such-branch", &home).await.unwrap_err();
     assert!(
-        matches!(&error, CliError::Failed(why) if why.contains("404 Not Found; check the")),
+        matches!(&error, CliError::Failed(reason) if reason.contains("404 Not Found; check the")),
         "{error}"
     );
-    let error = fetch(&no_hub(), "main", &home).await.unwrap_err();
+    let error = fetch(&unreachable_url(), "main", &home).await.unwrap_err();
     assert!(matches!(error, CliError::Unavailable(_)), "{error}");
 }
 
@@ -267,14 +274,14 @@ async fn an_invalid_listing_is_an_error_and_writes_nothing() {
         for (commit, digest) in [(bad, COMMIT), (COMMIT, bad)] {
             let tree = json!([{ "type": "file", "path": "config.json", "oid": digest, "size": u64::MAX }]);
             let revision = json!({ "sha": commit });
-            let answer = move |path: &str| {
+            let respond = move |path: &str| {
                 if path.contains("/tree/") {
                     tree.to_string()
                 } else {
                     revision.to_string()
                 }
             };
-            let hub = serve(move |path, _| ("200 OK".to_owned(), answer(path).into())).await;
+            let hub = serve(move |path, _| ("200 OK".to_owned(), respond(path).into())).await;
             let error = fetch(&hub.replace("://", "://me:secret@"), "main", &home)
                 .await
                 .unwrap_err()
@@ -285,12 +292,12 @@ async fn an_invalid_listing_is_an_error_and_writes_nothing() {
             );
         }
     }
-    assert_eq!(entries(home.path()), 0);
+    assert_eq!(count_entries(home.path()), 0);
 }
 
 #[tokio::test]
 #[ignore = "nightly: downloads 88 MB from the model hub"]
-async fn nightly_the_real_hub_answers_as_expected() {
+async fn nightly_download_from_the_real_hub() {
     let home = tempdir().unwrap();
     let model = omma_common::models::recommended("dinov2-small").unwrap();
     let repository = Repository::new(DEFAULT_URL, model.repository, None).unwrap();
@@ -300,14 +307,14 @@ async fn nightly_the_real_hub_answers_as_expected() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_two_repositories_of_ocr_become_one_model_that_is_checked_when_it_is_used_again() {
+async fn ocr_model_is_fetched_from_two_repositories_and_verified_on_reuse() {
     let files = ["inference.onnx", "inference.yml", "README.md"].map(|path| (path, path.into()));
     let hub = FakeHub::start(files.into(), Faults::default());
     let home = tempdir().unwrap();
     for _ in 0..2 {
         ocr::fetch(&hub.url, None, home.path()).await.unwrap();
     }
-    assert_eq!(hub.requests_of("/resolve/").len(), 4);
+    assert_eq!(hub.requests_matching("/resolve/").len(), 4);
     assert_eq!(omma_ocr::ModelFiles::find(home.path()).unwrap().paths().count(), 3);
     std::fs::write(home.path().join("rec/inference.onnx"), "damaged").unwrap();
     ocr::fetch(&hub.url, None, home.path()).await.unwrap_err();

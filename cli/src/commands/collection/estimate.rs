@@ -1,40 +1,50 @@
-//! Says beforehand how long a model will take for the images of a collection.
+//! Estimates how long it will take to backfill a model.
 
 use omma_client::proto::GetClusterStatusResponse;
 
 use crate::text::count;
 
-/// From so many seconds on, faster ways are worth a word.
-const LONG: f64 = 3600.0;
+/// If the estimate is at least this long, the message suggests ways to speed up the backfill.
+const SLOW_BACKFILL_SECONDS: f64 = 3600.0;
 
-/// A sentence, unless it takes no time or no rate is known.
-pub(super) fn sentence(status: &GetClusterStatusResponse, model: &str, images: u64) -> Option<String> {
-    let of_shard_nodes = status.nodes.iter().flat_map(|node| &node.models);
-    let all = of_shard_nodes.chain(status.encoder_nodes.iter().flat_map(|node| &node.models));
-    let own = all.filter(|own| own.name == model && own.loaded);
-    let rate = own.clone().map(|own| own.images_per_second).sum::<f64>();
-    let seconds = Some(images as f64 / rate).filter(|seconds| seconds.is_finite() && *seconds >= 1.0)?;
-    let advice = match own.clone().all(|own| own.device == "cpu") {
-        _ if seconds < LONG => "",
-        true if model == "siglip2" => " `omma encoder` lends the cluster a GPU, and siglip2-160 takes half the time.",
-        true => " `omma encoder` lends the cluster a GPU.",
-        false => " With a GPU, decoding may take longer than that.",
+/// Returns a message with the estimated duration, or `None` if it is below a second or the throughput is unknown.
+pub(super) fn describe_backfill_time(status: &GetClusterStatusResponse, model: &str, images: u64) -> Option<String> {
+    let shard_models = status.nodes.iter().flat_map(|node| &node.models);
+    let encoder_models = status.encoder_nodes.iter().flat_map(|node| &node.models);
+    let instances: Vec<_> = shard_models
+        .chain(encoder_models)
+        .filter(|instance| instance.name == model && instance.loaded)
+        .collect();
+    let throughput: f64 = instances.iter().map(|instance| instance.images_per_second).sum();
+    let seconds = images as f64 / throughput;
+    if !seconds.is_finite() || seconds < 1.0 {
+        return None;
+    }
+
+    let advice = if seconds < SLOW_BACKFILL_SECONDS {
+        ""
+    } else if instances.iter().any(|instance| instance.device != "cpu") {
+        " With a GPU, decoding may take longer than that."
+    } else if model == "siglip2" {
+        " To speed this up, add a GPU with `omma encoder`, or use siglip2-160, which is twice as fast."
+    } else {
+        " To speed this up, add a GPU with `omma encoder`."
     };
     let images = count(images, "image", "images");
-    let time = roughly(seconds);
+    let time = format_rounded(seconds);
     Some(format!(
-        "{images} will take about {time} on idle nodes; the newest come first.{advice}"
+        "{images} will take about {time} on idle nodes, starting with the newest.{advice}"
     ))
 }
 
-fn roughly(seconds: f64) -> String {
-    let (unit, one, many) = match seconds {
+fn format_rounded(seconds: f64) -> String {
+    let (unit, singular, plural) = match seconds {
         ..90.0 => (1.0, "second", "seconds"),
         ..5400.0 => (60.0, "minute", "minutes"),
         ..172_800.0 => (3600.0, "hour", "hours"),
         _ => (86_400.0, "day", "days"),
     };
-    count((seconds / unit).round() as u64, one, many)
+    count((seconds / unit).round() as u64, singular, plural)
 }
 
 #[cfg(test)]
@@ -45,7 +55,7 @@ mod tests {
 
     #[test]
     fn the_rates_of_all_nodes_add_up() {
-        let on = |device: &str, images_per_second| {
+        let models_on = |device: &str, images_per_second| {
             let name = "siglip2".into();
             let device = device.into();
             vec![ModelStatus {
@@ -58,7 +68,7 @@ mod tests {
         };
         let nodes = vec![
             NodeStatus {
-                models: on("cpu", 2.0),
+                models: models_on("cpu", 2.0),
                 ..Default::default()
             };
             2
@@ -67,22 +77,25 @@ mod tests {
             nodes,
             ..Default::default()
         };
-        let slow = sentence(&status, "siglip2", 1_000_000).unwrap();
+        let message = describe_backfill_time(&status, "siglip2", 1_000_000).unwrap();
         assert!(
-            slow.starts_with("1,000,000 images will take about 3 days") && slow.contains("siglip2-160"),
-            "{slow}"
+            message.starts_with("1,000,000 images will take about 3 days") && message.contains("siglip2-160"),
+            "{message}"
         );
         status.encoder_nodes.push(EncoderNodeStatus {
-            models: on("cuda:0", 276.0),
+            models: models_on("cuda:0", 276.0),
             ..Default::default()
         });
         assert!(
-            sentence(&status, "siglip2", 1_000_000)
+            describe_backfill_time(&status, "siglip2", 1_000_000)
                 .unwrap()
                 .contains("about 60 minutes")
         );
         assert_eq!(
-            (sentence(&status, "other", 9), sentence(&status, "siglip2", 0)),
+            (
+                describe_backfill_time(&status, "other", 9),
+                describe_backfill_time(&status, "siglip2", 0)
+            ),
             (None, None)
         );
     }

@@ -1,4 +1,4 @@
-//! Adds and drops the models of a collection, and its other fields.
+//! Adds and drops a collection's models and other fields.
 
 use clap::Args;
 use omma_client::Omma;
@@ -12,10 +12,10 @@ use serde_json::json;
 use super::estimate;
 use super::show::describe;
 use crate::commands::Context;
-use crate::commands::search::number;
+use crate::commands::search::float_in_range;
 use crate::exit::CliError;
-use crate::handover::{self, MODEL_HELP};
 use crate::job_progress::{follow, outcome};
+use crate::model_upload::{self, MODEL_HELP};
 use crate::output::note;
 
 #[derive(Debug, Args)]
@@ -24,23 +24,23 @@ pub(crate) struct AddModelArgs {
     collection: String,
     #[arg(help = MODEL_HELP)]
     model: String,
-    /// Name by which searches choose it; the model's own if left out. If the cluster has another model of that name,
-    /// this also becomes the new one's name there.
-    #[arg(long = "as", value_name = "NAME", value_parser = name)]
+    /// Name of the new field. Defaults to the model's name. If the cluster already has a different model with the
+    /// model's name, the model is also registered under this name.
+    #[arg(long = "as", value_name = "NAME", value_parser = parse_field_name)]
     name: Option<String>,
-    /// Writes do not wait for this model. A job follows them, and searches say how many images it has not seen yet.
-    /// To undo that, drop the model and add it again.
+    /// Compute embeddings in a background job instead of during writes. Searches report how many images are still
+    /// pending. To change this later, drop the model and add it again.
     #[arg(long)]
     background: bool,
-    /// Show the model pictures as its publisher does, which for most models is only their middle. That takes half the
-    /// time, and fits embeddings that other programs have computed with it.
+    /// Use the publisher's original preprocessing, which is usually a center crop. This is twice as fast, and is
+    /// compatible with embeddings that other programs compute with the same model.
     #[arg(long)]
     as_published: bool,
-    /// For ocr: read only pictures whose thumbnail shows text. Others then take a tenth of the time, but small text is missed, such
-    /// as a number plate.
+    /// Run OCR only on images whose thumbnail shows text. This is ten times faster for images without text, but misses
+    /// small text such as license plates.
     #[arg(long, conflicts_with_all = ["background", "as_published"])]
-    gated: bool,
-    /// Return as soon as the job has started; `omma jobs` shows how far it is.
+    prefilter: bool,
+    /// Return as soon as the job has started. Use `omma jobs` to check its progress.
     #[arg(long)]
     no_wait: bool,
 }
@@ -49,34 +49,40 @@ pub(crate) struct AddModelArgs {
 pub(crate) struct AddFieldArgs {
     /// Name of the collection.
     collection: String,
-    /// Name of the field, by which filters, puts and searches choose it.
-    #[arg(value_parser = name)]
+    /// Name of the field, as used in filters, upserts and searches.
+    #[arg(value_parser = parse_field_name)]
     name: String,
-    /// What computes its values; the field's name if left out. The error for an unknown one lists them.
+    /// Source that computes the field's values. Defaults to the field name. An unknown source prints the valid ones.
     #[arg(long, conflicts_with = "dimension")]
     source: Option<String>,
-    /// For tags: the words, such as dog,cat,bird. For a map: those to name its clusters by; everyday words if left out.
+    /// For tags: the tag names, such as dog,cat,bird. For map: candidate cluster names, which default to common words.
     #[arg(long, value_name = "WORD,…", value_delimiter = ',', conflicts_with = "dimension")]
     words: Vec<String>,
-    /// For tags: the lowest score with which a word fits, -1 to 1. With -1, each picture gets one.
-    #[arg(long, value_name = "SCORE", requires = "words", allow_negative_numbers = true, value_parser = number(-1.0, 1.0))]
+    /// For tags: the minimum score for a tag to apply, from -1 to 1. With -1, every image gets a tag.
+    #[arg(
+        long,
+        value_name = "SCORE",
+        requires = "words",
+        allow_negative_numbers = true,
+        value_parser = float_in_range(-1.0, 1.0)
+    )]
     min_score: Option<f32>,
-    /// For mislabeled: the attribute with the labels, such as folder.
+    /// For mislabeled: the attribute that holds the labels, such as folder.
     #[arg(long, value_name = "ATTRIBUTE", conflicts_with = "dimension")]
     labels: Option<String>,
-    /// For tags, map, outlier and mislabeled: the model or field to go by; the default one if left out.
+    /// For tags, map, outlier and mislabeled: the model or field whose embeddings to use. Defaults to the default field.
     #[arg(long, visible_alias = "model", value_name = "FIELD", conflicts_with = "dimension")]
     input: Option<String>,
-    /// Writes do not wait for its values: a job follows them.
+    /// Compute the values in a background job instead of during writes.
     #[arg(long, conflicts_with = "dimension")]
     background: bool,
-    /// Return as soon as the job has started; `omma jobs` shows how far it is.
+    /// Return as soon as the job has started. Use `omma jobs` to check its progress.
     #[arg(long, conflicts_with = "dimension")]
     no_wait: bool,
-    /// You compute its values yourself: embeddings of this dimension.
+    /// Create a field for precomputed embeddings of this dimension.
     #[arg(long, value_name = "N", value_parser = super::dimension())]
     dimension: Option<u32>,
-    /// Id of their vector space, such as the name and version of your model; the field's name if left out.
+    /// Vector space ID for precomputed embeddings, such as your model's name and version. Defaults to the field name.
     #[arg(long, value_name = "ID", requires = "dimension")]
     vector_space: Option<String>,
 }
@@ -85,48 +91,49 @@ pub(crate) struct AddFieldArgs {
 pub(crate) struct DropArgs {
     /// Name of the collection.
     collection: String,
-    /// Name of the field, as `omma collection get` shows it: usually that of its model.
+    /// Name of the field, as shown by `omma collection get`. This is usually the model's name.
     name: String,
 }
 
-fn name(text: &str) -> Result<String, String> {
+fn parse_field_name(text: &str) -> Result<String, String> {
     check_collection_name(text)
         .map(|()| text.to_owned())
         .map_err(|problem| format!("it {problem}"))
 }
 
 pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs) -> Result<(), CliError> {
-    let before = omma.get_collection(&args.collection).await?;
-    check_addition(&before, &args).map_err(CliError::Failed)?;
-    let model = handover::model(omma, &args.model, args.name.as_deref()).await?;
+    let collection = omma.get_collection(&args.collection).await?;
+    check_can_add_model(&collection, &args).map_err(CliError::Failed)?;
+    let model = model_upload::ensure_model(omma, &args.model, args.name.as_deref()).await?;
     if reads_text(&model) {
-        let name = args.name.unwrap_or_default();
-        let background = args.background;
-        let gated = args.gated;
         let field = Field {
-            name,
+            name: args.name.unwrap_or_default(),
             model: model.name,
-            background,
-            gated,
+            background: args.background,
+            gated: args.prefilter,
             ..Field::default()
         };
-        return fill(context, omma, &before.name, field, args.no_wait).await;
+        return add_computed_field(context, omma, &collection.name, field, args.no_wait).await;
     }
-    let own = model.vector_space.clone().unwrap_or_default();
-    let space = if args.as_published { own } else { whole_space(&own) };
-    // The same command goes on with an earlier one, even without its flags.
-    let there = Schema::from(&before)
+    let published_space = model.vector_space.clone().unwrap_or_default();
+    let space = if args.as_published {
+        published_space
+    } else {
+        whole_space(&published_space)
+    };
+    // If the field already exists, resume its backfill, even if --background is not repeated.
+    let existing_field = Schema::from(&collection)
         .added()
         .find(|field| field.is_vector() && field.vector_space.as_ref() == Some(&space));
-    let background = args.background || there.is_some_and(|field| field.background);
-    let lacking = before
+    let background = args.background || existing_field.is_some_and(|field| field.background);
+    let missing_count = collection
         .image_count()
-        .saturating_sub(there.map_or(0, |field| field.image_count()));
-    // The admin of one collection may not see the status.
+        .saturating_sub(existing_field.map_or(0, |field| field.image_count()));
+    // A key that only administers this collection cannot read the cluster status. In that case there is no estimate.
     let status = omma.status().await.unwrap_or_default();
-    estimate::sentence(&status, &model.name, lacking)
-        .into_iter()
-        .for_each(note);
+    if let Some(message) = estimate::describe_backfill_time(&status, &model.name, missing_count) {
+        note(message);
+    }
     let name = args.name.unwrap_or_default();
     let vector_space = args.as_published.then_some(space);
     let field = Field {
@@ -134,56 +141,60 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
         model: model.name,
         background,
         vector_space,
-        gated: args.gated,
+        gated: args.prefilter,
         ..Field::default()
     };
-    fill(context, omma, &args.collection, field, args.no_wait).await
+    add_computed_field(context, omma, &args.collection, field, args.no_wait).await
 }
 
-/// Adds a field that Omma computes, and follows its job.
-pub(super) async fn fill(
+/// Adds a computed field, and waits for its backfill job unless `no_wait` is set.
+pub(super) async fn add_computed_field(
     context: &Context,
     omma: &Omma,
     collection: &str,
     field: Field,
     no_wait: bool,
 ) -> Result<(), CliError> {
-    let added = omma.add_field(collection, field).await?;
-    let job_id = added.job_id;
-    let begun = format!(
+    let response = omma.add_field(collection, field).await?;
+    let job_id = response.job_id;
+    let start_message = format!(
         "Job {job_id} backfills {} in {collection}",
         omma.get_job(job_id).await?.field
     );
     if no_wait {
         return context.output.result(
-            || json!(added),
-            || format!("{begun}. `omma jobs wait {job_id}` follows it."),
+            || json!(response),
+            || format!("{start_message}. Run `omma jobs wait {job_id}` to follow its progress."),
         );
     }
-    note(format!("{begun}; searches and writes go on meanwhile."));
+    note(format!("{start_message}. Searches and writes remain available."));
     let job = follow(omma, job_id).await?;
     let text = outcome(omma, &job).await?;
-    let after = omma.get_collection(collection).await?;
-    context
-        .output
-        .result(|| json!({ "collection": after, "job_id": job_id, "job": job }), || text)
+    let updated_collection = omma.get_collection(collection).await?;
+    context.output.result(
+        || json!({ "collection": updated_collection, "job_id": job_id, "job": job }),
+        || text,
+    )
 }
 
-/// Finds what the cluster would refuse, before a large model is fetched and uploaded.
-fn check_addition(collection: &Collection, args: &AddModelArgs) -> Result<(), String> {
+/// Checks for errors that the cluster would report, so that the command fails before it transfers a large model.
+fn check_can_add_model(collection: &Collection, args: &AddModelArgs) -> Result<(), String> {
     let name = &collection.name;
     let model = name_in_cluster(&args.model);
     if *name != args.collection {
-        return Err(format!("{} is an alias: name its collection, {name}", args.collection));
+        return Err(format!(
+            "{} is an alias: use the collection name {name}",
+            args.collection
+        ));
     }
     if args.background && collection.without_thumbnails {
-        return Err(format!("--background needs thumbnails, and {name} keeps none"));
+        return Err(format!("--background needs thumbnails, but {name} does not store them"));
     }
-    let embedded = Schema::from(collection)
+    let vector_field_count = Schema::from(collection)
         .added()
         .filter(|field| field.has_embeddings())
         .count();
-    if embedded >= MAX_VECTOR_FIELDS && collection.fields.iter().all(|field| field.model != model) {
+    if vector_field_count >= MAX_VECTOR_FIELDS && collection.fields.iter().all(|field| field.model != model) {
         return Err(format!(
             "{name} has {MAX_VECTOR_FIELDS} fields with embeddings, and cannot have more: drop one first"
         ));
@@ -216,13 +227,13 @@ pub(super) async fn add_field(context: &Context, omma: &Omma, args: AddFieldArgs
             input: args.input.unwrap_or_default(),
             ..Field::default()
         };
-        return fill(context, omma, &collection, field, no_wait).await;
+        return add_computed_field(context, omma, &collection, field, no_wait).await;
     };
     let vector_space = Some(VectorSpace {
         id: vector_space.unwrap_or_else(|| name.clone()),
         dimension,
     });
-    let added = omma
+    let response = omma
         .add_field(
             &collection,
             Field {
@@ -233,19 +244,19 @@ pub(super) async fn add_field(context: &Context, omma: &Omma, args: AddFieldArgs
         )
         .await?;
     context.output.result(
-        || json!(added),
-        || describe(&added.collection.clone().unwrap_or_default(), 0),
+        || json!(response),
+        || describe(&response.collection.clone().unwrap_or_default(), 0),
     )
 }
 
-pub(super) async fn drop(context: &Context, omma: &Omma, args: DropArgs) -> Result<(), CliError> {
+pub(super) async fn drop_field(context: &Context, omma: &Omma, args: DropArgs) -> Result<(), CliError> {
     let DropArgs { collection, name } = args;
-    let left = omma.drop_field(&collection, &name).await?;
+    let updated_collection = omma.drop_field(&collection, &name).await?;
     let text = || {
         format!(
             "Dropped {name} and its values from {collection}. The default is {}.",
-            left.default_field
+            updated_collection.default_field
         )
     };
-    context.output.result(|| json!(left), text)
+    context.output.result(|| json!(updated_collection), text)
 }

@@ -1,4 +1,4 @@
-//! `omma collection …`: creates, shows, changes and deletes collections.
+//! `omma collection`: creates, shows, changes and deletes collections.
 
 mod estimate;
 mod fields;
@@ -13,11 +13,11 @@ use omma_client::{CollectionChanges, CollectionOptions, Omma};
 use omma_common::limits::MAX_DIMENSION;
 use regions::Regions;
 use serde_json::json;
-use show::{describe, expired, table};
+use show::{count_expired, describe, table};
 
 use super::Context;
 use crate::exit::CliError;
-use crate::handover;
+use crate::model_upload;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CollectionCommand {
@@ -36,22 +36,23 @@ pub(crate) enum CollectionCommand {
         /// Name of the collection.
         name: String,
         #[command(flatten)]
-        changes: Changes,
+        changes: UpdateArgs,
     },
-    /// Measure how many of the nearest images its searches find
+    /// Measure the recall of approximate search
     ///
-    /// The command searches twice with each query: as usual, and exactly. An exact search takes 0.1 to 0.3 s for each million images.
-    /// Stored images are easier queries than new pictures, whose recall `omma collection show` tells.
+    /// Runs each query as both an approximate and an exact search, and compares the results. An exact search takes 0.1
+    /// to 0.3 s per million images. Stored images are easier queries than unseen ones. For the recall on unseen images,
+    /// see `omma collection show`.
     Recall(recall::RecallArgs),
-    /// Add a model to a collection, which answers all the while
+    /// Add a model to a collection without downtime
     ///
-    /// The command fetches the model if it must, and hands it to the cluster. A job computes its embeddings from the
-    /// thumbnails. Once the model has seen every image, it is the default. Ctrl-C leaves the job running.
+    /// Downloads the model if necessary, and uploads it to the cluster. A background job computes its embeddings from
+    /// the thumbnails. When the job finishes, the model becomes the default. Ctrl-C leaves the job running.
     AddModel(fields::AddModelArgs),
-    /// Add a field: one that Omma computes, or one for embeddings that you compute yourself
+    /// Add a computed field, or a field for precomputed embeddings
     ///
-    /// Omma computes a field for each new picture, and a job fills it in for the stored ones. Filters know a number by its
-    /// field's name.
+    /// Omma computes the field for each new image, and a background job backfills existing images. Numeric fields can
+    /// be used in filters by name.
     AddField(fields::AddFieldArgs),
     /// Drop a model or another field from a collection, and delete its values
     #[command(visible_alias = "drop-field")]
@@ -65,81 +66,81 @@ pub(crate) enum CollectionCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct CreateArgs {
-    /// Name of the collection: 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
+    /// Name of the collection: 1 to 64 characters from a-z, 0-9, '-' and '_', starting with a letter or digit.
     name: String,
-    /// The collection's model, as for `omma collection add-model`. Repeat it for several; the first is the default. If
-    /// left out: the model that the cluster was started with.
+    /// Embedding model, as for `omma collection add-model`. May be repeated, in which case the first is the default.
+    /// Defaults to the model that the cluster was started with.
     #[arg(long = "model", value_name = "MODEL", conflicts_with = "vector_space")]
     models: Vec<String>,
-    /// Id of the vector space, for embeddings that are computed elsewhere.
+    /// Vector space ID for precomputed embeddings.
     #[arg(long, value_name = "ID", requires = "dimension")]
     vector_space: Option<String>,
     /// Dimension of the embeddings in that vector space.
     #[arg(long, value_name = "N", requires = "vector_space", value_parser = dimension())]
     dimension: Option<u32>,
-    /// Precision of the vectors in the index; the shard nodes' setting if left out (i16 by default). i8 takes half the
-    /// memory, and finds fewer of the best hits if many images are nearly the same.
+    /// Precision of the vectors in the index. Defaults to the shard nodes' setting, normally i16. i8 uses half the
+    /// memory, but has lower recall if many images are nearly identical.
     #[arg(long, value_name = "KIND", value_parser = quantization())]
     quantization: Option<Quantization>,
-    /// Store no thumbnails (about 14 KB each). The web page and `omma get --thumbnail` then have no pictures to show,
-    /// and a model that is added later needs all pictures again.
+    /// Do not store thumbnails (about 14 KB each). The web UI and `omma get --thumbnail` then cannot show images, and
+    /// adding a model later requires uploading all files again.
     #[arg(long)]
     without_thumbnails: bool,
-    /// Keep where pictures were taken, for filters such as "place within 5 km of (48.14, 11.58)".
+    /// Store GPS locations, for filters such as "place within 5 km of (48.14, 11.58)".
     #[arg(long, alias = "keep-places")]
     keep_gps: bool,
     #[arg(long, value_name = "WHEN", default_value = "off", help = regions::HELP, conflicts_with = "vector_space")]
     regions: Regions,
-    /// URL of the original pictures, with {id} for an image's id: https://example.org/photos/{id}.
+    /// URL template for the original files, where {id} is the image ID: https://example.org/photos/{id}.
     #[arg(long, value_name = "URL")]
     image_url: Option<String>,
-    /// Attribute with the time at which an image expires. From then on it is no longer found, and soon after it is
-    /// deleted.
+    /// Attribute that holds each image's expiration time. Expired images are excluded from results immediately, and
+    /// deleted soon afterwards.
     #[arg(long, value_name = "ATTRIBUTE")]
     expiry_attribute: Option<String>,
-    /// Searches also look for their words in these attributes, besides the id, title, caption and keywords.
+    /// Attributes to include in keyword search, in addition to the ID, title, caption and keywords.
     #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
     text_attributes: Vec<String>,
-    /// The share of the ten nearest images that searches should find: 0.5 to 0.999. If left out: 0.97.
+    /// Target recall@10 of approximate search, from 0.5 to 0.999. Defaults to 0.97.
     #[arg(long, value_name = "SHARE")]
     target_recall: Option<f64>,
-    /// The tenant that is charged with the collection; only an admin of all collections may choose it. If left out: that of
-    /// your key.
+    /// Tenant to charge the collection to. Defaults to your API key's tenant. Requires admin permission for all
+    /// collections.
     #[arg(long, value_name = "NAME")]
     tenant: Option<String>,
 }
 
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true)]
-pub(crate) struct Changes {
-    /// Attribute with the time at which an image expires; see `omma collection create --help`. Images whose time has
-    /// already passed are no longer found from now on.
+pub(crate) struct UpdateArgs {
+    /// Attribute that holds each image's expiration time (see `omma collection create --help`). Images whose time has
+    /// already passed expire immediately.
     #[arg(long, value_name = "ATTRIBUTE", conflicts_with = "no_expiry")]
     expiry_attribute: Option<String>,
-    /// Images no longer expire.
+    /// Disable expiration.
     #[arg(long)]
     no_expiry: bool,
-    /// URL of the original pictures; see `omma collection create --help`.
+    /// URL template for the original files (see `omma collection create --help`).
     #[arg(long, value_name = "URL")]
     image_url: Option<String>,
-    /// Keep where pictures were taken, from now on and for good. `omma index --reencode` adds it to stored images.
+    /// Start storing GPS locations. This cannot be undone. Run `omma index --reencode` to add them to existing images.
     #[arg(long)]
     keep_gps: bool,
-    /// The model or field that searches use unless they name others. If it is still backfilling, they miss images.
+    /// Default model or field for searches. Searches miss some images until its backfill has finished.
     #[arg(long, visible_alias = "default-field", value_name = "NAME")]
     default_model: Option<String>,
-    /// The further attributes in which searches look for their words; "" for none. That holds for all images at once.
+    /// Additional attributes to include in keyword search, or "" for none. Applies to all images immediately.
     #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
     text_attributes: Option<Vec<String>>,
-    /// The share of the ten nearest images that searches should find: 0.5 to 0.999. More takes longer.
+    /// Target recall@10 of approximate search, from 0.5 to 0.999. Higher values make searches slower.
     #[arg(long, value_name = "SHARE")]
     target_recall: Option<f64>,
-    /// Hand the collection to another tenant; only for an admin of all collections.
+    /// Transfer the collection to another tenant. Requires admin permission for all collections.
     #[arg(long, value_name = "NAME")]
     tenant: Option<String>,
     #[arg(long, value_name = "WHEN", help = regions::HELP)]
     regions: Option<Regions>,
-    /// With --regions: return as soon as the job has started; `omma jobs` shows how far it is.
+    /// With --regions, return as soon as the job has started. Use `omma jobs` to check its progress.
     #[arg(long, requires = "regions")]
     no_wait: bool,
 }
@@ -148,7 +149,7 @@ fn dimension() -> impl TypedValueParser<Value = u32> {
     clap::value_parser!(u32).range(1..=i64::from(MAX_DIMENSION))
 }
 
-/// Precision of the vectors in HNSW graphs. Hits are always ranked by the exact embeddings.
+/// Returns the parser for `--quantization`, which only affects the HNSW graphs. Hits are ranked by exact embeddings.
 fn quantization() -> impl TypedValueParser<Value = Quantization> {
     let kinds = [
         ("i16", "2 bytes per dimension"),
@@ -164,23 +165,25 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
         CollectionCommand::Create(args) => create(context, &omma, args).await,
         CollectionCommand::Get { name } => {
             let collection = omma.get_collection(&name).await?;
-            let expired = expired(&omma, &collection).await?;
-            let for_programs = || {
+            let expired_count = count_expired(&omma, &collection).await?;
+            let render_json = || {
                 let mut value = json!(collection);
-                value["expired_count"] = json!(expired);
+                value["expired_count"] = json!(expired_count);
                 value
             };
-            context.output.result(for_programs, || describe(&collection, expired))
+            context
+                .output
+                .result(render_json, || describe(&collection, expired_count))
         }
         CollectionCommand::List => {
-            let all = omma.list_collections().await?;
+            let collections = omma.list_collections().await?;
             context.output.result(
-                || json!({ "collections": all }),
+                || json!({ "collections": collections }),
                 || {
-                    if all.is_empty() {
+                    if collections.is_empty() {
                         "There are no collections yet.".into()
                     } else {
-                        table(&all)
+                        table(&collections)
                     }
                 },
             )
@@ -194,19 +197,19 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
                 keep_gps: changes.keep_gps,
                 default_field: changes.default_model,
                 tenant: changes.tenant,
-                text_attributes: changes.text_attributes.as_deref().map(names),
+                text_attributes: changes.text_attributes.as_deref().map(unique_names),
                 target_recall: changes.target_recall,
             };
-            let changed = omma.update_collection(&name, changes).await?;
+            let collection = omma.update_collection(&name, changes).await?;
             match regions {
-                Some(regions) => regions::set(context, &omma, changed, regions, no_wait).await,
-                None => context.output.result(|| json!(changed), || describe(&changed, 0)),
+                Some(regions) => regions::set(context, &omma, collection, regions, no_wait).await,
+                None => context.output.result(|| json!(collection), || describe(&collection, 0)),
             }
         }
         CollectionCommand::Recall(args) => recall::run(context, &omma, args).await,
         CollectionCommand::AddModel(args) => fields::add_model(context, &omma, args).await,
         CollectionCommand::AddField(args) => fields::add_field(context, &omma, args).await,
-        CollectionCommand::DropModel(args) => fields::drop(context, &omma, args).await,
+        CollectionCommand::DropModel(args) => fields::drop_field(context, &omma, args).await,
         CollectionCommand::Delete { name } => {
             omma.delete_collection(&name).await?;
             let text = || format!("Deleted the collection {name} and every image in it.");
@@ -216,20 +219,21 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
 }
 
 async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), CliError> {
-    // A model may take long to fetch, so what is sure to fail fails first.
+    // Check the name first, because downloading a model can take a long time.
     if !args.models.is_empty() {
         let name = &args.name;
-        omma_common::ids::check_collection_name(name).map_err(|e| CliError::Usage(format!("the name {name:?} {e}")))?;
+        omma_common::ids::check_collection_name(name)
+            .map_err(|error| CliError::Usage(format!("the name {name:?} {error}")))?;
         if omma.get_collection(name).await.is_ok() {
             return Err(CliError::Failed(format!(
-                "{name} exists: `omma collection add-model` adds a model to it"
+                "{name} exists: use `omma collection add-model` to add a model to it"
             )));
         }
     }
     let mut fields = Vec::new();
-    for named in &args.models {
+    for spec in &args.models {
         fields.push(Field {
-            model: handover::model(omma, named, None).await?.name,
+            model: model_upload::ensure_model(omma, spec, None).await?.name,
             ..Field::default()
         });
     }
@@ -248,18 +252,21 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
         image_url: args.image_url.unwrap_or_default(),
         expiry_attribute: args.expiry_attribute.unwrap_or_default(),
         tenant: args.tenant.unwrap_or_default(),
-        text_attributes: names(&args.text_attributes),
+        text_attributes: unique_names(&args.text_attributes),
         target_recall: args.target_recall,
     };
-    let made = omma.create_collection_with(&args.name, options).await?;
-    context.output.result(|| json!(made), || describe(&made, 0))
+    let collection = omma.create_collection_with(&args.name, options).await?;
+    context.output.result(|| json!(collection), || describe(&collection, 0))
 }
 
-/// The names of a list with commas, each once.
-fn names(parts: &[String]) -> Vec<String> {
-    let names = parts
+/// Trims, sorts and deduplicates the items of a comma-separated list, and drops empty ones.
+fn unique_names(items: &[String]) -> Vec<String> {
+    let mut names: Vec<String> = items
         .iter()
         .map(|name| name.trim().to_owned())
-        .filter(|name| !name.is_empty());
-    std::collections::BTreeSet::from_iter(names).into_iter().collect()
+        .filter(|name| !name.is_empty())
+        .collect();
+    names.sort();
+    names.dedup();
+    names
 }

@@ -1,4 +1,4 @@
-//! `omma collection recall`: compares the usual searches of a collection with exact ones.
+//! `omma collection recall`: measures recall by comparing approximate searches with exact ones.
 
 use std::path::PathBuf;
 
@@ -13,74 +13,80 @@ use crate::exit::CliError;
 use crate::progress;
 use crate::text::count;
 
-/// The sample is taken from so many pages of ids at most.
+/// The maximum number of pages of IDs from which queries are sampled.
 const MAX_PAGES: usize = 2_000;
 
 #[derive(Debug, Args)]
 pub(crate) struct RecallArgs {
     /// Name of the collection.
     name: String,
-    /// Number of queries: stored images, chosen at random among the first two million. Each is searched for like a new picture.
+    /// Number of queries. They are sampled from the first two million stored images, and treated as unseen images.
     #[arg(long, default_value_t = 400, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     queries: u16,
-    /// Search with the first lines of this file instead.
+    /// Read text queries from this file, one per line, instead of sampling images.
     #[arg(long, value_name = "FILE")]
     texts: Option<PathBuf>,
-    /// Number of hits of each search.
+    /// Number of hits per search.
     #[arg(short, default_value_t = 10, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     k: u32,
-    /// The model or field to search. If left out: the default.
+    /// Model or field to search. Defaults to the collection's default field.
     #[arg(long, visible_alias = "field", value_name = "NAME")]
     model: Option<String>,
 }
 
 pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Result<(), CliError> {
-    let most = usize::from(args.queries);
+    let max_queries = usize::from(args.queries);
     let target = omma.get_collection(&args.name).await?.target_recall;
-    let queries = match &args.texts {
+    let queries: Vec<Query> = match &args.texts {
         Some(path) => {
             let text = std::fs::read_to_string(path)
-                .map_err(|why| CliError::Usage(format!("cannot read {}: {why}", path.display())))?;
+                .map_err(|error| CliError::Usage(format!("cannot read {}: {error}", path.display())))?;
             let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-            Vec::from_iter(lines.take(most).map(|line| query::text(line.to_owned(), args.k)))
+            lines
+                .take(max_queries)
+                .map(|line| query::text(line.to_owned(), args.k))
+                .collect()
         }
-        None => sample(omma, &args.name, most)
+        None => sample_ids(omma, &args.name, max_queries)
             .await?
             .into_iter()
             .map(|id| query::stored(id, args.k))
             .collect(),
     };
-    let fields = Vec::from_iter(args.model.map(|name| WeightedField {
-        name,
-        ..WeightedField::default()
-    }));
+    let mut fields = Vec::new();
+    if let Some(name) = args.model {
+        fields.push(WeightedField {
+            name,
+            ..WeightedField::default()
+        });
+    }
     let bar = progress::bar(queries.len() as u64, "recall");
     let mut recalls = Vec::new();
-    let mut rejection = None;
+    let mut last_error = None;
     for query in queries {
         let query = Query {
             fields: fields.clone(),
             treat_as_unseen: true,
             ..query
         };
-        let both = [None, Some(EXACT_ACCURACY)].map(|accuracy| Query {
+        let query_pair = [None, Some(EXACT_ACCURACY)].map(|accuracy| Query {
             accuracy,
             ..query.clone()
         });
-        let answers = omma
-            .batch_search(&args.name, both.into(), &SearchOptions::default())
+        let responses = omma
+            .batch_search(&args.name, query_pair.into(), &SearchOptions::default())
             .await?;
-        // An image may have been deleted since, or lack the field.
-        match answers.into_iter().collect::<Result<Vec<_>, _>>().as_deref() {
-            Ok([usual, exact]) => recalls.extend(recall(&usual.hits, &exact.hits)),
-            failed => rejection = failed.err().map(ToString::to_string),
+        // A query can fail because its image was deleted after sampling, or has no value for the field.
+        match responses.into_iter().collect::<Result<Vec<_>, _>>().as_deref() {
+            Ok([approximate, exact]) => recalls.extend(recall(&approximate.hits, &exact.hits)),
+            result => last_error = result.err().map(ToString::to_string),
         }
         bar.inc(1);
     }
     bar.finish_and_clear();
     if recalls.is_empty() {
-        return Err(CliError::Failed(rejection.unwrap_or_else(|| {
-            "no search has found anything, so there is no recall".into()
+        return Err(CliError::Failed(last_error.unwrap_or_else(|| {
+            "cannot measure recall, because no search returned any hits".into()
         })));
     }
     let n = recalls.len() as f64;
@@ -95,24 +101,24 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
     )
 }
 
-/// The ids of up to `most` images, at random.
-async fn sample(omma: &Omma, collection: &str, most: usize) -> Result<Vec<String>, CliError> {
+/// Returns a random sample of image IDs, by keeping the `max_queries` IDs with the smallest randomly seeded hashes.
+async fn sample_ids(omma: &Omma, collection: &str, max_queries: usize) -> Result<Vec<String>, CliError> {
     let options = ListOptions {
         page_size: 1_000,
         ..ListOptions::default()
     };
     let mut token = String::new();
     let mut ids = Vec::new();
-    let order = std::hash::RandomState::new();
+    let hasher = std::hash::RandomState::new();
     for _ in 0..MAX_PAGES {
         let page = omma.list_images(collection, &options, &token).await?;
         ids.extend(
             page.images
                 .into_iter()
-                .map(|image| (std::hash::BuildHasher::hash_one(&order, &image.id), image.id)),
+                .map(|image| (std::hash::BuildHasher::hash_one(&hasher, &image.id), image.id)),
         );
         ids.sort_unstable();
-        ids.truncate(most);
+        ids.truncate(max_queries);
         token = page.next_page_token;
         if token.is_empty() {
             break;
@@ -121,8 +127,10 @@ async fn sample(omma: &Omma, collection: &str, most: usize) -> Result<Vec<String
     Ok(ids.into_iter().map(|(_, id)| id).collect())
 }
 
-/// The share of the `exact` hits that were `found`, or others with equal scores; `None` if there are none.
-fn recall(found: &[Hit], exact: &[Hit]) -> Option<f64> {
-    let worst = exact.last()?.score;
-    Some(found.iter().filter(|hit| hit.score >= worst).count().min(exact.len()) as f64 / exact.len() as f64)
+/// Returns the fraction of the `exact` hits that the approximate search found, or `None` if `exact` is empty. Hits with
+/// equal scores are interchangeable.
+fn recall(approximate: &[Hit], exact: &[Hit]) -> Option<f64> {
+    let min_score = exact.last()?.score;
+    let correct_count = approximate.iter().filter(|hit| hit.score >= min_score).count();
+    Some(correct_count.min(exact.len()) as f64 / exact.len() as f64)
 }

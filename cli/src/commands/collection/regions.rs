@@ -6,26 +6,26 @@ use omma_client::proto::{Collection, Field};
 use omma_common::schema::{Schema, source};
 use serde_json::json;
 
-use super::fields::fill;
+use super::fields::add_computed_field;
 use super::show::describe;
 use crate::commands::Context;
 use crate::exit::CliError;
 
-pub(super) const HELP: &str = "Also store regions of each picture, so that a thing is found inside it. Storing takes about \
-                               five times as long, and the index ten times the memory";
+pub(super) const HELP: &str = "Also embed regions of each image, so that searches find objects inside images. Indexing \
+                               takes about five times as long, and the index uses ten times as much memory";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum Regions {
-    /// The default model embeds them with each write; a job fills in those of stored images
+    /// Embed regions with the default model during writes, and backfill existing images
     On,
-    /// Writes do not wait for them; a job follows
+    /// Embed regions in a background job instead of during writes
     Background,
-    /// None; those of all models are deleted
+    /// Store no regions, and delete the existing regions of all models
     Off,
 }
 
 impl Regions {
-    /// The field that has them.
+    /// Returns the definition of a regions field with this setting.
     pub(super) fn field(self) -> Field {
         Field {
             source: source::REGIONS.to_owned(),
@@ -39,10 +39,10 @@ pub(super) async fn set(
     context: &Context,
     omma: &Omma,
     mut collection: Collection,
-    to: Regions,
+    setting: Regions,
     no_wait: bool,
 ) -> Result<(), CliError> {
-    if to == Regions::Off {
+    if setting == Regions::Off {
         for field in Schema::from(&collection.clone())
             .added()
             .filter(|field| field.is_regions())
@@ -51,14 +51,14 @@ pub(super) async fn set(
         }
         return context.output.result(|| json!(collection), || describe(&collection, 0));
     }
-    let there = Schema::from(&collection)
+    let existing_field = Schema::from(&collection)
         .default_field()
         .and_then(|default| default.base().regions_field());
-    if there.is_some_and(|there| there.background != to.field().background) {
+    if existing_field.is_some_and(|existing_field| existing_field.background != setting.field().background) {
         let name = &collection.name;
         return Err(CliError::Failed(format!(
-            "{name} has regions with the other setting: turn them off first"
+            "{name} already has regions with a different setting: turn them off first"
         )));
     }
-    fill(context, omma, &collection.name, to.field(), no_wait).await
+    add_computed_field(context, omma, &collection.name, setting.field(), no_wait).await
 }

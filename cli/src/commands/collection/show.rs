@@ -11,12 +11,12 @@ use crate::json;
 use crate::table::Table;
 use crate::text::{count, thousands};
 
-/// One collection, of whose images so many have `expired`.
-pub(super) fn describe(collection: &Collection, expired: u64) -> String {
+/// Describes one collection. `expired_count` is the number of images that have expired but are not deleted yet.
+pub(super) fn describe(collection: &Collection, expired_count: u64) -> String {
     let images = collection
         .image_count
         .map(|n| format!(", with {}", count(n, "image", "images")));
-    let created = collection
+    let create_time = collection
         .create_time
         .map(|time| prost_types::Timestamp { nanos: 0, ..time });
     let tenant = if collection.tenant.is_empty() {
@@ -24,51 +24,56 @@ pub(super) fn describe(collection: &Collection, expired: u64) -> String {
     } else {
         format!(" of the tenant {}", collection.tenant)
     };
-    let searched = match collection.text_attributes.join(", ") {
+    let text_attributes = match collection.text_attributes.join(", ") {
         names if names.is_empty() => names,
-        names => format!("\nSearches also look for their words in: {names}."),
+        names => format!("\nKeyword search also covers: {names}."),
     };
     format!(
-        "Collection {}{tenant}, created at {}{}\n\n{}{}{}{searched}{}",
+        "Collection {}{tenant}, created at {}{}\n\n{}{}{}{text_attributes}{}",
         collection.name,
-        created.unwrap_or_default(),
+        create_time.unwrap_or_default(),
         images.unwrap_or_default(),
-        rows(std::slice::from_ref(collection), false),
-        expiry(collection, expired),
+        render_fields(std::slice::from_ref(collection), false),
+        describe_expiry(collection, expired_count),
         if collection.keep_gps {
-            "\nIt keeps where pictures were taken."
+            "\nGPS locations are stored."
         } else {
             ""
         },
-        recall(collection)
+        describe_recall(collection)
     )
 }
 
-/// Says what the indexes have measured, unless they miss nothing and no recall was asked for.
-fn recall(collection: &Collection) -> String {
-    let of = |(name, recall)| {
+/// Describes the measured and the target recall. Returns an empty string if recall is perfect and no target is set.
+fn describe_recall(collection: &Collection) -> String {
+    let format_recall = |(name, recall)| {
         if collection.recalls.len() > 1 {
             format!("{recall:.3} for {name}")
         } else {
             format!("{recall:.3}")
         }
     };
-    let measured = Vec::from_iter(collection.recalls.iter().map(of)).join(", ");
+    let measured = collection
+        .recalls
+        .iter()
+        .map(format_recall)
+        .collect::<Vec<_>>()
+        .join(", ");
     let target = collection.target_recall.unwrap_or(DEFAULT_TARGET_RECALL);
     match collection.target_recall {
         None if collection.recalls.values().all(|recall| *recall == 1.0) => String::new(),
-        _ if measured.is_empty() => format!("\nThe target for its recall is {target}."),
+        _ if measured.is_empty() => format!("\nThe target recall is {target}."),
         _ => format!("\nThe measured recall is {measured}; the target is {target}."),
     }
 }
 
-/// A row for each field of each collection.
+/// Renders a table with one row for each field of each collection.
 pub(in crate::commands) fn table(collections: &[Collection]) -> String {
-    rows(collections, true)
+    render_fields(collections, true)
 }
 
-fn rows(collections: &[Collection], is_named: bool) -> String {
-    let is_counted = collections.iter().any(|collection| collection.image_count.is_some());
+fn render_fields(collections: &[Collection], show_collection: bool) -> String {
+    let has_counts = collections.iter().any(|collection| collection.image_count.is_some());
     let columns = [
         "collection",
         "field",
@@ -79,10 +84,12 @@ fn rows(collections: &[Collection], is_named: bool) -> String {
         ">images",
         ">memory",
     ];
-    let shown = usize::from(!is_named)..columns.len() - 2 * usize::from(!is_counted);
-    let mut table = Table::new(&columns[shown.clone()]);
+    let first_column = usize::from(!show_collection);
+    let end_column = if has_counts { columns.len() } else { columns.len() - 2 };
+    let visible_columns = first_column..end_column;
+    let mut table = Table::new(&columns[visible_columns.clone()]);
     for collection in collections {
-        // Only the first row of a collection names it, and has the memory of all.
+        // The collection's name and total memory usage only appear in its first row.
         let mut name = collection.name.clone();
         let mut memory = collection.memory_bytes;
         for field in Schema::from(collection).added() {
@@ -97,7 +104,7 @@ fn rows(collections: &[Collection], is_named: bool) -> String {
                     None if field.is_computed() => format!("({})", field.source),
                     None => "(supplied)".into(),
                 },
-                state(field, collection),
+                describe_state(field, collection),
                 if field.has_embeddings() {
                     space.dimension.to_string()
                 } else {
@@ -110,14 +117,14 @@ fn rows(collections: &[Collection], is_named: bool) -> String {
                     .map(|bytes| DecimalBytes(bytes).to_string())
                     .unwrap_or_default(),
             ];
-            table.row(cells[shown.clone()].to_vec());
+            table.row(cells[visible_columns.clone()].to_vec());
         }
     }
     table.render()
 }
 
-/// "ready, default"
-fn state(field: FieldView, collection: &Collection) -> String {
+/// Formats a field's state and options, such as "ready, default".
+fn describe_state(field: FieldView, collection: &Collection) -> String {
     let background = if field.background { ", background" } else { "" };
     let default = if field.name == collection.default_field {
         ", default"
@@ -125,31 +132,28 @@ fn state(field: FieldView, collection: &Collection) -> String {
         ""
     };
     let regions = if field.is_regions() { ", regions" } else { "" };
-    let gated = if field.gated { ", gated" } else { "" };
-    format!("{}{regions}{gated}{background}{default}", json::name(field.state()))
+    let prefilter = if field.gated { ", prefilter" } else { "" };
+    format!("{}{regions}{prefilter}{background}{default}", json::name(field.state()))
 }
 
-/// Number of images that have expired, but are still counted because they are not deleted yet.
-pub(super) async fn expired(omma: &Omma, collection: &Collection) -> Result<u64, CliError> {
+/// Returns the number of images that have expired but are not deleted yet.
+pub(super) async fn count_expired(omma: &Omma, collection: &Collection) -> Result<u64, CliError> {
     if collection.expiry_attribute.is_empty() {
         return Ok(0);
     }
-    let found = omma.count_images(&collection.name, None, vec![], 0).await?.image_count;
-    Ok(collection.image_count().saturating_sub(found))
+    let live_count = omma.count_images(&collection.name, None, vec![], 0).await?.image_count;
+    Ok(collection.image_count().saturating_sub(live_count))
 }
 
 /// Explains when images of the collection expire, if they do.
-fn expiry(collection: &Collection, expired: u64) -> String {
-    let has_expired = match expired {
+fn describe_expiry(collection: &Collection, expired_count: u64) -> String {
+    let expired_note = match expired_count {
         0 => String::new(),
-        n => format!(
-            " Already expired, still counted here, and soon deleted: {}.",
-            count(n, "image", "images")
-        ),
+        n => format!(" Expired but not deleted yet: {}.", count(n, "image", "images")),
     };
     match collection.expiry_attribute.as_str() {
         "" => String::new(),
-        name => format!("\nImages expire at the time in their attribute {name}.{has_expired}\n"),
+        name => format!("\nImages expire at the time in their attribute {name}.{expired_note}\n"),
     }
 }
 
@@ -163,15 +167,12 @@ mod tests {
             expiry_attribute: name.into(),
             ..Collection::default()
         };
-        assert_eq!(expiry(&collection(""), 0), "");
+        assert_eq!(describe_expiry(&collection(""), 0), "");
         assert_eq!(
-            expiry(&collection("until"), 0),
+            describe_expiry(&collection("until"), 0),
             "\nImages expire at the time in their attribute until.\n"
         );
-        let some = expiry(&collection("until"), 3);
-        assert!(
-            some.contains("until. Already expired, still counted here, and soon deleted: 3 images."),
-            "{some}"
-        );
+        let text = describe_expiry(&collection("until"), 3);
+        assert!(text.contains("until. Expired but not deleted yet: 3 images."), "{text}");
     }
 }

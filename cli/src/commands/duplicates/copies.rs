@@ -1,13 +1,13 @@
-//! Lists the copies of one picture, and those of a collection's images in another collection.
+//! Finds the copies of one image, or the images of one collection that have copies in another.
 
 use omma_client::Omma;
-use omma_client::proto::weighted_target::Target as Part;
+use omma_client::proto::weighted_target::Target;
 use omma_client::proto::{Duplicate, DuplicatesOfImage};
 use omma_common::duplicates::relation::is_copy;
 use serde_json::json;
 
-use super::words::{cells, describe};
-use super::{ListArgs, copy_kind, print_csv};
+use super::display::{csv_cells, describe};
+use super::{ListArgs, print_csv, to_proto_kind};
 use crate::commands::Context;
 use crate::exit::CliError;
 use crate::output::note;
@@ -16,24 +16,25 @@ use crate::table::Table;
 use crate::text::{count, thousands};
 
 /// Explains why a search for copies can be incomplete.
-const INCOMPLETE_CAUSES: &str = "Both images of a pair need a thumbnail and an embedding in the same vector space. Without thumbnails, only identical files are found.";
+const INCOMPLETE_CAUSES: &str = "Both images of a pair need a thumbnail and an embedding in the same vector space. \
+    Without thumbnails, only identical files are found.";
 
-/// `omma search --copies`. `parts`: the query's targets, with their weights.
+/// Implements `omma search --copies`. `targets` holds the query's targets and their weights.
 pub(in crate::commands) async fn search_duplicates(
     context: &Context,
     collection: &str,
-    parts: Vec<(Part, f32)>,
+    targets: Vec<(Target, f32)>,
 ) -> Result<(), CliError> {
-    let response = match &parts[..] {
-        [(Part::Image(picture), 1.0)] => {
+    let response = match &targets[..] {
+        [(Target::Image(content), 1.0)] => {
             context
                 .connect()
                 .await?
-                .duplicates_of_picture(collection, picture.clone())
+                .duplicates_of_picture(collection, content.clone())
                 .await?
         }
-        [(Part::ImageId(id), 1.0)] => context.connect().await?.duplicates_of_image(collection, id).await?,
-        _ => return Err(CliError::Usage("--copies takes one picture, or one --id".into())),
+        [(Target::ImageId(id), 1.0)] => context.connect().await?.duplicates_of_image(collection, id).await?,
+        _ => return Err(CliError::Usage("--copies takes one image file or one --id".into())),
     };
     if response.incomplete {
         note(format!(
@@ -42,11 +43,11 @@ pub(in crate::commands) async fn search_duplicates(
     }
 
     let copies = &response.duplicates;
-    let mut table = Table::new(&["id", ">score", "to the query"]);
-    copies
-        .iter()
-        .for_each(|copy| table.row([copy.id.clone(), format!("{:.4}", copy.score), described(copy)]));
-    let for_people = || {
+    let mut table = Table::new(&["id", ">score", "relation"]);
+    for copy in copies {
+        table.row([copy.id.clone(), format!("{:.4}", copy.score), describe_relation(copy)]);
+    }
+    let render_text = || {
         if copies.is_empty() && response.incomplete {
             format!("Found no copy of it in {collection}.")
         } else if copies.is_empty() {
@@ -55,51 +56,49 @@ pub(in crate::commands) async fn search_duplicates(
             table.render()
         }
     };
-    context.output.result(|| json!(response), for_people)
+    context.output.result(|| json!(response), render_text)
 }
 
-fn described(copy: &Duplicate) -> String {
+fn describe_relation(copy: &Duplicate) -> String {
     copy.relation.as_ref().map(describe).unwrap_or_default()
 }
 
-/// `omma duplicates --in`.
+/// Implements `omma duplicates --in`: lists the images that have copies in the `reference` collection.
 pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, reference: &str) -> Result<(), CliError> {
-    let collection = &args.within.collection;
-    let bar = progress::bar(omma.get_collection(collection).await?.image_count(), "Looking");
-    let is_wanted = |copy: &Duplicate| {
-        copy.relation.as_ref().is_some_and(|r| {
+    let collection = &args.scope.collection;
+    let bar = progress::bar(omma.get_collection(collection).await?.image_count(), "Scanning");
+    let matches_kind = |copy: &Duplicate| {
+        copy.relation.as_ref().is_some_and(|relation| {
             if args.kind.is_some() {
-                r.kind() == copy_kind(args.kind)
+                relation.kind() == to_proto_kind(args.kind)
             } else {
-                is_copy(r.kind())
+                is_copy(relation.kind())
             }
         })
     };
     let mut images = Vec::<DuplicatesOfImage>::new();
     let mut token = Some(String::new());
-    let mut checked = 0;
-    let mut skipped = 0;
+    let mut checked_count = 0;
+    let mut skipped_count = 0;
     while let Some(next) = token {
         let mut page = omma.compare_collections(collection, reference, next).await?;
-        page.images
-            .iter_mut()
-            .for_each(|image| image.duplicates.retain(is_wanted));
+        for image in &mut page.images {
+            image.duplicates.retain(matches_kind);
+        }
         images.extend(page.images.into_iter().filter(|image| !image.duplicates.is_empty()));
-        (checked, skipped) = (
-            checked + u64::from(page.checked_count),
-            skipped + u64::from(page.skipped_count),
-        );
-        bar.set_position(checked);
+        checked_count += u64::from(page.checked_count);
+        skipped_count += u64::from(page.skipped_count);
+        bar.set_position(checked_count);
         token = Some(page.next_page_token).filter(|token| !token.is_empty());
     }
     bar.finish_and_clear();
-    if skipped > 0 {
+    if skipped_count > 0 {
         note(format!(
             "Copies may be missing: {} could not be compared with all similar images of {reference}. {INCOMPLETE_CAUSES}",
-            count(skipped, "image", "images")
+            count(skipped_count, "image", "images")
         ));
     }
-    let found = images.len();
+    let match_count = images.len();
     let limit = args.limit(context);
     images.truncate(limit);
     let pairs = || {
@@ -109,34 +108,35 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
     };
     if args.csv {
         let row = |(id, copy): (String, &Duplicate)| {
-            let [kind, is_whole, part, differences] = cells(copy.relation.as_ref());
-            [id, copy.id.clone(), kind, is_whole, part, differences]
+            let [kind, is_whole, region, differences] = csv_cells(copy.relation.as_ref());
+            [id, copy.id.clone(), kind, is_whole, region, differences]
         };
         return print_csv(
             ["id", "copy", "kind", "is_whole", "box", "differences"],
             pairs().map(row),
         );
     }
-    let for_people = || {
-        let mut table = Table::new(&["id", "copy", "to the image"]);
-        pairs().for_each(|(id, copy)| table.row([id, copy.id.clone(), described(copy)]));
-        let table = if found > 0 {
+    let render_text = || {
+        let mut table = Table::new(&["id", "copy", "relation"]);
+        for (id, copy) in pairs() {
+            table.row([id, copy.id.clone(), describe_relation(copy)]);
+        }
+        let table = if match_count > 0 {
             table.render() + "\n"
         } else {
             String::new()
         };
-        let all = count(checked, "image", "images");
-        let more = if found > limit {
-            " -n 0 lists all, and so does --csv."
+        let total = count(checked_count, "image", "images");
+        let hint = if match_count > limit {
+            " Use -n 0 or --csv to list all."
         } else {
             ""
         };
         format!(
-            "{table}Found {} of the {all} of {collection} in {reference}.{more}",
-            thousands(found as u64)
+            "{table}Found {} of the {total} of {collection} in {reference}.{hint}",
+            thousands(match_count as u64)
         )
     };
-    let for_programs =
-        || json!({ "images": images, "checked_count": checked, "skipped_count": skipped, "more": found > limit });
-    context.output.result(for_programs, for_people)
+    let render_json = || json!({ "images": images, "checked_count": checked_count, "skipped_count": skipped_count, "more": match_count > limit });
+    context.output.result(render_json, render_text)
 }

@@ -1,4 +1,4 @@
-//! Stores decisions about duplicates.
+//! Records the user's decisions about duplicates: keep, hide, unhide, separate and reset.
 
 use clap::Args;
 use omma_client::proto::{DecideDuplicatesRequest, Decision, DuplicateGroup, DuplicateImage, Image, ImageIds, Verdict};
@@ -8,108 +8,113 @@ use omma_common::duplicates::state::STAND_IN;
 use omma_common::limits::MAX_IDS;
 use serde_json::json;
 
-use super::{Kind, copy_kind, groups};
+use super::{Kind, groups, to_proto_kind};
 use crate::args::InCollection;
 use crate::commands::Context;
 use crate::exit::CliError;
 use crate::text::count;
 
 #[derive(Debug, Args)]
-pub(super) struct Ids {
-    /// Ids of the images.
+pub(super) struct IdArgs {
+    /// IDs of the images.
     #[arg(required = true, num_args = 1..=MAX_IDS)]
     ids: Vec<String>,
     #[command(flatten)]
-    within: InCollection,
+    scope: InCollection,
 }
 
 #[derive(Debug, Args)]
-#[command(group = clap::ArgGroup::new("chosen").required(true))]
-pub(super) struct Chosen {
-    /// Ids of the images.
-    #[arg(group = "chosen")]
+#[command(group = clap::ArgGroup::new("image_selection").required(true))]
+pub(super) struct SelectionArgs {
+    /// IDs of the images.
+    #[arg(group = "image_selection")]
     ids: Vec<String>,
-    /// All images of this kind, spare or not. Of each group, the best one is left.
-    #[arg(long, group = "chosen")]
+    /// Select all images of this kind except the best one of each group, whether or not they are redundant.
+    #[arg(long, group = "image_selection")]
     kind: Option<Kind>,
-    /// All spare copies.
-    #[arg(long, group = "chosen")]
+    /// Select all redundant copies.
+    #[arg(long, group = "image_selection")]
     all: bool,
     #[command(flatten)]
-    within: InCollection,
+    scope: InCollection,
 }
 
-fn about(within: &InCollection) -> DecideDuplicatesRequest {
+fn new_request(scope: &InCollection) -> DecideDuplicatesRequest {
     DecideDuplicatesRequest {
-        collection: within.collection.clone(),
+        collection: scope.collection.clone(),
         ..Default::default()
     }
 }
 
-/// `sentence` has "{}" for the images.
-fn report(context: &Context, images: usize, sentence: &str) -> Result<(), CliError> {
-    let for_people = || sentence.replace("{}", &count(images as u64, "image", "images"));
-    context.output.result(|| json!({ "image_count": images }), for_people)
+/// Prints the result of a decision. The "{}" in `template` is replaced with a count such as "3 images".
+fn report(context: &Context, images: usize, template: &str) -> Result<(), CliError> {
+    let render_text = || template.replace("{}", &count(images as u64, "image", "images"));
+    context.output.result(|| json!({ "image_count": images }), render_text)
 }
 
-pub(super) async fn keep(context: &Context, omma: &Omma, Ids { ids, within }: Ids) -> Result<(), CliError> {
+pub(super) async fn keep(context: &Context, omma: &Omma, IdArgs { ids, scope }: IdArgs) -> Result<(), CliError> {
     omma.decide_duplicates(DecideDuplicatesRequest {
         keep: ids.clone(),
-        ..about(&within)
+        ..new_request(&scope)
     })
     .await?;
     report(context, ids.len(), "Keeping {}.")
 }
 
-pub(super) async fn separate(context: &Context, omma: &Omma, Ids { ids, within }: Ids) -> Result<(), CliError> {
+pub(super) async fn separate(context: &Context, omma: &Omma, IdArgs { ids, scope }: IdArgs) -> Result<(), CliError> {
     let not_duplicates = vec![ImageIds { ids: ids.clone() }];
     omma.decide_duplicates(DecideDuplicatesRequest {
         not_duplicates,
-        ..about(&within)
+        ..new_request(&scope)
     })
     .await?;
-    report(context, ids.len(), "These {} are no duplicates of each other.")
+    report(context, ids.len(), "Marked {} as not duplicates of each other.")
 }
 
-pub(super) async fn reset(context: &Context, omma: &Omma, Ids { ids, within }: Ids) -> Result<(), CliError> {
+pub(super) async fn reset(context: &Context, omma: &Omma, IdArgs { ids, scope }: IdArgs) -> Result<(), CliError> {
     omma.decide_duplicates(DecideDuplicatesRequest {
         reset: ids.clone(),
-        ..about(&within)
+        ..new_request(&scope)
     })
     .await?;
     report(
         context,
         ids.len(),
-        "Forgot the decisions about {}. Separated ones come back with the next `omma duplicates`.",
+        "Reset the decisions for {}. Separated images are regrouped by the next `omma duplicates`.",
     )
 }
 
-pub(super) async fn set_hidden(context: &Context, omma: &Omma, chosen: Chosen, hides: bool) -> Result<(), CliError> {
-    let Chosen {
+pub(super) async fn set_hidden(
+    context: &Context,
+    omma: &Omma,
+    selection: SelectionArgs,
+    should_hide: bool,
+) -> Result<(), CliError> {
+    let SelectionArgs {
         mut ids,
         kind,
         all,
-        within,
-    } = chosen;
-    if all && !hides {
-        // Also those that are shown only because their stand-in is gone, and those of no listed group.
-        let hidden = ListOptions {
+        scope,
+    } = selection;
+    if all && !should_hide {
+        // List by attribute, to include hidden images whose kept copy was deleted or that are in no listed group.
+        let options = ListOptions {
             filter: Some(filter::exists(STAND_IN)),
             page_size: MAX_IDS as u32,
             ..ListOptions::default()
         };
-        let take = |image: Image| {
+        let collect_id = |image: Image| {
             ids.push(image.id);
             true
         };
-        omma.each_image(&within.collection, &hidden, take).await?;
+        omma.each_image(&scope.collection, &options, collect_id).await?;
     } else if all || kind.is_some() {
-        for group in groups::groups_of(omma, &within.collection, copy_kind(kind)).await? {
+        for group in groups::list_groups(omma, &scope.collection, to_proto_kind(kind)).await? {
             ids.extend(
                 group
                     .images
                     .iter()
-                    .filter(|image| is_meant(image, &group, kind, hides))
+                    .filter(|image| is_selected(image, &group, kind, should_hide))
                     .map(|image| image.id.clone()),
             );
         }
@@ -117,7 +122,7 @@ pub(super) async fn set_hidden(context: &Context, omma: &Omma, chosen: Chosen, h
     ids.sort_unstable();
     ids.dedup();
     for ids in ids.chunks(MAX_IDS) {
-        let (hide, unhide) = if hides {
+        let (hide, unhide) = if should_hide {
             (ids.to_vec(), Vec::new())
         } else {
             (Vec::new(), ids.to_vec())
@@ -125,21 +130,22 @@ pub(super) async fn set_hidden(context: &Context, omma: &Omma, chosen: Chosen, h
         omma.decide_duplicates(DecideDuplicatesRequest {
             hide,
             unhide,
-            ..about(&within)
+            ..new_request(&scope)
         })
         .await?;
     }
-    let hidden = "Searches leave out {} more; `omma duplicates unhide` undoes it. No file was touched.";
-    report(
-        context,
-        ids.len(),
-        if hides { hidden } else { "Searches find {} again." },
-    )
+    let template = if should_hide {
+        "Hid {} from searches. No files were changed. Run `omma duplicates unhide` to undo this."
+    } else {
+        "Restored {} to search results."
+    };
+    report(context, ids.len(), template)
 }
 
-fn is_meant(image: &DuplicateImage, group: &DuplicateGroup, kind: Option<Kind>, hides: bool) -> bool {
-    // A representative is of the kind of the copy that was chosen instead.
-    let mut chosen = group
+/// Returns whether `--all` or `--kind` selects `image` for hiding or unhiding.
+fn is_selected(image: &DuplicateImage, group: &DuplicateGroup, kind: Option<Kind>, should_hide: bool) -> bool {
+    // A group's representative has no relation, so use the relation of the copy that the user kept instead of it.
+    let mut kept_relations = group
         .images
         .iter()
         .filter(|other| other.decision() == Decision::Kept)
@@ -147,15 +153,15 @@ fn is_meant(image: &DuplicateImage, group: &DuplicateGroup, kind: Option<Kind>, 
     let relation = image
         .relation
         .as_ref()
-        .or_else(|| chosen.find(|relation| is_copy(relation.kind())));
-    let is_of_kind = kind.is_none() || relation.is_some_and(|own| own.kind() == copy_kind(kind));
-    is_of_kind
+        .or_else(|| kept_relations.find(|relation| is_copy(relation.kind())));
+    let matches_kind = kind.is_none() || relation.is_some_and(|relation| relation.kind() == to_proto_kind(kind));
+    matches_kind
         && match image.decision() {
-            Decision::Hidden => !hides,
+            Decision::Hidden => !should_hide,
             Decision::Kept => false,
             Decision::Unspecified if kind.is_some() => {
-                hides && (image.verdict() != Verdict::Keep || kind == Some(Kind::SimilarShot))
+                should_hide && (image.verdict() != Verdict::Keep || kind == Some(Kind::SimilarShot))
             }
-            Decision::Unspecified => hides && image.verdict() == Verdict::Redundant,
+            Decision::Unspecified => should_hide && image.verdict() == Verdict::Redundant,
         }
 }

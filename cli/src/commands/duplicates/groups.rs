@@ -8,15 +8,15 @@ use omma_common::duplicates::File;
 use omma_common::file_attributes::MISSING;
 use serde_json::json;
 
-use super::words::{cells, describe, plain, why};
-use super::{ListArgs, copy_kind, print_csv};
+use super::display::{csv_cells, describe, enum_label, explain_verdict};
+use super::{ListArgs, print_csv, to_proto_kind};
 use crate::commands::Context;
 use crate::exit::CliError;
 use crate::json;
 use crate::table::Table;
 use crate::text::{count, size, thousands};
 
-const COLUMNS: [&str; 16] = [
+const CSV_COLUMNS: [&str; 16] = [
     "group",
     "id",
     "keep",
@@ -30,40 +30,40 @@ const COLUMNS: [&str; 16] = [
     "height",
     "bytes",
     "verdict",
-    "kept_id",
-    "doubt",
+    "preferred_id",
+    "review_reason",
     "extras",
 ];
 
-/// Some groups, and the sums of all.
+/// The groups to display, and totals over all groups.
 #[derive(Default)]
-struct Listed {
+struct Listing {
     groups: Vec<DuplicateGroup>,
     counts: Vec<DuplicateKindCount>,
-    more: bool,
-    spare_files: u64,
-    spare_bytes: u64,
-    to_look_at: u64,
+    has_more: bool,
+    redundant_files: u64,
+    redundant_bytes: u64,
+    review_count: u64,
 }
 
-/// All groups with an image of this kind, also those of further frames and pages.
-pub(crate) async fn groups_of(
+/// Returns all groups that contain an image of this kind, including groups of video frames and document pages.
+pub(crate) async fn list_groups(
     omma: &Omma,
     collection: &str,
     kind: DuplicateKind,
 ) -> Result<Vec<DuplicateGroup>, CliError> {
     let mut groups = Vec::new();
-    each_group(omma, collection, kind, true, |group| groups.push(group)).await?;
+    for_each_group(omma, collection, kind, true, |group| groups.push(group)).await?;
     Ok(groups)
 }
 
-/// Returns the counts of all kinds.
-pub(super) async fn each_group(
+/// Calls `visit` for each group of this kind, fetching one page at a time. Returns the image counts for all kinds.
+pub(super) async fn for_each_group(
     omma: &Omma,
     collection: &str,
     kind: DuplicateKind,
     include_parts: bool,
-    mut take: impl FnMut(DuplicateGroup),
+    mut visit: impl FnMut(DuplicateGroup),
 ) -> Result<Vec<DuplicateKindCount>, CliError> {
     let collection = collection.to_owned();
     let kind = kind.into();
@@ -77,7 +77,9 @@ pub(super) async fn each_group(
     };
     loop {
         let page = omma.list_duplicates_with(request.clone()).await?;
-        page.groups.into_iter().for_each(&mut take);
+        for group in page.groups {
+            visit(group);
+        }
         counts.extend(page.counts);
         if page.next_page_token.is_empty() {
             return Ok(counts);
@@ -86,52 +88,67 @@ pub(super) async fn each_group(
     }
 }
 
-impl Listed {
+impl Listing {
+    /// Adds `group` to the totals, and stores it unless `limit` groups are already stored.
     fn add(&mut self, group: DuplicateGroup, limit: usize) {
         for image in &group.images {
             let file = File(&image.file_attributes);
             if image.verdict() == Verdict::Redundant && !file.is_further_part() && !file.flag(MISSING) {
-                self.spare_files += 1;
-                self.spare_bytes = self
-                    .spare_bytes
+                self.redundant_files += 1;
+                self.redundant_bytes = self
+                    .redundant_bytes
                     .saturating_add(file.integer("bytes").map_or(0, i64::unsigned_abs));
             }
-            self.to_look_at += u64::from(image.verdict() == Verdict::Review && image.keep);
+            if image.verdict() == Verdict::Review && image.keep {
+                self.review_count += 1;
+            }
         }
-        self.more |= self.groups.len() == limit;
-        self.groups.extend((!self.more).then_some(group));
+
+        if self.groups.len() < limit {
+            self.groups.push(group);
+        } else {
+            self.has_more = true;
+        }
     }
 }
 
 pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs) -> Result<(), CliError> {
-    let mut listed = Listed::default();
+    let mut listing = Listing::default();
     let limit = args.limit(context);
-    listed.counts = each_group(omma, &args.within.collection, copy_kind(args.kind), false, |group| {
-        listed.add(group, limit)
+    listing.counts = for_each_group(omma, &args.scope.collection, to_proto_kind(args.kind), false, |group| {
+        listing.add(group, limit)
     })
     .await?;
-    let Listed {
+    let Listing {
         groups,
         counts,
-        more,
-        spare_files,
-        spare_bytes,
+        has_more,
+        redundant_files,
+        redundant_bytes,
         ..
-    } = &listed;
+    } = &listing;
     if args.csv {
         return print_csv(
-            COLUMNS,
+            CSV_COLUMNS,
             groups
                 .iter()
-                .flat_map(|group| group.images.iter().map(|image| row(group, image))),
+                .flat_map(|group| group.images.iter().map(|image| csv_row(group, image))),
         );
     }
-    let for_programs = || json!({ "groups": groups, "counts": counts, "more": more, "spare_files": spare_files, "spare_bytes": spare_bytes });
-    context.output.result(for_programs, || for_people(&listed))
+    let render_json = || {
+        json!({
+            "groups": groups,
+            "counts": counts,
+            "more": has_more,
+            "redundant_files": redundant_files,
+            "redundant_bytes": redundant_bytes,
+        })
+    };
+    context.output.result(render_json, || render_text(&listing))
 }
 
-/// What an image's file knows; empty if it does not.
-fn fact(image: &DuplicateImage, name: &str) -> String {
+/// Formats one of an image's file attributes. Returns an empty string if it is missing.
+fn file_attribute(image: &DuplicateImage, name: &str) -> String {
     image
         .file_attributes
         .get(name)
@@ -139,20 +156,20 @@ fn fact(image: &DuplicateImage, name: &str) -> String {
         .unwrap_or_default()
 }
 
-fn row(group: &DuplicateGroup, image: &DuplicateImage) -> [String; 16] {
-    let [kind, is_whole, part, differences] = cells(image.relation.as_ref());
-    let [width, height, bytes] = ["width", "height", "bytes"].map(|name| fact(image, name));
+fn csv_row(group: &DuplicateGroup, image: &DuplicateImage) -> [String; 16] {
+    let [kind, is_whole, region, differences] = csv_cells(image.relation.as_ref());
+    let [width, height, bytes] = ["width", "height", "bytes"].map(|name| file_attribute(image, name));
     let names = [
         json::name(image.reason()),
         json::name(image.decision()),
         json::name(image.verdict()),
-        json::name(image.doubt()),
+        json::name(image.review_reason()),
     ];
-    let [reason, decision, verdict, doubt] = names.map(|name| name.replace("unspecified", ""));
+    let [reason, decision, verdict, review_reason] = names.map(|name| name.replace("unspecified", ""));
     let group = group.group_id.clone();
     let id = image.id.clone();
     let keep = image.keep.to_string();
-    let kept = image.preferred_id.clone();
+    let preferred_id = image.preferred_id.clone();
     let extras = image.extras.join(" ");
     [
         group,
@@ -162,97 +179,90 @@ fn row(group: &DuplicateGroup, image: &DuplicateImage) -> [String; 16] {
         decision,
         kind,
         is_whole,
-        part,
+        region,
         differences,
         width,
         height,
         bytes,
         verdict,
-        kept,
-        doubt,
+        preferred_id,
+        review_reason,
         extras,
     ]
 }
 
-pub(crate) fn table_of(groups: &[DuplicateGroup]) -> String {
-    let mut table = Table::new(&["", "id", ">pixels", "to the first", "why"]);
-    for (at, group) in groups.iter().enumerate() {
-        if at > 0 {
+pub(crate) fn group_table(groups: &[DuplicateGroup]) -> String {
+    let mut table = Table::new(&["", "id", ">pixels", "relation", "reason"]);
+    for (index, group) in groups.iter().enumerate() {
+        if index > 0 {
             table.row(vec![String::new(); 5]);
         }
-        group.images.iter().for_each(|image| table.row(cells_for_people(image)));
+        for image in &group.images {
+            table.row(table_row(image));
+        }
     }
     table.render()
 }
 
-fn for_people(
-    Listed {
-        groups,
-        counts,
-        more,
-        spare_files,
-        spare_bytes,
-        to_look_at,
-    }: &Listed,
-) -> String {
-    let found = counts
+fn render_text(listing: &Listing) -> String {
+    let totals = listing
+        .counts
         .iter()
         .filter(|count| count.image_count > 0)
         .map(|count| match count.hidden_count {
-            0 => format!("{}: {}", plain(count.kind()), thousands(count.image_count)),
+            0 => format!("{} {}", thousands(count.image_count), enum_label(count.kind())),
             hidden => format!(
-                "{}: {} ({} hidden)",
-                plain(count.kind()),
+                "{} {} ({} hidden)",
                 thousands(count.image_count),
+                enum_label(count.kind()),
                 thousands(hidden)
             ),
         });
-    let found = found.collect::<Vec<_>>().join(", ");
-    if groups.is_empty() {
-        let others = format!("There are no such groups. Beside the first of each group, {found}. --kind lists them.");
-        return if found.is_empty() {
-            "There are no duplicates.".into()
-        } else {
-            others
-        };
+    let totals = totals.collect::<Vec<_>>().join(", ");
+    if listing.groups.is_empty() {
+        if totals.is_empty() {
+            return "There are no duplicates.".into();
+        }
+        return format!("There are no such groups. Duplicates by kind: {totals}. Use --kind to list them.");
     }
-    let next = "`omma duplicates free` frees the disk of them, and `omma duplicates hide --all` only leaves them out of searches.";
-    let lines = [
-        Some(table_of(groups)),
-        more.then(|| "There are more groups: -n 0 lists all, and so does --csv.".to_owned()),
-        Some(format!("Beside the first of each group, {found}.")),
-        (*spare_files > 0).then(|| {
-            format!(
-                "{} spare, with {}. {next}",
-                count(*spare_files, "copy is", "copies are"),
-                size(*spare_bytes)
-            )
-        }),
-        (*to_look_at > 0).then(|| {
-            format!(
-                "{} a look. The web page shows them side by side.",
-                count(*to_look_at, "copy needs", "copies need")
-            )
-        }),
-    ];
-    Vec::from_iter(lines.into_iter().flatten()).join("\n")
+
+    let mut lines = vec![group_table(&listing.groups)];
+    if listing.has_more {
+        lines.push("There are more groups. Use -n 0 or --csv to list all.".to_owned());
+    }
+    lines.push(format!("Duplicates by kind: {totals}."));
+    if listing.redundant_files > 0 {
+        lines.push(format!(
+            "{} redundant ({}). Run `omma duplicates clean` to move them to the trash, or \
+             `omma duplicates hide --all` to hide them from searches.",
+            count(listing.redundant_files, "copy is", "copies are"),
+            size(listing.redundant_bytes)
+        ));
+    }
+    if listing.review_count > 0 {
+        lines.push(format!(
+            "{} review. The web UI shows them side by side.",
+            count(listing.review_count, "copy needs", "copies need")
+        ));
+    }
+    lines.join("\n")
 }
 
-fn cells_for_people(image: &DuplicateImage) -> [String; 5] {
+fn table_row(image: &DuplicateImage) -> [String; 5] {
     let verdict = match image.decision() {
         Decision::Unspecified => json::name(image.verdict()),
-        decided => json::name(decided),
+        decision => json::name(decision),
     };
-    let width = fact(image, "width");
-    let height = fact(image, "height");
+    let width = file_attribute(image, "width");
+    let height = file_attribute(image, "height");
     let pixels = if width.is_empty() {
-        width
+        String::new()
     } else {
         format!("{width}x{height}")
     };
     let relation = match image.identical_to.as_str() {
         "" => image.relation.as_ref().map(describe).unwrap_or_default(),
-        twin => format!("identical to {twin}"),
+        other_id => format!("identical to {other_id}"),
     };
-    [verdict, image.id.clone(), pixels, relation, why(image)]
+    [verdict, image.id.clone(), pixels, relation, explain_verdict(image)]
 }

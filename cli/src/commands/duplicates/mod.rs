@@ -1,16 +1,16 @@
-//! `omma duplicates`: finds and lists `groups`, stores `decisions`, can `free` the disk, and finds `copies` in another collection.
+//! `omma duplicates`: finds and lists duplicates, records decisions about them, and removes redundant files.
 
+mod clean;
 mod copies;
 mod decisions;
-mod free;
+mod display;
 mod groups;
-mod words;
 
 use clap::{Args, Subcommand, ValueEnum};
 use omma_client::proto::DuplicateKind;
 
 pub(super) use self::copies::search_duplicates;
-pub(crate) use self::groups::{groups_of, table_of};
+pub(crate) use self::groups::{group_table, list_groups};
 use super::Context;
 use crate::args::InCollection;
 use crate::exit::CliError;
@@ -24,62 +24,62 @@ pub(crate) struct DuplicatesArgs {
     command: Option<DuplicatesCommand>,
     #[command(flatten)]
     list: ListArgs,
-    /// Instead, list the images that have copies in this other collection, such as test pictures in a training set.
-    /// Nothing is stored.
+    /// List the images that have copies in another collection, for example to find test images that leaked into a
+    /// training set. The results are not stored.
     #[arg(long = "in", value_name = "COLLECTION")]
     reference: Option<String>,
 }
 
 #[derive(Debug, Subcommand)]
 enum DuplicatesCommand {
-    /// List the groups of the latest run, without looking again
+    /// List the groups from the last scan, without scanning again
     List(ListArgs),
-    /// Move the files of spare copies to the trash, after checking each one; --undo brings them back
-    Free(free::FreeArgs),
-    /// Keep these images rather than those that Omma proposes
-    Keep(decisions::Ids),
-    /// Leave duplicates out of searches; `unhide` undoes it
-    Hide(decisions::Chosen),
-    /// Let searches find hidden duplicates again
-    Unhide(decisions::Chosen),
-    /// Say that these images are no duplicates of each other; later runs remember it
-    Separate(decisions::Ids),
-    /// Forget all decisions about these images
-    Reset(decisions::Ids),
+    /// Verify redundant copies and move their files to the trash
+    Clean(clean::CleanArgs),
+    /// Keep these images instead of the suggested copies
+    Keep(decisions::IdArgs),
+    /// Hide duplicates from search results
+    Hide(decisions::SelectionArgs),
+    /// Restore hidden duplicates to search results
+    Unhide(decisions::SelectionArgs),
+    /// Mark these images as not duplicates of each other, also for later scans
+    Separate(decisions::IdArgs),
+    /// Reset all decisions about these images
+    Reset(decisions::IdArgs),
 }
 
 #[derive(Debug, Args)]
 struct ListArgs {
     #[command(flatten)]
-    within: InCollection,
-    /// Only groups with an image of this kind. If left out: all that have a copy, and not just other shots.
+    scope: InCollection,
+    /// Only list groups that contain an image of this kind. Defaults to all kinds except similar-shot.
     #[arg(long)]
     kind: Option<Kind>,
-    /// Print a row of CSV for each image.
+    /// Print CSV, with one row per image.
     #[arg(long, conflicts_with = "json")]
     csv: bool,
-    /// Most groups to list; 0 for all. If left out: 20, and all as CSV or JSON.
+    /// Maximum number of groups to list, or 0 for all. Defaults to 20, or to all with --csv or --json.
     #[arg(short = 'n', long, value_name = "GROUPS")]
     limit: Option<usize>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Kind {
-    /// The same bytes
+    /// Byte-for-byte identical files
     Identical,
-    /// Recompressed, resized, turned, mirrored, grey, or with a caption
+    /// Recompressed, resized, rotated, mirrored, converted to grayscale, or captioned
     #[value(alias = "same_image")]
     SameImage,
-    /// A crop, or pasted into another picture
+    /// Cropped, or pasted into another image
     #[value(alias = "part_of")]
     PartOf,
-    /// No copy: the same scene, a moment later or a step aside
+    /// Not a copy, but another photo of the same scene
     #[value(alias = "similar_shot")]
     SimilarShot,
 }
 
-/// `Unspecified` stands for all copies.
-fn copy_kind(kind: Option<Kind>) -> DuplicateKind {
+/// Converts `--kind` to the API's enum, in which `Unspecified` selects all kinds of copies.
+fn to_proto_kind(kind: Option<Kind>) -> DuplicateKind {
     match kind {
         None => DuplicateKind::Unspecified,
         Some(Kind::Identical) => DuplicateKind::Identical,
@@ -90,6 +90,7 @@ fn copy_kind(kind: Option<Kind>) -> DuplicateKind {
 }
 
 impl ListArgs {
+    /// Returns the maximum number of entries to list.
     fn limit(&self, context: &Context) -> usize {
         match self.limit {
             None if !self.csv && !context.output.json => 20,
@@ -104,38 +105,39 @@ pub(crate) async fn run(context: &Context, args: DuplicatesArgs) -> Result<(), C
     match (args.command, args.reference) {
         (None, Some(reference)) => copies::list(context, omma, &args.list, &reference).await,
         (None, None) => {
-            let job = follow(omma, omma.find_duplicates(&args.list.within.collection).await?.job_id).await?;
+            let job = omma.find_duplicates(&args.list.scope.collection).await?;
+            let job = follow(omma, job.job_id).await?;
             note(outcome(omma, &job).await?);
             groups::list(context, omma, &args.list).await
         }
         (Some(DuplicatesCommand::List(list)), _) => groups::list(context, omma, &list).await,
-        (Some(DuplicatesCommand::Free(args)), _) => free::run(context, omma, args).await,
+        (Some(DuplicatesCommand::Clean(args)), _) => clean::run(context, omma, args).await,
         (Some(DuplicatesCommand::Keep(ids)), _) => decisions::keep(context, omma, ids).await,
-        (Some(DuplicatesCommand::Hide(chosen)), _) => decisions::set_hidden(context, omma, chosen, true).await,
-        (Some(DuplicatesCommand::Unhide(chosen)), _) => decisions::set_hidden(context, omma, chosen, false).await,
+        (Some(DuplicatesCommand::Hide(selection)), _) => decisions::set_hidden(context, omma, selection, true).await,
+        (Some(DuplicatesCommand::Unhide(selection)), _) => decisions::set_hidden(context, omma, selection, false).await,
         (Some(DuplicatesCommand::Separate(ids)), _) => decisions::separate(context, omma, ids).await,
         (Some(DuplicatesCommand::Reset(ids)), _) => decisions::reset(context, omma, ids).await,
     }
 }
 
-/// Prints rows as CSV.
 fn print_csv<const N: usize>(columns: [&str; N], rows: impl Iterator<Item = [String; N]>) -> Result<(), CliError> {
-    let mut out = csv::Writer::from_writer(std::io::stdout().lock());
-    let mut rows = [columns.map(str::to_owned)]
-        .into_iter()
-        .chain(rows.map(|row| row.map(as_text)));
-    let written = rows
-        .try_for_each(|row| out.write_record(row))
-        .map_err(|error| match error.into_kind() {
-            csv::ErrorKind::Io(error) => error,
-            other => std::io::Error::other(format!("{other:?}")),
-        });
-    written.and_then(|()| out.flush()).map_err(CliError::output)
+    let to_cli_error = |error: csv::Error| match error.into_kind() {
+        csv::ErrorKind::Io(error) => CliError::output(error),
+        other => CliError::output(std::io::Error::other(format!("{other:?}"))),
+    };
+
+    let mut writer = csv::Writer::from_writer(std::io::stdout().lock());
+    writer.write_record(columns).map_err(to_cli_error)?;
+    for row in rows {
+        writer.write_record(row.map(escape_formulas)).map_err(to_cli_error)?;
+    }
+    writer.flush().map_err(CliError::output)
 }
 
-/// Puts an apostrophe before whatever a spreadsheet could run as a formula (CWE-1236): ids come from anyone who may store an image.
-/// In many countries spreadsheets split lines at semicolons, whatever the quotation marks say, so a cell may begin there, too.
-fn as_text(cell: String) -> String {
+/// Prevents CSV injection (CWE-1236) through image IDs, by prefixing anything that looks like a formula with an
+/// apostrophe. In many locales, spreadsheets split lines at semicolons even inside quotes, so a formula can also start
+/// in the middle of a cell.
+fn escape_formulas(cell: String) -> String {
     let is_formula = |part: &str| {
         part.trim_start_matches(|c: char| c.is_whitespace() || c == '"')
             .starts_with(['=', '+', '-', '@'])
@@ -150,13 +152,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_cell_is_a_formula() {
+    fn formulas_are_escaped() {
         for formula in ["=1+1", "+1", "-1", "@SUM(A1)", " =1", "\"=1"] {
-            assert_eq!(as_text(formula.into()), format!("'{formula}"));
-            assert_eq!(as_text(format!("a;{formula}")), format!("a;'{formula}"));
+            assert_eq!(escape_formulas(formula.into()), format!("'{formula}"));
+            assert_eq!(escape_formulas(format!("a;{formula}")), format!("a;'{formula}"));
         }
         for text in ["", "a-b=c.jpg", "0.1 0.2", "a; b"] {
-            assert_eq!(as_text(text.into()), text);
+            assert_eq!(escape_formulas(text.into()), text);
         }
     }
 }

@@ -29,15 +29,15 @@ pub(crate) async fn run(context: &Context, options: Options) -> Result<(), CliEr
 impl Observer for Output {
     fn event(&self, event: Event<'_>) -> Result<(), Box<dyn Error + Send + Sync>> {
         match event {
-            Event::CollectionCreated(name) => self.say(format!("Created the collection {name}."))?,
+            Event::CollectionCreated(name) => self.message(format!("Created the collection {name}."))?,
             Event::MixedTypes { difference, example } => {
                 self.note(&format!(
-                    "{difference}, such as {}: a filter finds only one of them",
+                    "{difference}, such as {}: a filter matches only one of the types",
                     serde_json::json!(example)
                 ));
             }
             Event::Indexed { collection, tally } => report::show(*self, collection, tally)?,
-            Event::Watching => self.say("Watching the folder. Ctrl-C ends it.")?,
+            Event::Watching => self.message("Watching the folder. Press Ctrl-C to stop.")?,
             Event::Watched {
                 took,
                 created,
@@ -45,8 +45,8 @@ impl Observer for Output {
                 deleted,
                 failed,
             } => {
-                let took = duration(took);
-                let added = count(created, "picture was", "pictures were");
+                let elapsed = duration(took);
+                let added = count(created, "image was", "images were");
                 let replaced = thousands(replaced);
                 let deleted = thousands(deleted);
                 let failures = if failed > 0 {
@@ -54,8 +54,8 @@ impl Observer for Output {
                 } else {
                     String::new()
                 };
-                self.say(format!(
-                    "Watched for {took}: {added} added, {replaced} replaced, {deleted} deleted{failures}."
+                self.message(format!(
+                    "Watched for {elapsed}: {added} added, {replaced} replaced, {deleted} deleted{failures}."
                 ))?;
             }
         }
@@ -74,10 +74,9 @@ impl Observer for Output {
         if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
             return false;
         }
-        let (_, mut answer) = (
-            write!(std::io::stderr(), "{} [y/N] ", printable(question)),
-            String::new(),
-        );
+
+        let _ = write!(std::io::stderr(), "{} [y/N] ", printable(question));
+        let mut answer = String::new();
         std::io::stdin().read_line(&mut answer).is_ok() && answer.trim().to_lowercase().starts_with('y')
     }
 }

@@ -1,4 +1,4 @@
-//! The report that `omma index` prints at its end.
+//! The report that `omma index` prints when it finishes.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -10,45 +10,70 @@ use crate::json;
 use crate::output::Output;
 use crate::text::{count, duration, thousands};
 
-/// Most kinds of failures to name in the report for people; --json names all files.
-const NAMED_FAILURES: usize = 20;
+/// The maximum number of distinct failure reasons in the text report. The JSON report lists every failed file.
+const MAX_FAILURE_REASONS: usize = 20;
+const PRUNE_HINT: &str = " (--prune deletes them)";
 
 pub(super) fn show(output: Output, collection: &str, tally: &Tally) -> Result<(), CliError> {
-    output.result(|| for_programs(collection, tally), || for_people(collection, tally))
+    output.result(|| render_json(collection, tally), || render_text(collection, tally))
 }
 
-fn for_programs(collection: &str, tally: &Tally) -> Value {
+fn render_json(collection: &str, tally: &Tally) -> Value {
     let seconds = tally.took.as_secs_f64().max(1e-6);
-    let left_out =
-        |(why, left): (&LeftOutReason, &Examples)| json!({ "why": why, "count": left.count, "example": left.example });
-    let [(videos, frames), (archives, members), (_, further_pages)] = containers(tally);
+    let skipped_json = |(reason, files): (&LeftOutReason, &Examples)| {
+        json!({
+            "reason": reason,
+            "count": files.count,
+            "example": files.example,
+        })
+    };
+    let skipped: Vec<_> = tally.left_out.0.iter().map(skipped_json).collect();
+    let failed: Vec<_> = tally
+        .failures
+        .iter()
+        .map(|failure| json!({ "id": failure.id, "reason": failure.reason }))
+        .collect();
+    let unreadable: Vec<_> = tally
+        .unreadable
+        .iter()
+        .map(|file| json!({ "id": file.id, "format": file.format }))
+        .collect();
+    let dropped_fields: BTreeMap<_, _> = tally
+        .dropped_fields
+        .iter()
+        .map(|(field, images)| (field, images.count))
+        .collect();
+    let (videos, frames) = count_containers(tally, ContainerKind::Video);
+    let (archives, members) = count_containers(tally, ContainerKind::Archive);
+    let (_, extra_pages) = count_containers(tally, ContainerKind::Pages);
+
     json!({
         "collection": collection,
-        "pictures": tally.total,
+        "images": tally.total,
         "created": tally.created,
         "replaced": tally.replaced.count,
-        "dropped_fields": BTreeMap::from_iter(tally.dropped_fields.iter().map(|(field, images)| (field, images.count))),
+        "dropped_fields": dropped_fields,
         "updated": tally.updated.count,
         "reencoded": tally.reencoded,
         "unchanged": tally.unchanged,
         "expired": tally.expired.count,
-        "failed": tally.failures.iter().map(|f| json!({ "id": f.id, "reason": f.reason })).collect::<Vec<_>>(),
-        "unreadable": tally.unreadable.iter().map(|f| json!({ "id": f.id, "format": f.format })).collect::<Vec<_>>(),
-        "no_pictures": tally.left_out.count(LeftOutReason::NoPicture),
-        "left_out": tally.left_out.0.iter().map(left_out).collect::<Vec<_>>(),
+        "failed": failed,
+        "unreadable": unreadable,
+        "non_images": tally.left_out.count(LeftOutReason::NoPicture),
+        "skipped": skipped,
         "scaled_down": tally.scaled.len(),
         "videos": videos.count,
         "frames": frames,
         "archives": archives.count,
         "members": members,
-        "gone_members": tally.gone_members.count,
-        "further_pages": further_pages,
-        "gone": tally.missing_images.ids,
+        "missing_members": tally.gone_members.count,
+        "extra_pages": extra_pages,
+        "missing": tally.missing_images.ids,
         "kept": tally.missing_images.kept_count(),
         "conflicts": tally.conflicts,
         "deleted": tally.deleted.unwrap_or(0),
         "old_frames": tally.old_parts.len(),
-        "odd_values": tally.odd_values.count,
+        "invalid_values": tally.odd_values.count,
         "unmatched": tally.unmatched.count,
         "interrupted": tally.interrupted,
         "bytes_sent": tally.bytes_sent,
@@ -59,25 +84,22 @@ fn for_programs(collection: &str, tally: &Tally) -> Value {
     })
 }
 
-/// The videos, the archives, and the files with pages; each with the number of their parts.
-fn containers(tally: &Tally) -> [(Examples, u64); 3] {
-    [ContainerKind::Video, ContainerKind::Archive, ContainerKind::Pages].map(|kind| {
-        let mut files = Examples::default();
-        let mut parts = 0;
-        let has_parts = |count: u64| count > 0 || kind != ContainerKind::Pages;
-        for (id, one) in tally
-            .containers
-            .iter()
-            .filter(|(_, one)| one.kind == kind && has_parts(one.parts))
-        {
+/// Returns the container files of one kind, and the total number of their frames, members or extra pages. Files with a
+/// single page are not counted.
+fn count_containers(tally: &Tally, kind: ContainerKind) -> (Examples, u64) {
+    let mut files = Examples::default();
+    let mut part_count = 0;
+    for (id, container) in &tally.containers {
+        let is_single_page = kind == ContainerKind::Pages && container.parts == 0;
+        if container.kind == kind && !is_single_page {
             files.add(id);
-            parts += one.parts;
+            part_count += container.parts;
         }
-        (files, parts)
-    })
+    }
+    (files, part_count)
 }
 
-/// The number of ids, and the first of them.
+/// Counts `ids`, and keeps the first one as an example.
 fn examples<'a>(mut ids: impl ExactSizeIterator<Item = &'a String>) -> Examples {
     Examples {
         count: ids.len() as u64,
@@ -85,153 +107,141 @@ fn examples<'a>(mut ids: impl ExactSizeIterator<Item = &'a String>) -> Examples 
     }
 }
 
-/// Lists errors and remarks, then a summary in the last line, where people look first.
-fn for_people(collection: &str, tally: &Tally) -> String {
-    let mut lines = failures(&tally.failures);
-    let mut formats: BTreeMap<&str, Examples> = BTreeMap::new();
-    tally
-        .unreadable
-        .iter()
-        .for_each(|file| formats.entry(file.format).or_default().add(&file.id));
-    for (format, files) in &formats {
-        let files = files.describe(&format!("{format} picture"), &format!("{format} pictures"));
-        lines.push(format!("cannot be read yet: {files}"));
-    }
-    lines.extend(tally.left_out.lines());
-    let mut add = |what: &str, some: &Examples, one: &str, many: &str, hint: &str| {
-        lines.extend((some.count > 0).then(|| format!("{what} {}{hint}", some.describe(one, many))));
-    };
-    add("left out:", &tally.odd_values, "attribute", "attributes", "");
-    add(
-        "failed:",
-        &tally.unmatched,
-        "id with attributes",
-        "ids with attributes",
-        ": none names a picture",
-    );
-    add(
-        "scaled down before sending:",
-        &examples(tally.scaled.iter()),
-        "large picture",
-        "large pictures",
-        "",
-    );
-    add(
-        "replaced:",
-        &tally.replaced,
-        "image that had another picture",
-        "images that had other pictures",
-        "",
-    );
-    for (field, images) in &tally.dropped_fields {
-        add(
-            &format!("lost the field {field} with the old picture:"),
-            images,
-            "image",
-            "images",
-            "",
-        );
-    }
-    add("new attributes:", &tally.updated, "image", "images", "");
-    let [(videos, frames), (archives, members), (paged, further_pages)] = containers(tally);
-    add(
-        &format!("videos: {} of", count(frames, "frame", "frames")),
-        &videos,
-        "video",
-        "videos",
-        "",
-    );
-    add(
-        &format!("archives: {} in", count(members, "picture", "pictures")),
-        &archives,
-        "archive",
-        "archives",
-        "",
-    );
-    add(
-        &format!("pages: {} of", count(further_pages + paged.count, "page", "pages")),
-        &paged,
-        "file",
-        "files",
-        "",
-    );
-    add(
-        "deleted, because their file no longer has them:",
-        &examples(tally.old_parts.iter()),
-        "image",
-        "images",
-        "",
-    );
-    add(
-        "no longer in their archives, but still stored:",
-        &tally.gone_members,
-        "image",
-        "images",
-        " (--prune deletes them)",
-    );
-    let hint = " (--include-expired brings them back, and so does --attributes with a later time)";
-    add(
-        "expired or deleted, and not stored again:",
-        &tally.expired,
-        "image",
-        "images",
-        hint,
-    );
-    let what =
-        format!("not stored, because {collection} has other pictures, maybe of another folder, under their ids:");
-    let hint = " (--prefix keeps both, --replace replaces them; use --moved-from if this folder had another path)";
-    add(&what, &examples(tally.conflicts.iter()), "file", "files", hint);
-    for (doubt, ids) in &tally.missing_images.kept {
-        let (why, hint) = explain(*doubt);
-        add(
-            &format!("still in {collection}, because {why}:"),
-            &examples(ids.iter()),
-            "image",
-            "images",
-            hint,
-        );
-    }
-    if let Some(deleted @ 1..) = tally.deleted {
-        let images = count(deleted, "image", "images");
-        lines.push(format!(
-            "deleted, because their files are missing or left out: {images}"
-        ));
-    } else {
-        let what = format!("missing from the folder or left out, but still in {collection}:");
-        let hint = if tally.deleted.is_some() {
-            ""
-        } else {
-            " (--prune deletes them)"
-        };
-        add(
-            &what,
-            &examples(tally.missing_images.ids.iter()),
-            "image",
-            "images",
-            hint,
-        );
-    }
-    lines.push(summary(collection, tally));
-    lines.join("\n")
+/// The lines of the text report.
+struct Report {
+    lines: Vec<String>,
 }
 
-/// Why images stay although their files are missing, and what deletes them.
-fn explain(doubt: ReviewReason) -> (&'static str, &'static str) {
-    match doubt {
+impl Report {
+    /// Adds a line such as "{label} 3 images, such as a.jpg{hint}", unless `items` is empty. `noun` is in the singular.
+    fn add(&mut self, label: &str, items: &Examples, noun: &str, hint: &str) {
+        if items.count > 0 {
+            let description = items.describe(noun, &format!("{noun}s"));
+            self.lines.push(format!("{label} {description}{hint}"));
+        }
+    }
+
+    /// Reports the files and attributes that could not be used.
+    fn add_skipped(&mut self, tally: &Tally) {
+        let mut files_by_format: BTreeMap<&str, Examples> = BTreeMap::new();
+        for file in &tally.unreadable {
+            files_by_format.entry(file.format).or_default().add(&file.id);
+        }
+        for (format, files) in &files_by_format {
+            self.add("unsupported format:", files, &format!("{format} image"), "");
+        }
+
+        self.lines.extend(tally.left_out.lines());
+        self.add("skipped:", &tally.odd_values, "attribute", "");
+        self.add("failed: attributes for", &tally.unmatched, "ID", ": no such image");
+    }
+
+    /// Reports the images that were scaled down, replaced or updated.
+    fn add_changes(&mut self, tally: &Tally) {
+        self.add(
+            "scaled down before sending:",
+            &examples(tally.scaled.iter()),
+            "large image",
+            "",
+        );
+        self.add("replaced:", &tally.replaced, "image", "");
+        for (field, images) in &tally.dropped_fields {
+            self.add(
+                &format!("lost the field {field} because the file changed:"),
+                images,
+                "image",
+                "",
+            );
+        }
+        self.add("new attributes:", &tally.updated, "image", "");
+    }
+
+    /// Reports videos, archives and multi-page files.
+    fn add_containers(&mut self, tally: &Tally) {
+        let (videos, frames) = count_containers(tally, ContainerKind::Video);
+        let label = format!("videos: {} of", count(frames, "frame", "frames"));
+        self.add(&label, &videos, "video", "");
+
+        let (archives, members) = count_containers(tally, ContainerKind::Archive);
+        let label = format!("archives: {} in", count(members, "image", "images"));
+        self.add(&label, &archives, "archive", "");
+
+        let (documents, extra_pages) = count_containers(tally, ContainerKind::Pages);
+        let label = format!("pages: {} of", count(extra_pages + documents.count, "page", "pages"));
+        self.add(&label, &documents, "file", "");
+
+        let label = "deleted, because their file no longer has them:";
+        self.add(label, &examples(tally.old_parts.iter()), "image", "");
+        let label = "no longer in their archives, but still stored:";
+        self.add(label, &tally.gone_members, "image", PRUNE_HINT);
+    }
+
+    /// Reports the files that were not uploaded because their images have expired or their IDs are in use.
+    fn add_not_stored(&mut self, collection: &str, tally: &Tally) {
+        let hint = " (use --include-expired, or --attributes with a later time, to restore them)";
+        self.add(
+            "expired or deleted, and not stored again:",
+            &tally.expired,
+            "image",
+            hint,
+        );
+
+        let label = format!("not stored, because {collection} has different images with the same IDs:");
+        let hint = " (--prefix keeps both, --replace replaces them; use --moved-from if this folder had another path)";
+        self.add(&label, &examples(tally.conflicts.iter()), "file", hint);
+    }
+
+    /// Reports the stored images whose files are missing.
+    fn add_missing(&mut self, collection: &str, tally: &Tally) {
+        for (reason, ids) in &tally.missing_images.kept {
+            let (explanation, hint) = explain(*reason);
+            let label = format!("still in {collection}, because {explanation}:");
+            self.add(&label, &examples(ids.iter()), "image", hint);
+        }
+
+        if let Some(deleted_count @ 1..) = tally.deleted {
+            let images = count(deleted_count, "image", "images");
+            self.lines
+                .push(format!("deleted, because their files are missing or skipped: {images}"));
+        } else {
+            let label = format!("missing from the folder or skipped, but still in {collection}:");
+            let hint = if tally.deleted.is_some() { "" } else { PRUNE_HINT };
+            self.add(&label, &examples(tally.missing_images.ids.iter()), "image", hint);
+        }
+    }
+}
+
+/// Renders the text report. The summary comes last, so that it stays visible in the terminal.
+fn render_text(collection: &str, tally: &Tally) -> String {
+    let mut report = Report {
+        lines: describe_failures(&tally.failures),
+    };
+    report.add_skipped(tally);
+    report.add_changes(tally);
+    report.add_containers(tally);
+    report.add_not_stored(collection, tally);
+    report.add_missing(collection, tally);
+    report.lines.push(summary(collection, tally));
+    report.lines.join("\n")
+}
+
+/// Returns why images were kept although their files are missing, and a hint on how to delete them.
+fn explain(reason: ReviewReason) -> (&'static str, &'static str) {
+    match reason {
         ReviewReason::EmptyFolder => (
-            "their folder is there but has no pictures",
+            "their folder exists but has no images",
             " (is a disk missing? If not, delete the folder or name it in --exclude)",
         ),
         ReviewReason::Renamed => (
             "their files may have new names that are not stored yet",
-            " (--prune waits for that)",
+            " (--prune keeps them until then)",
         ),
         ReviewReason::OutOfSight => (
             "they have attributes, and their files may be in a folder that this run could not see",
             " (index the whole folder; make each subfolder readable, or name it in --exclude)",
         ),
         ReviewReason::OnlyAttributes => (
-            "they have attributes, which the other files with their pictures lack",
+            "they have attributes that other copies of the same files lack",
             " (give those files attributes with --attributes, or delete the images with `omma delete`)",
         ),
         ReviewReason::OtherFolder => (
@@ -241,56 +251,60 @@ fn explain(doubt: ReviewReason) -> (&'static str, &'static str) {
     }
 }
 
-/// A line for each kind of failure.
-fn failures(failures: &[Failure]) -> Vec<String> {
-    let mut kinds: Vec<(&str, Examples)> = Vec::new();
-    let mut places = HashMap::new();
+/// Formats one line for each distinct failure reason, in order of first occurrence.
+fn describe_failures(failures: &[Failure]) -> Vec<String> {
+    let mut groups: Vec<(&str, Examples)> = Vec::new();
+    let mut group_indexes = HashMap::new();
     for Failure { id, reason } in failures {
-        let at = *places.entry(reason.as_str()).or_insert(kinds.len());
-        if at == kinds.len() {
-            kinds.push((reason, Examples::default()));
+        let index = *group_indexes.entry(reason.as_str()).or_insert(groups.len());
+        if index == groups.len() {
+            groups.push((reason, Examples::default()));
         }
-        kinds[at].1.add(id);
+        groups[index].1.add(id);
     }
     let line = |(reason, files): &(&str, Examples)| match files.count {
         1 => format!("failed: {}: {reason}", files.example),
-        n => format!("failed: {} pictures, such as {}: {reason}", thousands(n), files.example),
+        n => format!("failed: {} images, such as {}: {reason}", thousands(n), files.example),
     };
-    let mut lines: Vec<String> = kinds.iter().take(NAMED_FAILURES).map(line).collect();
-    let more: u64 = kinds.iter().skip(NAMED_FAILURES).map(|(_, files)| files.count).sum();
-    if more > 0 {
-        lines.push(format!("… and {more} more (--json names all)"));
+    let mut lines: Vec<String> = groups.iter().take(MAX_FAILURE_REASONS).map(line).collect();
+    let omitted_count: u64 = groups
+        .iter()
+        .skip(MAX_FAILURE_REASONS)
+        .map(|(_, files)| files.count)
+        .sum();
+    if omitted_count > 0 {
+        lines.push(format!("… and {omitted_count} more (use --json to list all)"));
     }
     lines
 }
 
 fn summary(collection: &str, tally: &Tally) -> String {
-    let there = tally.stored() + tally.unchanged;
-    let pictures = count(tally.total, "picture", "pictures");
-    let begin = match (there, tally.total) {
+    let present_count = tally.stored() + tally.unchanged;
+    let images = count(tally.total, "image", "images");
+    let headline = match (present_count, tally.total) {
         _ if tally.interrupted => {
             format!(
-                "Interrupted: {} of {pictures} are known to be in {collection}",
-                thousands(there)
+                "Interrupted: {} of {images} are known to be in {collection}",
+                thousands(present_count)
             )
         }
-        // There may be more, from earlier runs.
+        // The count is a lower bound, because earlier runs may have stored more.
         _ if tally.fatal_error.is_some() => {
             format!(
-                "Stopped: {} of {pictures} are known to be in {collection}",
-                thousands(there)
+                "Stopped: {} of {images} are known to be in {collection}",
+                thousands(present_count)
             )
         }
         (0, 0) if tally.left_out.count(LeftOutReason::JustChanged) > 0 => {
-            return format!("Nothing was put into {collection} yet.");
+            return format!("Nothing was added to {collection} yet.");
         }
         (0, 0) if tally.deleted > Some(0) => return format!("Nothing was added to {collection}."),
-        (0, 0) => return format!("There are no pictures to put into {collection}."),
-        (1, 1) => format!("The picture is in {collection}"),
-        (0, 1) => format!("The picture is not in {collection}"),
-        (0, _) => format!("None of {pictures} is in {collection}"),
-        (there, total) if there == total => format!("All {pictures} are in {collection}"),
-        _ => format!("{} of {pictures} are in {collection}", thousands(there)),
+        (0, 0) => return format!("There are no images to add to {collection}."),
+        (1, 1) => format!("The image is in {collection}"),
+        (0, 1) => format!("The image is not in {collection}"),
+        (0, _) => format!("None of {images} is in {collection}"),
+        (present_count, total) if present_count == total => format!("All {images} are in {collection}"),
+        _ => format!("{} of {images} are in {collection}", thousands(present_count)),
     };
     let parts = [
         (tally.created, "new"),
@@ -306,14 +320,14 @@ fn summary(collection: &str, tally: &Tally) -> String {
     let parts: Vec<_> = parts
         .iter()
         .filter(|(n, _)| *n > 0)
-        .map(|(n, what)| format!("{} {what}", thousands(*n)))
+        .map(|(n, label)| format!("{} {label}", thousands(*n)))
         .collect();
     let parts = if parts.is_empty() {
         String::new()
     } else {
         format!(": {}", parts.join(", "))
     };
-    let rates = match tally.stored() {
+    let throughput = match tally.stored() {
         0 => String::new(),
         stored => {
             let seconds = tally.took.as_secs_f64().max(1e-6);
@@ -324,12 +338,12 @@ fn summary(collection: &str, tally: &Tally) -> String {
             )
         }
     };
-    let end = if tally.interrupted || tally.fatal_error.is_some() {
-        " Run it again to go on."
+    let hint = if tally.interrupted || tally.fatal_error.is_some() {
+        " Run the command again to resume."
     } else {
         ""
     };
-    format!("{begin}{parts}. It took {}{rates}.{end}", duration(tally.took))
+    format!("{headline}{parts}. It took {}{throughput}.{hint}", duration(tally.took))
 }
 
 #[cfg(test)]
@@ -338,47 +352,52 @@ mod tests {
 
     use super::*;
 
-    fn outcome(mut tally: Tally, total: u64, interrupted: bool) -> String {
-        (tally.took, tally.interrupted, tally.total) = (Duration::from_secs(2), interrupted, total);
+    fn summarize(mut tally: Tally, total: u64, interrupted: bool) -> String {
+        tally.took = Duration::from_secs(2);
+        tally.interrupted = interrupted;
+        tally.total = total;
         summary("photos", &tally)
     }
 
     #[test]
-    fn each_kind_of_failure_has_a_line() {
+    fn failures_are_grouped_by_reason() {
         let failure = |id: &str, reason: &str| Failure {
             id: id.into(),
             reason: reason.into(),
         };
-        let all = [
+        let failures = [
             failure("a", "404 Not Found"),
             failure("b", "is broken"),
             failure("c", "404 Not Found"),
         ];
         assert_eq!(
-            failures(&all),
-            ["failed: 2 pictures, such as a: 404 Not Found", "failed: b: is broken"]
+            describe_failures(&failures),
+            ["failed: 2 images, such as a: 404 Not Found", "failed: b: is broken"]
         );
     }
 
     #[test]
-    fn the_last_line_begins_with_the_number_of_stored_pictures() {
+    fn summary_starts_with_the_number_of_stored_images() {
         let tally = |created, unchanged| {
             let mut tally = Tally::default();
-            (tally.created, tally.unchanged, tally.bytes_sent) = (created, unchanged, 4_000_000);
+            tally.created = created;
+            tally.unchanged = unchanged;
+            tally.bytes_sent = 4_000_000;
             tally
         };
-        let all = "All 1,300 pictures are in photos: 100 new, 1,200 unchanged. It took 2.0 s, 50.0 images/s, 2.0 MB/s.";
-        assert_eq!(outcome(tally(100, 1200), 1300, false), all);
-        assert!(outcome(tally(0, 1), 1, false).starts_with("The picture is in photos: 1 unchanged. It took 2.0 s."));
-        assert!(outcome(tally(3, 0), 4, false).starts_with("3 of 4 pictures are in photos: 3 new."));
-        assert!(outcome(tally(0, 0), 4, false).starts_with("None of 4 pictures is in photos. It"));
+        let expected =
+            "All 1,300 images are in photos: 100 new, 1,200 unchanged. It took 2.0 s, 50.0 images/s, 2.0 MB/s.";
+        assert_eq!(summarize(tally(100, 1200), 1300, false), expected);
+        assert!(summarize(tally(0, 1), 1, false).starts_with("The image is in photos: 1 unchanged. It took 2.0 s."));
+        assert!(summarize(tally(3, 0), 4, false).starts_with("3 of 4 images are in photos: 3 new."));
+        assert!(summarize(tally(0, 0), 4, false).starts_with("None of 4 images is in photos. It"));
         assert_eq!(
-            outcome(tally(0, 0), 0, false),
-            "There are no pictures to put into photos."
+            summarize(tally(0, 0), 0, false),
+            "There are no images to add to photos."
         );
-        let stopped = outcome(tally(3, 0), 4, true);
+        let stopped = summarize(tally(3, 0), 4, true);
         assert!(
-            stopped.starts_with("Interrupted: 3 of 4") && stopped.ends_with("Run it again to go on."),
+            stopped.starts_with("Interrupted: 3 of 4") && stopped.ends_with("Run the command again to resume."),
             "{stopped}"
         );
     }

@@ -1,4 +1,4 @@
-//! `omma duplicates free`: shows which files would be moved, asks for confirmation, and has `omma-sync` move them.
+//! `omma duplicates clean`: shows which files would be moved, asks for confirmation, and has `omma-sync` move them.
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -12,8 +12,8 @@ use omma_sync::Observer;
 use omma_sync::free::{self, Options, Outcome, Pair, Plan, PlannedFile, Skipped, Strictness};
 use serde_json::{Value, json};
 
-use super::groups::each_group;
-use super::words;
+use super::display;
+use super::groups::for_each_group;
 use crate::args::InCollection;
 use crate::commands::Context;
 use crate::exit::CliError;
@@ -27,7 +27,7 @@ use crate::text::{count, size};
 const MAX_LISTED: usize = 20;
 
 #[derive(Debug, Args)]
-pub(super) struct FreeArgs {
+pub(super) struct CleanArgs {
     /// Only move files in these folders. By default, all folders that this machine has indexed are included.
     #[arg(value_name = "FOLDER", conflicts_with = "undo")]
     folders: Vec<PathBuf>,
@@ -51,10 +51,10 @@ pub(super) struct FreeArgs {
     #[arg(long)]
     undo: bool,
     #[command(flatten)]
-    within: InCollection,
+    scope: InCollection,
 }
 
-impl FreeArgs {
+impl CleanArgs {
     fn options(&self) -> Options {
         let strictness = if self.even_if_different {
             Strictness::EvenIfDifferent
@@ -76,8 +76,8 @@ impl FreeArgs {
     }
 }
 
-pub(super) async fn run(context: &Context, omma: &Omma, args: FreeArgs) -> Result<(), CliError> {
-    let collection = omma.get_collection(&args.within.collection).await?;
+pub(super) async fn run(context: &Context, omma: &Omma, args: CleanArgs) -> Result<(), CliError> {
+    let collection = omma.get_collection(&args.scope.collection).await?;
     if args.undo {
         return undo(context, omma, &collection).await;
     }
@@ -108,7 +108,7 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: FreeArgs) -> Resul
     }
     context
         .output
-        .say(describe_plan(&files, &plan.skipped, &args, MAX_LISTED))?;
+        .message(describe_plan(&files, &plan.skipped, &args, MAX_LISTED))?;
     if !args.yes && !context.output.confirm("Move them?") {
         return Err(CliError::Failed(
             "nothing was moved; pass --yes to move the files without confirmation".to_owned(),
@@ -130,7 +130,7 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: FreeArgs) -> Resul
 }
 
 /// Returns the images whose files are proposed for removal, in order of ID.
-async fn list_pairs(omma: &Omma, collection: &str, args: &FreeArgs) -> Result<Vec<Pair>, CliError> {
+async fn list_pairs(omma: &Omma, collection: &str, args: &CleanArgs) -> Result<Vec<Pair>, CliError> {
     let mut kinds = vec![DuplicateKind::Unspecified];
     if args.hidden {
         kinds.push(DuplicateKind::SimilarShot);
@@ -147,13 +147,13 @@ async fn list_pairs(omma: &Omma, collection: &str, args: &FreeArgs) -> Result<Ve
                 }
             }
         };
-        each_group(omma, collection, kind, false, add_group).await?;
+        for_each_group(omma, collection, kind, false, add_group).await?;
     }
     Ok(pairs.into_values().collect())
 }
 
 /// Returns the pair for `image` if the arguments select it. `group` has the IDs of all images in its group.
-fn propose(image: &DuplicateImage, group: &Arc<HashSet<String>>, args: &FreeArgs) -> Option<Pair> {
+fn propose(image: &DuplicateImage, group: &Arc<HashSet<String>>, args: &CleanArgs) -> Option<Pair> {
     let is_redundant = image.verdict() == Verdict::Redundant;
     let is_selected = if args.hidden {
         image.decision() == Decision::Hidden
@@ -173,7 +173,7 @@ fn propose(image: &DuplicateImage, group: &Arc<HashSet<String>>, args: &FreeArgs
         redundant_id: image.id.clone(),
         kept_id: kept_id.clone(),
         is_interchangeable: !args.hidden && image.reason() == KeepReason::FirstId,
-        review_reason: (!is_redundant).then(|| words::why(image)),
+        review_reason: (!is_redundant).then(|| display::explain_verdict(image)),
         group: Arc::clone(group),
     })
 }
@@ -185,7 +185,7 @@ fn summarize(files: &[PlannedFile]) -> String {
 }
 
 /// Describes a plan, with at most `limit` files that would be moved, and as many that stay.
-fn describe_plan(files: &[PlannedFile], skipped: &[Skipped], args: &FreeArgs, limit: usize) -> String {
+fn describe_plan(files: &[PlannedFile], skipped: &[Skipped], args: &CleanArgs, limit: usize) -> String {
     let reasons = describe_skipped(skipped, limit);
     if files.is_empty() {
         return format!("{reasons}No file can be moved.");
@@ -214,7 +214,7 @@ fn describe_plan(files: &[PlannedFile], skipped: &[Skipped], args: &FreeArgs, li
     text
 }
 
-fn describe_outcome(outcome: &Outcome, args: &FreeArgs) -> String {
+fn describe_outcome(outcome: &Outcome, args: &CleanArgs) -> String {
     let reasons = describe_skipped(&outcome.skipped, usize::MAX);
     if outcome.moved.is_empty() {
         return format!("{reasons}Nothing was moved.");
@@ -225,7 +225,7 @@ fn describe_outcome(outcome: &Outcome, args: &FreeArgs) -> String {
         None => "Empty the trash to free the space. Until then",
     };
     format!(
-        "{reasons}Moved {} to {}. {undo_period}, `omma duplicates free --undo` brings them back.",
+        "{reasons}Moved {} to {}. {undo_period}, `omma duplicates clean --undo` brings them back.",
         summarize(&outcome.moved),
         args.destination_name()
     )
@@ -250,7 +250,7 @@ fn plan_json(files: &[PlannedFile], skipped: &[Skipped]) -> Value {
         .iter()
         .map(|file| json!({ "id": file.id, "reason": file.reason.to_string() }))
         .collect();
-    json!({ "moved": false, "files": files, "left": skipped })
+    json!({ "moved": false, "files": files, "skipped": skipped })
 }
 
 fn outcome_json(moved: &[PlannedFile], skipped: &[Skipped]) -> Value {
@@ -264,7 +264,7 @@ fn file_json(file: &PlannedFile) -> Value {
         "id": file.id,
         "path": file.path.display().to_string(),
         "kept": file.kept.display().to_string(),
-        "companions": path_strings(&file.sidecars),
+    "sidecars": path_strings(&file.sidecars),
         "bytes": file.bytes,
     })
 }
@@ -310,7 +310,7 @@ async fn undo(context: &Context, omma: &Omma, collection: &Collection) -> Result
 
 fn fail_if_any(failure_count: usize) -> Result<(), CliError> {
     if failure_count > 0 {
-        return Err(CliError::Some(failure_count));
+        return Err(CliError::Incomplete(failure_count));
     }
     Ok(())
 }

@@ -1,20 +1,20 @@
-//! Searches by sentences, for a model with a text tower.
+//! Demonstrates semantic search, for models that have a text encoder.
 
 use omma_client::{Omma, SearchOptions, query};
 use omma_sync::PictureFile;
 use serde_json::json;
 
-use super::searching::{K, Searched, hits_table, tiles};
-use crate::commands::search::where_time_went;
+use super::image_search::{K, SearchResults, hits_table, tiles};
+use crate::commands::search::format_timings;
 use crate::exit::CliError;
 use crate::output::Output;
 use crate::sheet::{Query, Row};
 
-/// A sentence, and the title of its row: its language and meaning.
-pub(super) type Sentence = (&'static str, &'static str);
+/// The text of a query, and a title that gives its language and translation.
+pub(super) type TextQuery = (&'static str, &'static str);
 
-/// Descriptions of some of the sample pictures.
-pub(super) const OF_SAMPLES: &[Sentence] = &[
+/// Queries that describe some of the default sample images.
+pub(super) const SAMPLE_QUERIES: &[TextQuery] = &[
     ("a little boy in a red suit", "in English"),
     ("an astronaut walking on the moon", "in English"),
     ("sailing ships on a canal in Venice", "in English"),
@@ -26,8 +26,8 @@ pub(super) const OF_SAMPLES: &[Sentence] = &[
     ("一对金耳环", "in Chinese: a pair of gold earrings"),
 ];
 
-/// Scenes that many folders of photos have.
-pub(super) const OF_EVERYDAY: &[Sentence] = &[
+/// Queries for scenes that are common in personal photo collections.
+pub(super) const GENERIC_QUERIES: &[TextQuery] = &[
     ("people sitting around a table", "in English"),
     ("an animal looking into the camera", "in English"),
     ("a street at night", "in English"),
@@ -36,41 +36,41 @@ pub(super) const OF_EVERYDAY: &[Sentence] = &[
     ("山上的雪", "in Chinese: snow on the mountains"),
 ];
 
-/// Searches with each sentence, and prints the hits.
-pub(super) async fn search_sentences(
+/// Runs each text query, and prints the hits.
+pub(super) async fn search_by_text(
     omma: &Omma,
     collection: &str,
-    sentences: &[Sentence],
-    stored: &[PictureFile],
+    queries: &[TextQuery],
+    stored_files: &[PictureFile],
     output: Output,
-) -> Result<Searched, CliError> {
-    let mut searched = Searched::default();
-    for &(text, title) in sentences {
-        let answer = omma
+) -> Result<SearchResults, CliError> {
+    let mut results = SearchResults::default();
+    for &(text, title) in queries {
+        let response = omma
             .search(collection, query::text(text, K), &SearchOptions::default())
             .await?;
-        let timings = answer.timings.as_ref().map(where_time_went).unwrap_or_default();
-        let fits = answer
+        let timings = response.timings.as_ref().map(format_timings).unwrap_or_default();
+        let has_match = response
             .hits
             .first()
             .and_then(|best| best.relevance)
             .is_none_or(|relevance| relevance >= 0.5);
         let title = &format!(
             "{title}{}",
-            if fits {
+            if has_match {
                 ""
             } else {
-                ". Nothing fits well; these are the nearest"
+                ". No good match; showing the nearest images"
             }
         );
-        output.say(format!("\n\"{text}\", {title}\n{}  {timings}", hits_table(&answer)))?;
-        searched.json.push(json!({ "text": text, "response": answer }));
-        searched.rows.push(Row {
+        output.message(format!("\n\"{text}\", {title}\n{}  {timings}", hits_table(&response)))?;
+        results.json.push(json!({ "text": text, "response": response }));
+        results.rows.push(Row {
             title: title.into(),
             note: timings,
             query: Query::Text(text.into()),
-            hits: tiles(&answer, None, stored).await,
+            hits: tiles(&response, None, stored_files).await,
         });
     }
-    Ok(searched)
+    Ok(results)
 }

@@ -3,18 +3,19 @@
 use omma_client::proto::ParsedQuery;
 
 /// Returns one paragraph for a date and one for a negation, each after a blank line.
-pub(super) fn explained(reading: &ParsedQuery) -> String {
+pub(super) fn explain(parsed_query: &ParsedQuery) -> String {
     let ParsedQuery {
         date, filter, negated, ..
-    } = reading;
+    } = parsed_query;
 
     let mut text = String::new();
     if !date.is_empty() {
         text += &format!("\n{date:?} became the filter `{filter}`. To search for it as text, add --no-parse-dates.\n");
     }
     if !negated.is_empty() {
-        text +=
-            &format!("\nModels ignore negations. Leave it out, and avoid the thing with --less-text {negated:?}.\n");
+        text += &format!(
+            "\nModels ignore negations. Remove it from the text, and use --negative-text {negated:?} instead.\n"
+        );
     }
     text
 }

@@ -1,0 +1,84 @@
+//! Formats duplicate relations and verdicts for display.
+
+use omma_client::proto::{BoundingBox, DuplicateImage, DuplicateKind, KeepReason, Relation, ReviewReason};
+use serde::Serialize;
+
+use crate::json;
+
+/// Returns a readable name for an enum value, such as "same image".
+pub(super) fn enum_label(value: impl Serialize) -> String {
+    json::name(value).replace('_', " ")
+}
+
+/// Describes how an image relates to another one, such as "same image (mirrored, grayscale)".
+pub(super) fn describe(relation: &Relation) -> String {
+    let percent = relation
+        .r#box
+        .map(|region| (region.width * region.height * 100.0).round());
+    let kind = match (relation.kind(), percent) {
+        (DuplicateKind::PartOf, Some(percent)) if relation.is_whole => {
+            format!("contains it, on {percent} % of its area")
+        }
+        (DuplicateKind::PartOf, Some(percent)) => format!("part of it, {percent} %"),
+        (kind, _) => enum_label(kind),
+    };
+    let differences: Vec<_> = relation.differences().map(enum_label).collect();
+    if differences.is_empty() {
+        kind
+    } else {
+        format!("{kind} ({})", differences.join(", "))
+    }
+}
+
+/// Explains why an image is redundant or needs review.
+pub(super) fn explain_verdict(image: &DuplicateImage) -> String {
+    let explanation = match (image.review_reason(), image.reason()) {
+        (ReviewReason::ExtraData, KeepReason::NotUpscaled) => "it has more pixels, but seems to be upscaled",
+        (ReviewReason::ExtraData, _) if image.extras == ["pixels"] => "it has more pixels, and may have more detail",
+        (ReviewReason::ExtraData, _) => {
+            return format!(
+                "the kept copy lacks its {}",
+                image.extras.join(", ").replace('_', " ").replace("taken", "date")
+            );
+        }
+        (ReviewReason::Edited, KeepReason::NotDamaged) => "it is damaged",
+        (ReviewReason::Edited, KeepReason::NotCropped) => "it is cropped",
+        (ReviewReason::Edited, KeepReason::NotEdited) => "it is edited",
+        (ReviewReason::Edited, _) => "one of the two is edited",
+        (ReviewReason::Ambiguous, _) => "either may be the original",
+        (ReviewReason::FineDetail, _) => "small print or detail may differ",
+        (ReviewReason::SameFile, _) => "it is a link, or has another name",
+        (ReviewReason::LastCopy, _) => "there is no other intact copy",
+        (_, KeepReason::Unspecified | KeepReason::NotCropped | KeepReason::NotEdited) => "",
+        (_, KeepReason::Decided) => "another copy was chosen",
+        (_, KeepReason::MorePixels) => "the kept copy has more pixels",
+        (_, KeepReason::FirstId) => "the kept copy is equivalent",
+        (_, KeepReason::NotUpscaled) => "it is upscaled",
+        (_, KeepReason::NotDamaged) => "it is damaged",
+        (_, KeepReason::NotMissing) => "its file is missing",
+        (_, KeepReason::MoreMetadata) => "the kept copy has more metadata",
+    };
+    explanation.to_owned()
+}
+
+/// Returns the values of the CSV columns `kind`, `is_whole`, `box` and `differences`.
+pub(super) fn csv_cells(relation: Option<&Relation>) -> [String; 4] {
+    let Some(relation) = relation else {
+        return Default::default();
+    };
+    let format_box = |region: BoundingBox| {
+        format!(
+            "{:.3} {:.3} {:.3} {:.3}",
+            region.left, region.top, region.width, region.height
+        )
+    };
+    [
+        json::name(relation.kind()),
+        relation
+            .r#box
+            .map(|_| relation.is_whole.to_string())
+            .unwrap_or_default(),
+        relation.r#box.map(format_box).unwrap_or_default(),
+        relation.differences().map(json::name).collect::<Vec<_>>().join(" "),
+    ]
+}

@@ -1,0 +1,261 @@
+//! Uploads a model to the cluster if the cluster does not have it yet.
+
+use std::path::{Path, PathBuf};
+
+use indicatif::DecimalBytes;
+use omma_client::proto::{Model, ModelFile};
+use omma_client::{ModelFolder, Omma};
+use omma_common::error::Reason;
+use omma_common::models::{self, name_in_cluster};
+use omma_encoder::ModelSource;
+
+use crate::commands::model::fetch_named;
+use crate::exit::{CliError, blocking};
+use crate::output::note;
+use crate::progress;
+
+/// The help text for arguments that are passed to [`ensure_model`].
+pub(crate) const MODEL_HELP: &str = "A name from `omma model list` (such as siglip2 or ocr), a Hugging Face repository \
+    (such as facebook/dinov2-base), or a model folder";
+
+/// Returns the cluster's model for `spec`, which is a name, a repository or a folder. Downloads and uploads the model
+/// if necessary. `fallback_name` is used if the cluster already has a different model with the same name.
+pub(crate) async fn ensure_model(omma: &Omma, spec: &str, fallback_name: Option<&str>) -> Result<Model, CliError> {
+    let cluster_models = omma.list_models().await?.models;
+    let path = Path::new(spec);
+    if path.is_dir() && !is_built_in(spec) {
+        let folder = path.canonicalize().map_err(CliError::reading(path))?;
+        return upload_folder(omma, &cluster_models, &name_from_folder(&folder), folder, fallback_name).await;
+    }
+    // Repositories of different owners can share a name, so those that are not recommended are matched by their files.
+    let name = models::recommended(spec).map_or(spec, |model| model.name);
+    if let Some(model) = cluster_models.iter().find(|model| model.name == name) {
+        if let Some(folder) = cached_folder(name).filter(|_| !model.files.is_empty())
+            && let Ok(local) = read_folder(folder).await
+            && local.files() == model.files
+        {
+            restore_files(omma, &local).await?;
+        }
+        return Ok(model.clone());
+    }
+    if is_built_in(spec) {
+        return load(omma, spec, &[]).await;
+    }
+    if spec.starts_with(['.', '/']) || path.parent().is_some_and(Path::is_dir) {
+        return Err(CliError::Usage(format!("there is no folder {spec}")));
+    }
+    upload_folder(
+        omma,
+        &cluster_models,
+        &name_in_cluster(spec),
+        fetch_named(spec).await?,
+        fallback_name,
+    )
+    .await
+}
+
+/// Uploads the model `name` if it is built in or in the local cache. Returns `None` otherwise.
+pub(crate) async fn upload_if_cached(omma: &Omma, name: &str, fallback_name: &str) -> Result<Option<Model>, CliError> {
+    if is_built_in(name) {
+        return load(omma, name, &[]).await.map(Some);
+    }
+    let Some(folder) = cached_folder(name) else {
+        return Ok(None);
+    };
+    upload_folder(
+        omma,
+        &omma.list_models().await?.models,
+        name,
+        folder,
+        Some(fallback_name),
+    )
+    .await
+    .map(Some)
+}
+
+/// Returns the folder in the local cache that holds the model whose name in a cluster is `name`.
+fn cached_folder(name: &str) -> Option<PathBuf> {
+    let list_folder = |folder: PathBuf| {
+        std::fs::read_dir(folder)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.path())
+    };
+    let cache = omma_common::cache::folder()?.join("models");
+    list_folder(cache)
+        .flat_map(list_folder)
+        .find(|folder| name_from_folder(folder) == name && is_complete(folder))
+}
+
+/// Returns whether the model is fully downloaded. The OCR model comes from two repositories, so it can be partial.
+fn is_complete(folder: &Path) -> bool {
+    !folder.ends_with(crate::hub::ocr::NAME) || omma_ocr::ModelFiles::find(folder).is_some()
+}
+
+fn is_built_in(name: &str) -> bool {
+    ModelSource::built_in(name).is_some()
+}
+
+/// Derives a model's name from its folder. A snapshot in the Hugging Face cache is named after its repository's folder,
+/// `models--OWNER--NAME`.
+fn name_from_folder(folder: &Path) -> String {
+    match hub_repository(folder) {
+        Some(repository) => name_in_cluster(&repository.to_string_lossy().replace("--", "/")),
+        None => name_in_cluster(&folder.to_string_lossy()),
+    }
+}
+
+/// Returns the repository's folder if `folder` is a snapshot in the Hugging Face cache.
+fn hub_repository(folder: &Path) -> Option<&Path> {
+    folder.parent().filter(|parent| parent.ends_with("snapshots"))?.parent()
+}
+
+async fn upload_folder(
+    omma: &Omma,
+    cluster_models: &[Model],
+    name: &str,
+    folder: PathBuf,
+    fallback_name: Option<&str>,
+) -> Result<Model, CliError> {
+    let local = read_folder(folder).await?;
+    if let Some(model) = cluster_models.iter().find(|model| model.files == local.files()) {
+        restore_files(omma, &local).await?;
+        return Ok(model.clone());
+    }
+    let find_by_name = |name: &str| cluster_models.iter().find(|model| model.name == name);
+    let name = fallback_name.filter(|_| find_by_name(name).is_some()).unwrap_or(name);
+    // The model that the nodes were started with lists no files, so only the cluster can detect a conflict with it.
+    if find_by_name(name).is_some_and(|model| !model.files.is_empty()) {
+        let message = format!("the cluster already has a different model named {name}: choose another name with --as");
+        return Err(CliError::Failed(message));
+    }
+    note(format!(
+        "Uploading {name} to the cluster ({}) …",
+        DecimalBytes(local.size_bytes())
+    ));
+    let bar = progress::bytes(local.size_bytes());
+    let result = omma.upload_model(&local, |bytes| bar.set_position(bytes)).await;
+    bar.finish_and_clear();
+    result?;
+    load(omma, name, local.files()).await
+}
+
+async fn read_folder(folder: PathBuf) -> Result<ModelFolder, CliError> {
+    blocking("reading the model", move || {
+        Ok(ModelFolder::read(&folder, list_model_files(&folder)?)?)
+    })
+    .await?
+}
+
+/// Uploads any files of a registered model that the cluster has lost. Permission errors are ignored, because using a
+/// model does not require permission to upload it.
+async fn restore_files(omma: &Omma, local: &ModelFolder) -> Result<(), CliError> {
+    match omma.upload_model(local, drop).await {
+        Err(error) if error.reason() != Some(Reason::PermissionDenied) => Err(error.into()),
+        _ => Ok(()),
+    }
+}
+
+async fn load(omma: &Omma, name: &str, files: &[ModelFile]) -> Result<Model, CliError> {
+    let bar = progress::styled(0, "{spinner} {pos} of {len} nodes have loaded it ({elapsed})");
+    let loading = omma.load_model(name, files, |response| {
+        bar.set_length(response.node_count.into());
+        bar.set_position(response.loaded_count.into());
+        bar.tick();
+    });
+    let model = loading.await;
+    bar.finish_and_clear();
+    let Err(error) = model else { return Ok(model?) };
+    // If the cluster already has this vector space under another name, the error contains that name.
+    let existing_name = error
+        .metadata("model")
+        .filter(|existing_name| error.reason() == Some(Reason::ModelExists) && *existing_name != name);
+    let Some(existing_name) = existing_name else {
+        return Err(error.into());
+    };
+    note(format!("The cluster already has this model, as {existing_name}."));
+    omma.list_models()
+        .await?
+        .models
+        .into_iter()
+        .find(|model| model.name == existing_name)
+        .ok_or_else(|| error.clone().into())
+}
+
+/// Returns the paths of the model's files, relative to `folder`. Performs blocking I/O.
+///
+/// Symlinks that point outside the folder are rejected, because an untrusted folder could use them to upload any local
+/// file. The only exception is the Hugging Face cache, whose snapshots link to its blob store.
+fn list_model_files(folder: &Path) -> Result<Vec<String>, CliError> {
+    let folder = &folder.canonicalize().map_err(CliError::reading(folder))?;
+    let store = hub_repository(folder).map(|repository| repository.join("blobs"));
+    let relative_path = |path: PathBuf| {
+        let real_path = path.canonicalize().map_err(CliError::reading(&path))?;
+        if !real_path.starts_with(folder) && !store.as_ref().is_some_and(|store| real_path.starts_with(store)) {
+            return Err(CliError::Failed(format!(
+                "{} is a link to {}, outside the model's folder: if that file belongs to the model, copy it there",
+                path.display(),
+                real_path.display()
+            )));
+        }
+        let parts = path.strip_prefix(folder).into_iter().flat_map(Path::components);
+        Ok(parts
+            .map(|part| part.as_os_str().to_string_lossy())
+            .collect::<Vec<_>>()
+            .join("/"))
+    };
+    if let Some(files) = omma_ocr::ModelFiles::find(folder) {
+        return files.paths().map(Path::to_owned).map(relative_path).collect();
+    }
+    let files = omma_encoder::model_files(folder).map_err(|error| CliError::Failed(error.to_string()))?;
+    files.into_iter().map(relative_path).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    #[test]
+    fn only_model_files_are_uploaded() {
+        let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shard/encoder/models/fixtures/publishers/clip");
+        let home = tempfile::tempdir().unwrap();
+        let repository = home.path().join("models--someone--Tiny.CLIP");
+        let folder = repository.join("snapshots/c0");
+        let blobs = repository.join("blobs");
+        std::fs::create_dir_all(&folder)
+            .and_then(|()| std::fs::create_dir(&blobs))
+            .unwrap();
+        let mut names = Vec::new();
+        for entry in std::fs::read_dir(fixture).unwrap().flatten() {
+            std::fs::copy(entry.path(), blobs.join(entry.file_name())).unwrap();
+            symlink(blobs.join(entry.file_name()), folder.join(entry.file_name())).unwrap();
+            names.push(entry.file_name().into_string().unwrap());
+        }
+        names.sort();
+        for unrelated_file in ["notes.json", "old.safetensors", ".token"] {
+            std::fs::write(folder.join(unrelated_file), "").unwrap();
+        }
+        assert_eq!(
+            (list_model_files(&folder).unwrap(), name_from_folder(&folder).as_str()),
+            (names, "tiny-clip")
+        );
+
+        std::fs::write(home.path().join("secret"), "").unwrap();
+        symlink(home.path().join("secret"), folder.join("calibration.json")).unwrap();
+        assert!(
+            list_model_files(&folder)
+                .unwrap_err()
+                .to_string()
+                .contains("calibration.json is a link to")
+        );
+        assert!(
+            list_model_files(home.path())
+                .unwrap_err()
+                .to_string()
+                .contains("has no model.onnx")
+        );
+    }
+}
