@@ -149,8 +149,8 @@ pub(crate) enum Command {
     Certs(certs::CertsArgs),
     /// Generate a shell completion script
     ///
-    /// For bash, add `eval "$(omma completions bash)"` to ~/.bashrc; for zsh, add the same with `zsh` to ~/.zshrc. For fish,
-    /// run `omma completions fish > ~/.config/fish/completions/omma.fish`.
+    /// For bash, add `eval "$(omma completions bash)"` to ~/.bashrc; for zsh, add the same with `zsh` to ~/.zshrc. For
+    /// fish, run `omma completions fish > ~/.config/fish/completions/omma.fish`.
     Completions {
         /// Shell to generate the script for.
         shell: Shell,

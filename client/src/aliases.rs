@@ -1,4 +1,4 @@
-//! Aliases of collections.
+//! Creates, reads and deletes collection aliases.
 
 use omma_proto::v1::{
     Alias, DeleteAliasRequest, GetAliasRequest, ListAliasesRequest, SetAliasRequest, SetAliasResponse,
@@ -8,7 +8,10 @@ use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
 
 impl Omma {
-    /// Creates an alias, or switches it to another collection in one step. Returns which collection had it before.
+    /// Creates an alias, or atomically switches it to another collection. The response names the previous collection.
+    ///
+    /// # Errors
+    /// Fails with `CollectionNotFound` if the collection does not exist.
     pub async fn set_alias(&self, name: &str, collection: &str) -> Result<SetAliasResponse, ClientError> {
         let request = SetAliasRequest {
             alias: name.to_owned(),
@@ -19,7 +22,10 @@ impl Omma {
         self.call("SetAlias", request, send).await
     }
 
-    /// One alias, with the collection that has it.
+    /// Returns an alias and the collection that it points to.
+    ///
+    /// # Errors
+    /// Fails with `AliasNotFound` if the alias does not exist.
     pub async fn get_alias(&self, name: &str) -> Result<Alias, ClientError> {
         let send = |request| async move { self.collections().get_alias(request).await };
         Ok(self
@@ -29,13 +35,19 @@ impl Omma {
             .unwrap_or_default())
     }
 
-    /// All aliases, ordered by name.
+    /// Returns all aliases, sorted by name.
+    ///
+    /// # Errors
+    /// Fails if the RPC fails. See [`ClientError`] for the errors that all RPCs share.
     pub async fn list_aliases(&self) -> Result<Vec<Alias>, ClientError> {
         let send = |request| async move { self.collections().list_aliases(request).await };
         Ok(self.call("ListAliases", ListAliasesRequest {}, send).await?.aliases)
     }
 
-    /// Deletes an alias, and not its collection.
+    /// Deletes an alias without deleting its collection.
+    ///
+    /// # Errors
+    /// Fails with `AliasNotFound` if the alias does not exist.
     pub async fn delete_alias(&self, name: &str) -> Result<(), ClientError> {
         let request = DeleteAliasRequest {
             alias: name.to_owned(),

@@ -9,7 +9,10 @@ use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
 
 impl Omma {
-    /// Starts a snapshot of the collection in these shard groups, or in all if there are none in `groups`.
+    /// Takes a snapshot of the collection in each of the shard `groups`, or in all groups if the slice is empty.
+    ///
+    /// # Errors
+    /// Fails with `CollectionNotFound` if the collection does not exist, and with `SlotsMoved` during resharding.
     pub async fn begin_backup(&self, collection: &str, groups: &[u32]) -> Result<BeginBackupResponse, ClientError> {
         let request = BeginBackupRequest {
             collection: collection.to_owned(),
@@ -20,6 +23,9 @@ impl Omma {
     }
 
     /// Reads a page of a snapshot. `page_token` is empty for the first page.
+    ///
+    /// # Errors
+    /// Fails with `BackupExpired` if the snapshot is no longer available.
     pub async fn read_backup(
         &self,
         collection: &str,
@@ -37,8 +43,11 @@ impl Omma {
         self.call("ReadBackup", request, send).await
     }
 
-    /// Creates a collection with the settings, fields and subscriptions of a backup, or completes one that has these settings and
-    /// fields. Its projections need their weights: see [`Omma::get_projection`].
+    /// Creates a collection with the settings, fields and subscriptions of a backup, or completes a matching collection
+    /// from an interrupted restore. The fields must include their weights (see [`Omma::get_projection`]).
+    ///
+    /// # Errors
+    /// Fails if a collection with this name has different settings, or if the cluster lacks a field's model.
     pub async fn restore_collection(&self, name: &str, metadata: BackupMetadata) -> Result<Collection, ClientError> {
         let request = RestoreCollectionRequest {
             collection: name.to_owned(),
@@ -52,11 +61,13 @@ impl Omma {
             .ok_or_else(|| ClientError::malformed("collection"))
     }
 
-    /// Restores up to 256 images exactly as they were. They replace other images with the same ids. Fails if the
-    /// collection has been deleted, even if another one has its name now.
-    pub async fn restore_images(&self, into: &Collection, images: Vec<BackupImage>) -> Result<u32, ClientError> {
-        let collection = into.name.clone();
-        let collection_uid = into.uid;
+    /// Restores up to 256 images exactly as they were, overwriting images with the same IDs. Returns their number.
+    ///
+    /// # Errors
+    /// Fails if `target` has been deleted, even if a new collection has the same name.
+    pub async fn restore_images(&self, target: &Collection, images: Vec<BackupImage>) -> Result<u32, ClientError> {
+        let collection = target.name.clone();
+        let collection_uid = target.uid;
         let request = RestoreImagesRequest {
             collection,
             collection_uid,

@@ -1,4 +1,4 @@
-//! The client handle. Makes calls with a deadline, retries and size limits.
+//! The client handle, which sends RPCs with deadlines, retries and message size limits.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,19 +27,19 @@ use uuid::Uuid;
 
 use crate::connect::Builder;
 use crate::error::{ClientError, Origin};
-use crate::retry::{decide, first_retryable};
+use crate::retry::{first_retryable, next_retry_delay};
 use crate::session::Session;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
     pub(crate) timeout: Duration,
-    pub(crate) tries: u32,
-    /// Whether a server that cannot be reached any more is asked again until the deadline, whatever `tries` says.
+    pub(crate) max_attempts: u32,
+    /// Whether to ignore `max_attempts` and retry until the deadline when a previously reachable server goes down.
     pub(crate) waits_for_restart: bool,
     pub(crate) max_message_bytes: usize,
 }
 
-/// Adds the caller's credentials to each call.
+/// An interceptor that adds the `authorization` header to each request.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Credentials(pub(crate) Option<MetadataValue<Ascii>>);
 
@@ -58,31 +58,39 @@ type AuthenticatedChannel = InterceptedService<Channel, Credentials>;
 /// A connection to a cluster. Cheap to clone; clones share the connection.
 #[derive(Debug, Clone)]
 pub struct Omma {
-    link: AuthenticatedChannel,
-    /// `host:port`, for spans.
+    channel: AuthenticatedChannel,
+    /// The server's `host:port`, which is recorded in tracing spans.
     pub(crate) address: Arc<str>,
     settings: Settings,
     session: Option<Session>,
-    /// Until a call has succeeded, a wrong endpoint is more likely than a restart.
+    /// Whether any RPC has succeeded. Until then, a connection error more likely means a wrong endpoint than a restart.
     has_succeeded: Arc<AtomicBool>,
 }
 
 impl Omma {
-    /// Connects with default settings. `endpoint` is that of a coordinator, such as `http://127.0.0.1:7700`.
+    /// Connects to a coordinator, such as `http://127.0.0.1:7700`, with the default settings.
+    ///
+    /// # Errors
+    /// Fails if `endpoint` is not a valid URI, or if the server is unreachable.
     pub async fn connect(endpoint: impl Into<String>) -> Result<Self, ClientError> {
         Self::builder(endpoint).connect().await
     }
 
-    /// Connects with custom settings.
+    /// Returns a builder for a connection with custom settings.
     pub fn builder(endpoint: impl Into<String>) -> Builder {
         Builder::new(endpoint)
     }
 
-    pub(crate) fn over(channel: Channel, to: &http::Uri, credentials: Credentials, settings: Settings) -> Self {
-        let link = InterceptedService::new(channel, credentials);
-        let address = to.authority().map_or("", http::uri::Authority::as_str).into();
+    pub(crate) fn from_channel(
+        channel: Channel,
+        uri: &http::Uri,
+        credentials: Credentials,
+        settings: Settings,
+    ) -> Self {
+        let channel = InterceptedService::new(channel, credentials);
+        let address = uri.authority().map_or("", http::uri::Authority::as_str).into();
         Self {
-            link,
+            channel,
             address,
             settings,
             session: None,
@@ -90,7 +98,7 @@ impl Omma {
         }
     }
 
-    /// A handle whose reads with `Consistency::Session` see the writes of all handles with the same session.
+    /// Returns a handle whose reads with `Consistency::Session` see the writes of all handles with the same session.
     pub fn with_session(&self, session: Session) -> Self {
         Self {
             session: Some(session),
@@ -98,31 +106,32 @@ impl Omma {
         }
     }
 
-    /// A handle with another deadline for its calls.
+    /// Returns a handle with a different request timeout.
     pub fn with_timeout(&self, timeout: Duration) -> Self {
-        let mut other = self.clone();
-        other.settings.timeout = timeout;
-        other
+        let mut handle = self.clone();
+        handle.settings.timeout = timeout;
+        handle
     }
 
-    /// A handle whose calls are retried until `timeout`, without a limit on the number of retries, so that a server can
-    /// restart meanwhile.
+    /// Returns a handle that retries requests as often as necessary until `timeout`, so that they survive a server
+    /// restart.
     pub fn with_unlimited_retries(&self, timeout: Duration) -> Self {
-        let mut other = self.with_timeout(timeout);
-        other.settings.tries = u32::MAX;
-        other
+        let mut handle = self.with_timeout(timeout);
+        handle.settings.max_attempts = u32::MAX;
+        handle
     }
 
-    /// A handle for the calls of a long wait, which goes on if a server restarts within the deadline of one call.
-    pub(crate) fn patient(&self) -> Self {
-        let mut other = self.clone();
-        if other.settings.tries > 1 {
-            other.settings.tries = u32::MAX;
+    /// Returns a handle for long operations, such as polling, that must survive a server restart. It retries each
+    /// request until its deadline, unless retries are disabled.
+    pub(crate) fn for_long_operation(&self) -> Self {
+        let mut handle = self.clone();
+        if handle.settings.max_attempts > 1 {
+            handle.settings.max_attempts = u32::MAX;
         }
-        other
+        handle
     }
 
-    pub(crate) fn remember(&self, token: Option<&SessionToken>) {
+    pub(crate) fn record_session_token(&self, token: Option<&SessionToken>) {
         if let Some(session) = &self.session {
             session.record(token);
         }
@@ -133,62 +142,62 @@ impl Omma {
     }
 
     pub(crate) fn backups(&self) -> BackupServiceClient<AuthenticatedChannel> {
-        let most = self.settings.max_message_bytes;
-        BackupServiceClient::new(self.link.clone())
-            .max_decoding_message_size(most)
-            .max_encoding_message_size(most)
+        let max_bytes = self.settings.max_message_bytes;
+        BackupServiceClient::new(self.channel.clone())
+            .max_decoding_message_size(max_bytes)
+            .max_encoding_message_size(max_bytes)
     }
 
     pub(crate) fn cluster(&self) -> ClusterServiceClient<AuthenticatedChannel> {
-        ClusterServiceClient::new(self.link.clone()).max_decoding_message_size(self.settings.max_message_bytes)
+        ClusterServiceClient::new(self.channel.clone()).max_decoding_message_size(self.settings.max_message_bytes)
     }
 
     pub(crate) fn collections(&self) -> CollectionServiceClient<AuthenticatedChannel> {
-        CollectionServiceClient::new(self.link.clone()).max_decoding_message_size(self.settings.max_message_bytes)
+        CollectionServiceClient::new(self.channel.clone()).max_decoding_message_size(self.settings.max_message_bytes)
     }
 
     pub(crate) fn duplicates(&self) -> DuplicateServiceClient<AuthenticatedChannel> {
-        let most = self.settings.max_message_bytes;
-        DuplicateServiceClient::new(self.link.clone())
-            .max_decoding_message_size(most)
-            .max_encoding_message_size(most)
+        let max_bytes = self.settings.max_message_bytes;
+        DuplicateServiceClient::new(self.channel.clone())
+            .max_decoding_message_size(max_bytes)
+            .max_encoding_message_size(max_bytes)
     }
 
     pub(crate) fn images(&self) -> ImageServiceClient<AuthenticatedChannel> {
-        let most = self.settings.max_message_bytes;
-        ImageServiceClient::new(self.link.clone())
-            .max_decoding_message_size(most)
-            .max_encoding_message_size(most)
+        let max_bytes = self.settings.max_message_bytes;
+        ImageServiceClient::new(self.channel.clone())
+            .max_decoding_message_size(max_bytes)
+            .max_encoding_message_size(max_bytes)
     }
 
     pub(crate) fn jobs(&self) -> JobServiceClient<AuthenticatedChannel> {
-        JobServiceClient::new(self.link.clone()).max_decoding_message_size(self.settings.max_message_bytes)
+        JobServiceClient::new(self.channel.clone()).max_decoding_message_size(self.settings.max_message_bytes)
     }
 
     pub(crate) fn models(&self) -> ModelServiceClient<AuthenticatedChannel> {
-        ModelServiceClient::new(self.link.clone()).max_decoding_message_size(self.settings.max_message_bytes)
+        ModelServiceClient::new(self.channel.clone()).max_decoding_message_size(self.settings.max_message_bytes)
     }
 
     pub(crate) fn searches(&self) -> SearchServiceClient<AuthenticatedChannel> {
-        let most = self.settings.max_message_bytes;
-        SearchServiceClient::new(self.link.clone())
-            .max_decoding_message_size(most)
-            .max_encoding_message_size(most)
+        let max_bytes = self.settings.max_message_bytes;
+        SearchServiceClient::new(self.channel.clone())
+            .max_decoding_message_size(max_bytes)
+            .max_encoding_message_size(max_bytes)
     }
 
     pub(crate) fn subscriptions(&self) -> SubscriptionServiceClient<AuthenticatedChannel> {
-        let most = self.settings.max_message_bytes;
-        SubscriptionServiceClient::new(self.link.clone())
-            .max_decoding_message_size(most)
-            .max_encoding_message_size(most)
+        let max_bytes = self.settings.max_message_bytes;
+        SubscriptionServiceClient::new(self.channel.clone())
+            .max_decoding_message_size(max_bytes)
+            .max_encoding_message_size(max_bytes)
     }
 
-    /// The deadline of each call.
+    /// Returns the timeout of each request, including its retries.
     pub(crate) fn timeout(&self) -> Duration {
         self.settings.timeout
     }
 
-    /// Sends `message` with `send`. Retries it if that may help, until the deadline.
+    /// Sends `message` with `send`, and retries transient errors until the deadline.
     pub(crate) async fn call<M, T, F, R>(&self, rpc: &'static str, message: M, send: F) -> Result<T, ClientError>
     where
         M: Clone,
@@ -198,9 +207,11 @@ impl Omma {
         self.call_batch(rpc, message, send, |_| &[]).await
     }
 
-    /// Like [`Omma::call`], for a write with `results` for single images. It is also retried if that may help one of them. The
-    /// whole message is sent again, because only its request id keeps an image with an unknown outcome from being written twice.
-    /// If retries end in an error, the last answer is returned, which says what is stored.
+    /// Like [`Omma::call`], but also retries if one of the per-image `results` in the response has a transient error.
+    ///
+    /// The whole message is resent, because its request ID is what prevents an image with an unknown outcome from being
+    /// written twice. If the retries fail, the last response is returned, so that the caller knows which images were
+    /// stored.
     pub(crate) async fn call_batch<M, T, F, R>(
         &self,
         rpc: &'static str,
@@ -213,52 +224,55 @@ impl Omma {
         F: Fn(Request<M>) -> R,
         R: Future<Output = Result<Response<T>, Status>>,
     {
-        let mut traced = RpcSpan::client(rpc, &self.address);
+        let mut span = RpcSpan::client(rpc, &self.address);
         let Settings {
             timeout,
-            tries: most_tries,
+            max_attempts,
             waits_for_restart,
             ..
         } = self.settings;
         let waits_for_restart = waits_for_restart && self.has_succeeded.load(Ordering::Relaxed);
-        let repeated = async move {
+        let retry_loop = async move {
             let deadline = Deadline::after(timeout);
             let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(2));
-            let mut tries = 0;
-            let mut last = None;
-            let mut partial = None;
+            let mut attempts = 0;
+            let mut last_error = None;
+            let mut partial_response = None;
             loop {
-                tries += 1;
-                let sent = send(deadline.request(message.clone()));
-                let error = match tokio::time::timeout_at(deadline.instant(), sent).await {
+                attempts += 1;
+                let attempt = send(deadline.request(message.clone()));
+                let error = match tokio::time::timeout_at(deadline.instant(), attempt).await {
                     Ok(Ok(response)) => {
                         self.has_succeeded.store(true, Ordering::Relaxed);
-                        let answer = response.into_inner();
-                        let Some(error) = first_retryable(results(&answer)) else {
-                            return Ok(answer);
+                        let response = response.into_inner();
+                        let Some(error) = first_retryable(results(&response)) else {
+                            return Ok(response);
                         };
-                        partial = Some(answer);
+                        partial_response = Some(response);
                         Some(error)
                     }
                     Ok(Err(status)) => Some(ClientError::from(status)).filter(|error| !error.is_timeout()),
                     Err(_) => None,
                 };
                 let Some(error) = error else {
-                    return partial
-                        .ok_or_else(|| ClientError::deadline_exceeded(format!("no answer within {timeout:?}"), last));
+                    return partial_response.ok_or_else(|| {
+                        ClientError::deadline_exceeded(format!("no response within {timeout:?}"), last_error)
+                    });
                 };
                 let is_restarting = waits_for_restart && error.origin() == Origin::Transport;
-                let most_tries = if is_restarting { u32::MAX } else { most_tries };
-                let Some(wait) = decide(&error, tries, most_tries, backoff.next_wait(), deadline.left()) else {
-                    return partial.ok_or(error);
+                let max_attempts = if is_restarting { u32::MAX } else { max_attempts };
+                let Some(delay) =
+                    next_retry_delay(&error, attempts, max_attempts, backoff.next_wait(), deadline.left())
+                else {
+                    return partial_response.ok_or(error);
                 };
-                last = Some(error);
-                tokio::time::sleep(wait).await;
+                last_error = Some(error);
+                tokio::time::sleep(delay).await;
             }
         };
-        let answer = repeated.instrument(traced.span().clone()).await;
-        traced.end(answer.as_ref().err().map(|error| (error.code(), error.reason())));
-        answer
+        let result = retry_loop.instrument(span.span().clone()).await;
+        span.end(result.as_ref().err().map(|error| (error.code(), error.reason())));
+        result
     }
 }
 

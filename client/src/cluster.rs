@@ -1,4 +1,4 @@
-//! The state of the cluster, and which nodes it uses.
+//! Cluster administration: status, node membership and rebalancing.
 
 use omma_proto::v1::{
     DrainNodeRequest, GetClusterStatusRequest, GetClusterStatusResponse, ListMovesRequest, Move, PauseMovesRequest,
@@ -9,14 +9,20 @@ use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
 
 impl Omma {
-    /// State of the nodes and groups: leaders, applied indexes, record counts, digests, encoders.
+    /// Returns the status of all nodes, models, shard groups and replicas.
+    ///
+    /// # Errors
+    /// Fails with `PermissionDenied` if the credentials are limited to some collections.
     pub async fn status(&self) -> Result<GetClusterStatusResponse, ClientError> {
         let send = |request| async move { self.cluster().get_cluster_status(request).await };
         self.call("GetClusterStatus", GetClusterStatusRequest {}, send).await
     }
 
-    /// Starts to move everything off a node, named by its id in decimal or its address; returns its id. The state of
-    /// the node in [`Omma::status`] shows when it is drained.
+    /// Starts moving all replicas off a node, and returns the node's ID. `node` is a decimal ID or an address. Use
+    /// [`Omma::status`] to see when the node is drained.
+    ///
+    /// # Errors
+    /// Fails with `NodeNotFound` if the node does not exist.
     pub async fn drain_node(&self, node: &str) -> Result<u64, ClientError> {
         let request = DrainNodeRequest {
             node: node.to_owned(),
@@ -26,7 +32,10 @@ impl Omma {
         Ok(self.call("DrainNode", request, send).await?.node_id)
     }
 
-    /// Lets a draining or drained node hold replicas again; returns its id.
+    /// Allows a draining or drained node to hold replicas again, and returns its ID.
+    ///
+    /// # Errors
+    /// Fails with `NodeNotFound` if the node does not exist.
     pub async fn undrain_node(&self, node: &str) -> Result<u64, ClientError> {
         let request = UndrainNodeRequest {
             node: node.to_owned(),
@@ -36,7 +45,10 @@ impl Omma {
         Ok(self.call("UndrainNode", request, send).await?.node_id)
     }
 
-    /// Removes a drained node from the cluster for good; returns its id.
+    /// Permanently removes a drained node from the cluster, and returns its ID.
+    ///
+    /// # Errors
+    /// Fails with `NodeNotFound` if the node does not exist, and with `NodeInUse` if it is not drained.
     pub async fn remove_node(&self, node: &str) -> Result<u64, ClientError> {
         let request = RemoveNodeRequest {
             node: node.to_owned(),
@@ -47,6 +59,9 @@ impl Omma {
     }
 
     /// Pauses all moves of replicas and slots until [`Omma::resume_moves`].
+    ///
+    /// # Errors
+    /// Fails if the RPC fails. See [`ClientError`] for the errors that all RPCs share.
     pub async fn pause_moves(&self) -> Result<(), ClientError> {
         let request = PauseMovesRequest {
             request_id: new_request_id(),
@@ -56,6 +71,9 @@ impl Omma {
     }
 
     /// Resumes moves of replicas and slots.
+    ///
+    /// # Errors
+    /// Fails if the RPC fails. See [`ClientError`] for the errors that all RPCs share.
     pub async fn resume_moves(&self) -> Result<(), ClientError> {
         let request = ResumeMovesRequest {
             request_id: new_request_id(),
@@ -66,6 +84,9 @@ impl Omma {
 
     /// Sets the number of shard groups. The cluster then adds or empties groups and moves slots in the background;
     /// [`Omma::status`] and [`Omma::slot_moves`] show the progress.
+    ///
+    /// # Errors
+    /// Fails with `InvalidArgument` unless `groups` is between 1 and 4096.
     pub async fn set_group_count(&self, groups: u32) -> Result<(), ClientError> {
         let request = SetGroupCountRequest {
             group_count: groups,
@@ -75,7 +96,10 @@ impl Omma {
         self.call("SetGroupCount", request, send).await.map(drop)
     }
 
-    /// The slots that are moving between shard groups.
+    /// Returns the slot moves that are in progress.
+    ///
+    /// # Errors
+    /// Fails if the RPC fails. See [`ClientError`] for the errors that all RPCs share.
     pub async fn slot_moves(&self) -> Result<Vec<SlotMove>, ClientError> {
         let send = |request| async move { self.cluster().list_moves(request).await };
         Ok(self
@@ -84,16 +108,19 @@ impl Omma {
             .slot_moves)
     }
 
-    /// The replicas that are moving between nodes, and whether moves are paused.
+    /// Returns the replica moves that are in progress, and whether moves are paused.
+    ///
+    /// # Errors
+    /// Fails if the RPC fails. See [`ClientError`] for the errors that all RPCs share.
     pub async fn moves(&self) -> Result<(Vec<Move>, bool), ClientError> {
-        let mut all = Vec::new();
+        let mut moves = Vec::new();
         let mut request = ListMovesRequest::default();
         loop {
             let send = |request| async move { self.cluster().list_moves(request).await };
             let page = self.call("ListMoves", request.clone(), send).await?;
-            all.extend(page.moves);
+            moves.extend(page.moves);
             if page.next_page_token.is_empty() {
-                return Ok((all, page.paused));
+                return Ok((moves, page.paused));
             }
             request.page_token = page.next_page_token;
         }

@@ -1,4 +1,4 @@
-//! Collections.
+//! Creates, reads, updates and deletes collections.
 
 use omma_proto::v1::{
     Collection, CreateCollectionRequest, DeleteCollectionRequest, Field, GetCollectionRequest, ListCollectionsRequest,
@@ -8,47 +8,46 @@ use omma_proto::v1::{
 use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
 
-/// Page size. The server's limit of collections also limits the number of pages.
-const PAGE: i32 = 1000;
+const PAGE_SIZE: i32 = 1000;
 
 /// Settings of a new collection.
 #[derive(Debug, Clone, Default)]
 pub struct CollectionOptions {
-    /// Short for one entry of `fields` with this vector space.
+    /// A shorthand for a single entry in `fields` with this vector space.
     pub vector_space: Option<VectorSpace>,
-    /// Up to 16 fields; the first vector is the default. Without one, and without `vector_space`, the collection gets one of the
-    /// cluster's default model.
+    /// Up to 16 fields. The first vector field becomes the default. If there is none and `vector_space` is unset, the
+    /// collection gets a field for the cluster's default model.
     pub fields: Vec<Field>,
-    /// Precision of the vectors in HNSW graphs. Unspecified: the shard nodes' setting.
+    /// The precision of the vectors in HNSW graphs. `Unspecified` uses the shard nodes' setting.
     pub quantization: Quantization,
-    /// Store no thumbnails of pictures.
+    /// Whether to skip storing thumbnails.
     pub without_thumbnails: bool,
-    /// Keep where pictures were taken.
+    /// Whether to store the GPS locations of images.
     pub keep_gps: bool,
-    /// URL of the original pictures, with `{id}` for an image's id; may be empty.
+    /// A URL template for the original files, where `{id}` is the image ID. May be empty.
     pub image_url: String,
-    /// Attribute with the time at which an image expires; may be empty. See `Collection.expiry_attribute`.
+    /// The attribute that holds each image's expiration time. If empty, images never expire.
     pub expiry_attribute: String,
-    /// The tenant that is charged with it; empty for the usual one. See `CreateCollectionRequest.tenant`.
+    /// The tenant to charge the collection to. If empty, the default of `CreateCollectionRequest.tenant` applies.
     pub tenant: String,
-    /// Further attributes in which searches look for their words: up to 8.
+    /// Up to 8 additional attributes to include in keyword search.
     pub text_attributes: Vec<String>,
-    /// The share of the ten nearest images that searches should find: 0.5 to 0.999. `None`: 0.97.
+    /// The target recall@10 of approximate search, from 0.5 to 0.999. Defaults to 0.97.
     pub target_recall: Option<f64>,
 }
 
-/// Settings of a collection to change. Absent ones stay as they are.
+/// Changes to a collection's settings. Settings that are `None` stay unchanged.
 #[derive(Debug, Clone, Default)]
 pub struct CollectionChanges {
-    /// Empty: images no longer expire.
+    /// The attribute that holds each image's expiration time. An empty string disables expiration.
     pub expiry_attribute: Option<String>,
     /// See [`CollectionOptions::image_url`].
     pub image_url: Option<String>,
-    /// Turns [`CollectionOptions::keep_gps`] on, for good.
+    /// Enables [`CollectionOptions::keep_gps`]. This cannot be undone.
     pub keep_gps: bool,
-    /// Name of the field that searches use unless they name others.
+    /// The field that searches use by default.
     pub default_field: Option<String>,
-    /// Hands it to another tenant, which only an admin of all collections may do.
+    /// Transfers the collection to another tenant. Requires admin permission for all collections.
     pub tenant: Option<String>,
     /// Replaces [`CollectionOptions::text_attributes`].
     pub text_attributes: Option<Vec<String>>,
@@ -57,7 +56,10 @@ pub struct CollectionChanges {
 }
 
 impl Omma {
-    /// Creates a collection. `vector_space`: `None` for that of the cluster's default model.
+    /// Creates a collection. If `vector_space` is `None`, the collection uses the cluster's default model.
+    ///
+    /// # Errors
+    /// Fails with `CollectionExists` if the name is taken, and with `InvalidArgument` if it is invalid.
     pub async fn create_collection(
         &self,
         name: &str,
@@ -73,7 +75,10 @@ impl Omma {
         .await
     }
 
-    /// Creates a collection with all settings.
+    /// Creates a collection with the given options.
+    ///
+    /// # Errors
+    /// Fails with `CollectionExists` if the name is taken, and with `InvalidArgument` if an option is invalid.
     pub async fn create_collection_with(
         &self,
         name: &str,
@@ -98,7 +103,10 @@ impl Omma {
         response.collection.ok_or_else(|| ClientError::malformed("collection"))
     }
 
-    /// A collection, with its number of images.
+    /// Returns a collection, including its image count.
+    ///
+    /// # Errors
+    /// Fails with `CollectionNotFound` if the collection does not exist.
     pub async fn get_collection(&self, name: &str) -> Result<Collection, ClientError> {
         let request = GetCollectionRequest {
             collection: name.to_owned(),
@@ -108,26 +116,32 @@ impl Omma {
         response.collection.ok_or_else(|| ClientError::malformed("collection"))
     }
 
-    /// All collections, ordered by name, without their numbers of images.
+    /// Returns all collections, sorted by name and without image counts.
+    ///
+    /// # Errors
+    /// Fails if the RPC fails. See [`ClientError`] for the errors that all RPCs share.
     pub async fn list_collections(&self) -> Result<Vec<Collection>, ClientError> {
-        let mut all = Vec::new();
+        let mut collections = Vec::new();
         let mut page_token = String::new();
         loop {
             let request = ListCollectionsRequest {
-                page_size: PAGE,
+                page_size: PAGE_SIZE,
                 page_token,
             };
             let send = |request| async move { self.collections().list_collections(request).await };
             let response = self.call("ListCollections", request, send).await?;
-            all.extend(response.collections);
+            collections.extend(response.collections);
             if response.next_page_token.is_empty() {
-                return Ok(all);
+                return Ok(collections);
             }
             page_token = response.next_page_token;
         }
     }
 
     /// Changes settings of a collection.
+    ///
+    /// # Errors
+    /// Fails if the collection does not exist, or if a setting is invalid or not permitted.
     pub async fn update_collection(&self, name: &str, changes: CollectionChanges) -> Result<Collection, ClientError> {
         let CollectionChanges {
             expiry_attribute,
@@ -156,6 +170,9 @@ impl Omma {
     }
 
     /// Deletes a collection and all its images.
+    ///
+    /// # Errors
+    /// Fails with `CollectionNotFound` if it does not exist, and with `CollectionInUse` if an alias points to it.
     pub async fn delete_collection(&self, name: &str) -> Result<(), ClientError> {
         let request = DeleteCollectionRequest {
             collection: name.to_owned(),

@@ -9,18 +9,17 @@ use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::Endpoint;
 
 use crate::call::{Credentials, Omma, Settings};
-use crate::error::{ClientError, TransportFailure, chain};
+use crate::error::{ClientError, TransportFailure, format_error_chain};
 
-/// Longest time for a connection. It is also at most half of a call's timeout, so that a retry is possible and its
-/// result can be reported.
+/// The maximum time to establish a connection. It is capped at half the request timeout, to leave time for a retry.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// A connection is broken if a ping was not answered for this long.
+/// The time after which an unacknowledged keep-alive ping closes the connection.
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
-/// Pictures are large: the default window of 64 KiB would cost several round trips for each.
-const STREAM_WINDOW: u32 = 4 << 20;
+/// The HTTP/2 flow control window. With the default of 64 KiB, each image file would take several round trips.
+const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 
-/// Settings of a connection. [`Omma::builder`] makes one.
+/// Configures a connection. Created by [`Omma::builder`].
 #[derive(Clone)]
 #[must_use]
 pub struct Builder {
@@ -33,13 +32,10 @@ pub struct Builder {
 /// Omits the API key.
 impl std::fmt::Debug for Builder {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let endpoint = &self.endpoint;
-        let settings = &self.settings;
-        let trust = &self.trust;
         f.debug_struct("Builder")
-            .field("endpoint", endpoint)
-            .field("settings", settings)
-            .field("trust", trust)
+            .field("endpoint", &self.endpoint)
+            .field("settings", &self.settings)
+            .field("trust", &self.trust)
             .finish()
     }
 }
@@ -48,7 +44,7 @@ impl Builder {
     pub(crate) fn new(endpoint: impl Into<String>) -> Self {
         let settings = Settings {
             timeout: Duration::from_secs(DEFAULT_DEADLINE_SECONDS),
-            tries: 8,
+            max_attempts: 8,
             waits_for_restart: true,
             max_message_bytes: MAX_MESSAGE_BYTES,
         };
@@ -60,55 +56,64 @@ impl Builder {
         }
     }
 
-    /// For an `https` endpoint: trusts the certificate authorities in this PEM file instead of the system's. A change
-    /// of the file applies to the next connection.
+    /// Trusts the CA certificates in this PEM file, instead of the system's, for an `https` endpoint. Changes to the
+    /// file take effect with the next connection.
     pub fn ca(mut self, file: impl Into<PathBuf>) -> Self {
         self.trust.ca = Some(file.into());
         self
     }
 
-    /// Sends an API key, or a token of an identity provider, with every call. With plain `http`, anyone on the network
+    /// Sends an API key or an identity provider's token with every request. Over plain `http`, anyone on the network
     /// path can read it.
     pub fn api_key(mut self, key: impl Into<String>) -> Self {
         self.api_key = Some(key.into());
         self
     }
 
-    /// Time limit of each call, including retries; 30 s by default. The server receives it as `grpc-timeout`.
+    /// Sets the timeout of each request, including retries. Defaults to 30 s. The server receives it as `grpc-timeout`.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.settings.timeout = timeout;
         self
     }
 
-    /// Most retries of a call; 7 by default, 0 for none. A busy server is asked again until the time limit, unless this
-    /// is 0. Unless this is called, so is a server that has answered and cannot be reached any more: it may be restarting.
+    /// Sets the maximum number of retries per request. Defaults to 7, and 0 disables retries.
+    ///
+    /// Requests to an overloaded server are retried until the timeout, unless retries are disabled. By default, the
+    /// same applies when a previously reachable server goes down, because it may be restarting. Calling this method
+    /// turns the latter off.
     pub fn retries(mut self, retries: u32) -> Self {
-        self.settings.tries = retries.saturating_add(1);
+        self.settings.max_attempts = retries.saturating_add(1);
         self.settings.waits_for_restart = false;
         self
     }
 
-    /// Largest message in either direction, in bytes; 32 MiB by default, like the servers.
+    /// Sets the maximum size of a request or response, in bytes. Defaults to 32 MiB, which matches the servers.
     pub fn max_message_bytes(mut self, bytes: usize) -> Self {
         self.settings.max_message_bytes = bytes;
         self
     }
 
-    /// Connects now. Fails if the endpoint is not a valid URI or no server answers.
+    /// Connects to the server.
+    ///
+    /// # Errors
+    /// Fails if the endpoint, the CA file or the API key is invalid, or if the server is unreachable.
     pub async fn connect(self) -> Result<Omma, ClientError> {
         let (endpoint, dialer) = self.endpoint()?;
         let credentials = self.credentials()?;
         let channel = endpoint.connect_with_connector(dialer).await.map_err(|error| {
-            let message = format!("cannot connect to {}: {}", self.endpoint, chain(&error));
-            ClientError::transport(TransportFailure::of(&error), message)
+            let message = format!("cannot connect to {}: {}", self.endpoint, format_error_chain(&error));
+            ClientError::transport(TransportFailure::from_error(&error), message)
         })?;
-        Ok(Omma::over(channel, endpoint.uri(), credentials, self.settings))
+        Ok(Omma::from_channel(channel, endpoint.uri(), credentials, self.settings))
     }
 
-    /// Connects with the first call. Fails only if the endpoint is not a valid URI.
+    /// Returns a client that connects when it sends its first request.
+    ///
+    /// # Errors
+    /// Fails if the endpoint, the CA file or the API key is invalid.
     pub fn connect_lazily(self) -> Result<Omma, ClientError> {
         let (endpoint, dialer) = self.endpoint()?;
-        Ok(Omma::over(
+        Ok(Omma::from_channel(
             endpoint.connect_with_connector_lazy(dialer),
             endpoint.uri(),
             self.credentials()?,
@@ -133,21 +138,21 @@ impl Builder {
         };
         let uri: http::Uri = with_scheme(&self.endpoint)
             .parse()
-            .map_err(|e: http::uri::InvalidUri| invalid(&e))?;
+            .map_err(|error: http::uri::InvalidUri| invalid(&error))?;
         let authority = uri
             .authority()
-            .filter(|a| !a.host().is_empty())
+            .filter(|authority| !authority.host().is_empty())
             .ok_or_else(|| invalid(&"it names no host"))?;
         let dialer = match uri.scheme_str() {
-            Some("https") => Dialer::client(&self.trust).map_err(|e| ClientError::invalid(e.to_string()))?,
+            Some("https") => Dialer::client(&self.trust).map_err(|error| ClientError::invalid(error.to_string()))?,
             Some("http") => Dialer::plain(Plaintext::Anywhere),
             _ => return Err(invalid(&"the scheme is neither http nor https")),
         };
-        let endpoint = dialer.endpoint(authority.as_str()).map_err(|e| invalid(&e))?;
+        let endpoint = dialer.endpoint(authority.as_str()).map_err(|error| invalid(&error))?;
         let endpoint = endpoint
             .connect_timeout(CONNECT_TIMEOUT.min(self.settings.timeout / 2))
-            .initial_stream_window_size(STREAM_WINDOW)
-            .initial_connection_window_size(STREAM_WINDOW * 4)
+            .initial_stream_window_size(STREAM_WINDOW_BYTES)
+            .initial_connection_window_size(STREAM_WINDOW_BYTES * 4)
             .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
             .keep_alive_timeout(KEEP_ALIVE_TIMEOUT);
         Ok((endpoint, dialer))
@@ -169,32 +174,32 @@ mod tests {
 
     #[tokio::test]
     async fn endpoints_are_checked_before_anything_is_sent() {
-        for bad in ["", "http://", "http://a b", "ftp://a"] {
-            let error = Omma::builder(bad).connect_lazily().err().map(|e| e.code());
-            assert_eq!(error, Some(tonic::Code::InvalidArgument), "{bad:?}");
+        for invalid in ["", "http://", "http://a b", "ftp://a"] {
+            let error = Omma::builder(invalid).connect_lazily().err().map(|error| error.code());
+            assert_eq!(error, Some(tonic::Code::InvalidArgument), "{invalid:?}");
         }
-        for fine in ["127.0.0.1:7700", "http://localhost:7700", "http://[::1]:7700"] {
-            assert!(Omma::builder(fine).connect_lazily().is_ok(), "{fine}");
+        for valid in ["127.0.0.1:7700", "http://localhost:7700", "http://[::1]:7700"] {
+            assert!(Omma::builder(valid).connect_lazily().is_ok(), "{valid}");
         }
     }
 
     #[tokio::test]
-    async fn a_refused_connection_says_where_and_what_to_do() {
-        let free = std::net::TcpListener::bind("127.0.0.1:0")
+    async fn connection_refused_error_has_address_and_advice() {
+        let address = std::net::TcpListener::bind("127.0.0.1:0")
             .unwrap()
             .local_addr()
             .unwrap();
-        let error = Omma::connect(format!("http://{free}")).await.err().unwrap();
+        let error = Omma::connect(format!("http://{address}")).await.err().unwrap();
         let text = error.to_string();
         assert!(
-            text.contains(&free.to_string()) && text.contains("omma serve"),
+            text.contains(&address.to_string()) && text.contains("omma serve"),
             "{text}"
         );
     }
 
     #[tokio::test]
-    async fn an_unknown_name_says_so() {
-        // Names with a label of more than 63 characters are invalid, so no name server is asked.
+    async fn dns_failure_is_reported() {
+        // A label of more than 63 characters is invalid, so this fails without a DNS query.
         let name = "o".repeat(64);
         let text = Omma::connect(format!("http://{name}:1"))
             .await
@@ -208,10 +213,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_server_without_tls_is_told_from_none() {
+    async fn server_without_tls_is_reported_as_a_tls_error() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let hangs_up = tokio::spawn(async move {
+        let server = tokio::spawn(async move {
             loop {
                 drop(listener.accept().await);
             }
@@ -222,22 +227,22 @@ mod tests {
             .unwrap()
             .to_string();
         assert!(text.contains("no TLS") && text.contains("--ca"), "{text}");
-        hangs_up.abort();
+        server.abort();
     }
 
     #[tokio::test]
-    async fn only_a_server_that_has_answered_is_awaited() {
+    async fn retries_are_unlimited_only_after_a_first_success() {
         let omma = Omma::builder("127.0.0.1:1")
             .timeout(Duration::from_secs(600))
             .connect_lazily()
             .unwrap();
         let call = async |failures: u32| {
-            let tries = std::cell::Cell::new(0);
-            let broken = || tonic::Status::from_error(Box::new(std::io::Error::other("reset")));
+            let attempts = std::cell::Cell::new(0);
+            let connection_reset = || tonic::Status::from_error(Box::new(std::io::Error::other("reset")));
             let send = |_| {
-                let fails = tries.replace(tries.get() + 1) < failures;
+                let fails = attempts.replace(attempts.get() + 1) < failures;
                 std::future::ready(if fails {
-                    Err(broken())
+                    Err(connection_reset())
                 } else {
                     Ok(tonic::Response::new(()))
                 })
@@ -250,10 +255,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_server_that_does_not_answer_is_not_taken_for_a_missing_one() {
+    async fn unresponsive_server_is_reported_as_a_timeout() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let keeps_quiet = tokio::spawn(async move {
+        let server = tokio::spawn(async move {
             let mut connections = Vec::new();
             loop {
                 connections.push(listener.accept().await);
@@ -266,23 +271,23 @@ mod tests {
             .unwrap();
         let text = omma.list_collections().await.unwrap_err().to_string();
         assert!(text.contains("[DEADLINE_EXCEEDED]: allow more time"), "{text}");
-        keeps_quiet.abort();
+        server.abort();
     }
 
     /// Linux drops new connections while too many wait to be accepted.
     #[cfg(target_os = "linux")]
     #[tokio::test]
-    async fn an_address_that_swallows_connections_is_told_from_a_busy_server() {
+    async fn connect_timeout_is_reported_as_unreachable() {
         let socket = tokio::net::TcpSocket::new_v4().unwrap();
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let listener = socket.listen(0).unwrap();
         let address = listener.local_addr().unwrap();
-        let mut waiting = Vec::new();
+        let mut backlog = Vec::new();
         while let Ok(connection) =
             tokio::time::timeout(Duration::from_millis(200), tokio::net::TcpStream::connect(address)).await
         {
-            waiting.push(connection.unwrap());
-            assert!(waiting.len() < 100, "all are taken");
+            backlog.push(connection.unwrap());
+            assert!(backlog.len() < 100, "the listen backlog never filled up");
         }
         let omma = Omma::builder(address.to_string())
             .timeout(Duration::from_millis(400))

@@ -1,4 +1,4 @@
-//! Duplicates, and the copies of single pictures.
+//! Finds duplicates within and across collections, and records decisions about them.
 
 use bytes::Bytes;
 use omma_proto::v1::{
@@ -11,8 +11,11 @@ use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
 
 impl Omma {
-    /// Starts a job that puts a collection's duplicates into groups. It covers every write that was acknowledged before
-    /// this call, and is queued if another such job is running. See [`Omma::wait_for_job`].
+    /// Starts a job that groups a collection's duplicates. It covers all previously acknowledged writes, and is queued
+    /// if another such job is running. Use [`Omma::wait_for_job`] to wait for it.
+    ///
+    /// # Errors
+    /// Fails with `CollectionNotFound` if the collection does not exist.
     pub async fn find_duplicates(&self, collection: &str) -> Result<Job, ClientError> {
         let request = FindDuplicatesRequest {
             collection: collection.to_owned(),
@@ -22,7 +25,11 @@ impl Omma {
         self.take_job(self.call("FindDuplicates", request, send).await?.job)
     }
 
-    /// A page of the groups with an image of this `kind`; `Unspecified`: with any copy. The first page has an empty token.
+    /// Returns one page of the groups that contain an image of this `kind`. `Unspecified` matches all kinds of copies.
+    /// `page_token` is empty for the first page.
+    ///
+    /// # Errors
+    /// Fails with `CollectionNotFound` if the collection does not exist.
     pub async fn list_duplicates(
         &self,
         collection: &str,
@@ -40,7 +47,10 @@ impl Omma {
         .await
     }
 
-    /// As [`Omma::list_duplicates`], with all options.
+    /// Like [`Omma::list_duplicates`], but with all options of the request.
+    ///
+    /// # Errors
+    /// Fails with `CollectionNotFound` if the collection does not exist.
     pub async fn list_duplicates_with(
         &self,
         request: ListDuplicatesRequest,
@@ -49,37 +59,44 @@ impl Omma {
         self.call("ListDuplicates", request, send).await
     }
 
-    /// Stores decisions about up to 1000 images. The request needs no `request_id`.
+    /// Records decisions about up to 1000 images. The request ID is generated automatically.
+    ///
+    /// # Errors
+    /// Fails if the collection does not exist, or if the decisions are invalid.
     pub async fn decide_duplicates(&self, decisions: DecideDuplicatesRequest) -> Result<(), ClientError> {
         let request = DecideDuplicatesRequest {
             request_id: new_request_id(),
             ..decisions
         };
         let send = |request| async move { self.duplicates().decide_duplicates(request).await };
-        self.remember(
-            self.call("DecideDuplicates", request, send)
-                .await?
-                .session_token
-                .as_ref(),
-        );
+        let response = self.call("DecideDuplicates", request, send).await?;
+        self.record_session_token(response.session_token.as_ref());
         Ok(())
     }
 
-    /// The stored copies and other shots of an encoded picture, the closest first.
+    /// Returns the stored copies and similar shots of an image file, closest first.
+    ///
+    /// # Errors
+    /// Fails if the collection does not exist, or if the file cannot be decoded.
+    // RENAME: search_duplicates_by_content
     pub async fn duplicates_of_picture(
         &self,
         collection: &str,
-        picture: impl Into<Bytes>,
+        content: impl Into<Bytes>,
     ) -> Result<SearchDuplicatesResponse, ClientError> {
         self.search_duplicates(SearchDuplicatesRequest {
             collection: collection.to_owned(),
-            image: picture.into(),
+            image: content.into(),
             image_id: String::new(),
         })
         .await
     }
 
-    /// Returns the stored copies and other shots of the image `id`, closest first.
+    /// Returns the stored copies and similar shots of the image `id`, closest first.
+    ///
+    /// # Errors
+    /// Fails if the collection or the image does not exist.
+    // RENAME: search_duplicates_by_id
     pub async fn duplicates_of_image(
         &self,
         collection: &str,
@@ -101,26 +118,24 @@ impl Omma {
         self.call("SearchDuplicates", request, send).await
     }
 
-    /// Looks for a page of the images of `collection` in `reference`. The first page has an empty token.
+    /// Searches `reference` for copies of one page of the images in `collection`. `page_token` is empty for the first
+    /// page.
+    ///
+    /// # Errors
+    /// Fails with `CollectionNotFound` if either collection does not exist.
     pub async fn compare_collections(
         &self,
         collection: &str,
         reference: &str,
         page_token: String,
     ) -> Result<CompareCollectionsResponse, ClientError> {
-        let collection = collection.to_owned();
-        let reference = reference.to_owned();
+        let request = CompareCollectionsRequest {
+            collection: collection.to_owned(),
+            reference: reference.to_owned(),
+            page_size: 0,
+            page_token,
+        };
         let send = |request| async move { self.duplicates().compare_collections(request).await };
-        self.call(
-            "CompareCollections",
-            CompareCollectionsRequest {
-                collection,
-                reference,
-                page_size: 0,
-                page_token,
-            },
-            send,
-        )
-        .await
+        self.call("CompareCollections", request, send).await
     }
 }

@@ -1,4 +1,4 @@
-//! Errors of calls, in one type that also says what to do about them.
+//! The client's error type.
 
 mod advice;
 mod transport_failure;
@@ -14,9 +14,9 @@ use tonic_types::{ErrorDetails, RpcStatusExt, StatusExt};
 
 use self::advice::{explains_timeout, for_code, for_failure, for_reason};
 use self::transport_failure::is_timeout;
-pub(crate) use self::transport_failure::{TransportFailure, chain};
+pub(crate) use self::transport_failure::{TransportFailure, format_error_chain};
 
-/// A wrong field of the request.
+/// An invalid field in a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FieldProblem {
     /// Path of the field, such as `images[2].id`.
@@ -32,16 +32,20 @@ pub enum Origin {
     Transport,
     /// The server returned the error.
     Server,
-    /// This library: the request was not sent, or the answer was invalid.
+    /// This library rejected the request, gave up waiting, or received an invalid response.
     Client,
 }
 
-/// Why a call failed. `Display` shows what happened and, if possible, what to do about it.
+/// An error from an RPC. Its `Display` output says what happened and, where possible, what to do about it.
+///
+/// Every RPC can fail because the server is unreachable, the deadline has passed (`DeadlineExceeded`), or the
+/// credentials are rejected (`Unauthenticated`, `PermissionDenied`). The documentation of each method lists its more
+/// specific errors, by the names that [`ClientError::reason`] returns.
 #[derive(Debug, Clone)]
-pub struct ClientError(Box<Parts>);
+pub struct ClientError(Box<Inner>);
 
 #[derive(Debug, Clone)]
-struct Parts {
+struct Inner {
     origin: Origin,
     code: Code,
     reason: Option<Reason>,
@@ -54,83 +58,86 @@ struct Parts {
 }
 
 impl ClientError {
-    /// The gRPC code.
+    /// Returns the gRPC status code.
     pub fn code(&self) -> Code {
         self.0.code
     }
 
-    /// Omma's reason; `None` for errors from elsewhere, such as a refused connection or a proxy.
+    /// Returns Omma's error reason, or `None` if the error came from elsewhere, such as the network or a proxy.
     pub fn reason(&self) -> Option<Reason> {
         self.0.reason
     }
 
-    /// What happened, in the server's words.
+    /// Returns the error message, without the reason and the advice.
     pub fn message(&self) -> &str {
         &self.0.message
     }
 
-    /// The wrong fields that the server named.
+    /// Returns the request fields that the server reported as invalid.
     pub fn fields(&self) -> &[FieldProblem] {
         &self.0.fields
     }
 
-    /// Time after which a retry may help, according to the server; `None` if it will not help or the server does not
-    /// say.
+    /// Returns the retry delay that the server suggests, or `None` if it does not suggest a retry.
     pub fn retry_after(&self) -> Option<Duration> {
         self.0.retry_after
     }
 
-    /// An entry of `google.rpc.ErrorInfo.metadata`.
+    /// Returns an entry of `google.rpc.ErrorInfo.metadata`.
     pub fn metadata(&self, key: &str) -> Option<&str> {
         self.0.metadata.get(key).map(String::as_str)
     }
 
-    /// Where the error comes from.
+    /// Returns whether the error came from the connection, the server or this library.
     pub fn origin(&self) -> Origin {
         self.0.origin
     }
 
-    /// What the caller can do about the error; `None` if the message says enough.
+    /// Returns a suggestion for how to fix the error, if there is one.
     pub fn advice(&self) -> Option<&'static str> {
         self.0.advice
     }
 
     pub(crate) fn transport(failure: TransportFailure, message: impl Into<String>) -> Self {
-        let mut error = Self::bare(Origin::Transport, Code::Unavailable, message);
-        (error.0.failure, error.0.advice) = (Some(failure), Some(for_failure(failure)));
+        let mut error = Self::new(Origin::Transport, Code::Unavailable, message);
+        error.0.failure = Some(failure);
+        error.0.advice = Some(for_failure(failure));
         error
     }
 
-    /// The server's answer lacks a required part.
-    pub(crate) fn malformed(what: &str) -> Self {
-        Self::bare(
+    /// Creates the error for a response that lacks the required `field`.
+    pub(crate) fn malformed(field: &str) -> Self {
+        Self::new(
             Origin::Client,
             Code::Internal,
-            format!("the server's answer has no {what}"),
+            format!("the server's response has no {field}"),
         )
     }
 
     pub(crate) fn cancelled(message: impl Into<String>) -> Self {
-        Self::bare(Origin::Client, Code::Cancelled, message)
+        Self::new(Origin::Client, Code::Cancelled, message)
     }
 
     pub(crate) fn aborted(message: impl Into<String>) -> Self {
-        Self::bare(Origin::Client, Code::Aborted, message)
+        Self::new(Origin::Client, Code::Aborted, message)
     }
 
     pub(crate) fn invalid(message: impl Into<String>) -> Self {
-        Self::bare(Origin::Client, Code::InvalidArgument, message)
+        Self::new(Origin::Client, Code::InvalidArgument, message)
     }
 
-    /// The deadline has passed. `last` is the error of the last attempt before that.
-    pub(crate) fn deadline_exceeded(message: impl Into<String>, last: Option<Self>) -> Self {
-        let mut error = Self::bare(Origin::Client, Code::DeadlineExceeded, message);
+    /// Creates the error for an expired deadline. `last_error` is the error of the previous attempt, if any.
+    pub(crate) fn deadline_exceeded(message: impl Into<String>, last_error: Option<Self>) -> Self {
+        let mut error = Self::new(Origin::Client, Code::DeadlineExceeded, message);
         error.0.reason = Some(Reason::DeadlineExceeded);
-        if let Some(last) = last {
-            error.0.message = format!("{}; the attempt before failed: {}", error.0.message, last.0.message);
-            let transport_failure = last.0.failure.is_some_and(TransportFailure::before_connecting);
-            if transport_failure || explains_timeout(last.0.reason) {
-                error.0.advice = last.0.advice;
+        if let Some(last_error) = last_error {
+            error.0.message = format!(
+                "{}; the previous attempt failed: {}",
+                error.0.message, last_error.0.message
+            );
+            let transport_failure = last_error.0.failure.is_some_and(TransportFailure::before_connecting);
+            if transport_failure || explains_timeout(last_error.0.reason) {
+                error.0.advice = last_error.0.advice;
             }
         }
         error
@@ -141,39 +148,39 @@ impl ClientError {
         (self.0.origin, self.0.code) == (Origin::Client, Code::DeadlineExceeded)
     }
 
-    /// The error within a larger answer; `None` if the status is missing or OK.
+    /// Converts the status of one item in a batch response. Returns `None` if the status is missing or OK.
     pub fn from_rpc(status: Option<&RpcStatus>) -> Option<Self> {
-        let status = status.filter(|s| s.code != Code::Ok as i32)?;
+        let status = status.filter(|status| status.code != Code::Ok as i32)?;
         let code = Code::from_i32(status.code);
         let details = status.get_error_details();
         Some(Self::with_details(Origin::Server, code, &status.message, &details))
     }
 
-    fn bare(origin: Origin, code: Code, message: impl Into<String>) -> Self {
+    fn new(origin: Origin, code: Code, message: impl Into<String>) -> Self {
         Self::with_details(origin, code, message, &ErrorDetails::new())
     }
 
     fn with_details(origin: Origin, code: Code, message: impl Into<String>, details: &ErrorDetails) -> Self {
         let info = details.error_info().filter(|info| info.domain == DOMAIN);
-        let reason = info.and_then(|i| Reason::ALL.iter().copied().find(|r| r.name() == i.reason));
+        let reason = info.and_then(|info| Reason::ALL.iter().copied().find(|reason| reason.name() == info.reason));
         let fields = details
             .bad_request()
-            .map(|b| b.field_violations.clone())
+            .map(|bad_request| bad_request.field_violations.clone())
             .unwrap_or_default();
-        Self(Box::new(Parts {
+        Self(Box::new(Inner {
             origin,
             code,
             reason,
             message: message.into(),
             fields: fields
                 .into_iter()
-                .map(|f| FieldProblem {
-                    field: f.field,
-                    problem: f.description,
+                .map(|violation| FieldProblem {
+                    field: violation.field,
+                    problem: violation.description,
                 })
                 .collect(),
-            retry_after: details.retry_info().and_then(|r| r.retry_delay),
-            metadata: info.map(|i| i.metadata.clone()).unwrap_or_default(),
+            retry_after: details.retry_info().and_then(|retry_info| retry_info.retry_delay),
+            metadata: info.map(|info| info.metadata.clone()).unwrap_or_default(),
             failure: None,
             advice: reason.map_or_else(|| for_code(code), for_reason),
         }))
@@ -183,7 +190,12 @@ impl ClientError {
 impl fmt::Display for ClientError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0.message)?;
-        for field in self.0.fields.iter().filter(|p| !self.0.message.contains(&p.field)) {
+        for field in self
+            .0
+            .fields
+            .iter()
+            .filter(|problem| !self.0.message.contains(&problem.field))
+        {
             write!(f, "; {} {}", field.field, field.problem)?;
         }
         match self.0.reason {
@@ -199,25 +211,25 @@ impl std::error::Error for ClientError {}
 impl From<Status> for ClientError {
     fn from(status: Status) -> Self {
         match local_cause(&status) {
-            Some(cause) if is_timeout(cause) => Self::deadline_exceeded("no answer came before the deadline", None),
+            Some(cause) if is_timeout(cause) => Self::deadline_exceeded("no response before the deadline", None),
             Some(cause) => {
-                let mut error = Self::transport(TransportFailure::of(cause), chain(cause));
+                let mut error = Self::transport(TransportFailure::from_error(cause), format_error_chain(cause));
                 error.0.code = status.code();
                 error
             }
             None => {
-                let said = match status.message() {
-                    "" => format!("the server said only {:?}", status.code()),
+                let message = match status.message() {
+                    "" => format!("the server returned {:?} without a message", status.code()),
                     message => message.to_owned(),
                 };
-                Self::with_details(Origin::Server, status.code(), said, &status.get_error_details())
+                Self::with_details(Origin::Server, status.code(), message, &status.get_error_details())
             }
         }
     }
 }
 
-/// The cause of a status that tonic created in this process, because the connection failed or was too slow. A status
-/// from a server has none.
+/// Returns the underlying error if tonic created the status locally, after a connection failure or a timeout. Returns
+/// `None` for a status that the server sent.
 fn local_cause(status: &Status) -> Option<&(dyn std::error::Error + 'static)> {
     std::error::Error::source(status).filter(|_| status.details().is_empty())
 }
@@ -229,7 +241,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_servers_error_keeps_its_details() {
+    fn server_error_keeps_its_details() {
         let status = ApiError::field("images[2].id", "must not be empty")
             .with("limit", 256)
             .to_status();
@@ -245,17 +257,19 @@ mod tests {
     }
 
     #[test]
-    fn errors_inside_an_answer_are_the_same_as_outside() {
+    fn batch_item_errors_match_rpc_errors() {
         let api = ApiError::new(Reason::Overloaded, "the queue is full");
-        let inside = ClientError::from_rpc(Some(&api.to_rpc_status())).unwrap();
-        let outside = ClientError::from(api.to_status());
+        let item_error = ClientError::from_rpc(Some(&api.to_rpc_status())).unwrap();
+        let rpc_error = ClientError::from(api.to_status());
         assert_eq!(
-            (inside.reason(), inside.retry_after()),
-            (outside.reason(), outside.retry_after())
+            (item_error.reason(), item_error.retry_after()),
+            (rpc_error.reason(), rpc_error.retry_after())
         );
         assert!(
-            inside.to_string().ends_with("[OVERLOADED]: slow down and try again"),
-            "{inside}"
+            item_error
+                .to_string()
+                .ends_with("[OVERLOADED]: slow down and try again"),
+            "{item_error}"
         );
         assert!(ClientError::from_rpc(Some(&RpcStatus::default())).is_none());
         assert!(ClientError::from_rpc(None).is_none());
@@ -266,23 +280,25 @@ mod tests {
         let error = ClientError::from(Status::permission_denied("no"));
         assert_eq!((error.reason(), error.origin()), (None, Origin::Server));
         assert_eq!(error.to_string(), "no [PermissionDenied]");
-        let late = ClientError::from(Status::deadline_exceeded("upstream request timeout"));
+        let timeout = ClientError::from(Status::deadline_exceeded("upstream request timeout"));
         assert!(
-            late.advice()
+            timeout
+                .advice()
                 .is_some_and(|advice| advice.starts_with("allow more time")),
-            "{late}"
+            "{timeout}"
         );
     }
 
     #[test]
-    fn a_deadline_that_tonic_kept_is_no_missing_server() {
-        let late = ClientError::from(Status::from_error(Box::new(tonic::TimeoutExpired(()))));
+    fn local_timeout_is_not_a_transport_error() {
+        let timeout = ClientError::from(Status::from_error(Box::new(tonic::TimeoutExpired(()))));
         let expected = (Origin::Client, Code::DeadlineExceeded, Some(Reason::DeadlineExceeded));
-        assert_eq!((late.origin(), late.code(), late.reason()), expected);
+        assert_eq!((timeout.origin(), timeout.code(), timeout.reason()), expected);
         assert!(
-            late.advice()
+            timeout
+                .advice()
                 .is_some_and(|advice| advice.starts_with("allow more time")),
-            "{late}"
+            "{timeout}"
         );
         let broken = ClientError::from(Status::from_error(Box::new(std::io::Error::other("gone"))));
         assert_eq!(broken.origin(), Origin::Transport);
@@ -294,29 +310,30 @@ mod tests {
 
     #[test]
     fn a_missed_deadline_includes_the_last_rejection() {
-        let last = |error: ClientError| ClientError::deadline_exceeded("no answer within 1s", Some(error));
-        let refused = last(ClientError::transport(TransportFailure::Refused, "nobody listens"));
+        let timeout_after = |error: ClientError| ClientError::deadline_exceeded("no response within 1s", Some(error));
+        let refused = timeout_after(ClientError::transport(TransportFailure::Refused, "nobody listens"));
         assert_eq!(refused.code(), Code::DeadlineExceeded);
         assert!(
             refused.to_string().contains("nobody listens") && refused.to_string().contains("omma serve"),
             "{refused}"
         );
-        let full = last(
+        let overloaded = timeout_after(
             ApiError::new(Reason::Overloaded, "the queue is full")
                 .to_status()
                 .into(),
         );
         assert!(
-            full.to_string()
+            overloaded
+                .to_string()
                 .ends_with("[DEADLINE_EXCEEDED]: slow down and try again"),
-            "{full}"
+            "{overloaded}"
         );
-        let electing = last(ApiError::new(Reason::NotLeader, "another leads").to_status().into());
+        let not_leader = timeout_after(ApiError::new(Reason::NotLeader, "another leads").to_status().into());
         assert!(
-            electing
+            not_leader
                 .advice()
                 .is_some_and(|advice| advice.starts_with("allow more time")),
-            "{electing}"
+            "{not_leader}"
         );
     }
 }

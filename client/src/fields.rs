@@ -1,4 +1,4 @@
-//! The fields of a collection.
+//! Adds, trains and drops the fields of a collection.
 
 use std::time::Duration;
 
@@ -11,27 +11,34 @@ use omma_proto::v1::{
 use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
 
-/// The least deadline for adding tags or a map, for which the server embeds words and lays out a sample.
-const TIME_FOR_WEIGHTS: Duration = Duration::from_secs(300);
+/// The minimum timeout for adding tags or a map, because the server must embed the names and compute a layout.
+const SLOW_FIELD_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl Omma {
-    /// Adds a field. If Omma computes it, the answer names the job that backfills it: see [`Omma::wait_for_job`]. For a
-    /// field that the collection has, this finds its job, or starts it again.
+    /// Adds a field. For a computed field, the response contains the ID of its backfill job (see
+    /// [`Omma::wait_for_job`]). If the field already exists, its job is returned or restarted.
+    ///
+    /// # Errors
+    /// Fails if the collection or the model does not exist, the definition is invalid, or a quota is exceeded.
     pub async fn add_field(&self, collection: &str, field: Field) -> Result<AddFieldResponse, ClientError> {
         let is_slow = [source::TAGS, source::MAP].contains(&field.source.as_str());
-        let least = if is_slow { TIME_FOR_WEIGHTS } else { Duration::ZERO };
+        let min_timeout = if is_slow { SLOW_FIELD_TIMEOUT } else { Duration::ZERO };
         let request = AddFieldRequest {
             collection: collection.to_owned(),
             field: Some(field),
             request_id: new_request_id(),
         };
         let send = |request| async move { self.collections().add_field(request).await };
-        self.with_timeout(self.timeout().max(least))
+        self.with_timeout(self.timeout().max(min_timeout))
             .call("AddField", request, send)
             .await
     }
 
-    /// Learns a projection from labels, and adds it as a field if it is better than its input. The request id is set here.
+    /// Trains a projection from labels, and adds it as a field if it outperforms its input field. The request ID is
+    /// generated automatically.
+    ///
+    /// # Errors
+    /// Fails if the collection or the input field does not exist, or if there are too few labeled images.
     pub async fn learn_projection(
         &self,
         request: LearnProjectionRequest,
@@ -44,7 +51,10 @@ impl Omma {
         self.call("LearnProjection", request, send).await
     }
 
-    /// The projection of a field, with its weights.
+    /// Returns a field's projection, including its weights.
+    ///
+    /// # Errors
+    /// Fails if the collection or the field does not exist, or if the field has no weights.
     pub async fn get_projection(&self, collection: &str, field: &str) -> Result<Projection, ClientError> {
         let request = GetProjectionRequest {
             collection: collection.to_owned(),
@@ -57,8 +67,11 @@ impl Omma {
             .ok_or_else(|| ClientError::malformed("projection"))
     }
 
-    /// Drops a field, and deletes its values. Fails with the reason `FieldInUse` if it is the default and no
-    /// other one can take its place.
+    /// Drops a field and deletes its values. Returns the updated collection.
+    ///
+    /// # Errors
+    /// Fails with `FieldNotFound` if the field does not exist, and with `FieldInUse` if it is the default field and no
+    /// other field can replace it.
     pub async fn drop_field(&self, collection: &str, field: &str) -> Result<Collection, ClientError> {
         let collection = collection.to_owned();
         let field = field.to_owned();

@@ -12,32 +12,31 @@ use omma_proto::v1::{
 use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
 
-/// A new image with an encoded picture.
-pub fn image_from_content(id: impl Into<String>, picture: impl Into<Bytes>) -> NewImage {
+/// Creates a [`NewImage`] from the bytes of an image file.
+pub fn image_from_content(id: impl Into<String>, content: impl Into<Bytes>) -> NewImage {
     NewImage {
         id: id.into(),
-        data: Some(Data::Content(picture.into())),
+        data: Some(Data::Content(content.into())),
         ..NewImage::default()
     }
 }
 
-/// A new image with an embedding that was computed elsewhere, for the collection's `embedding_field`.
+/// Creates a [`NewImage`] from a precomputed embedding for the collection's `embedding_field`.
 pub fn image_from_embedding(id: impl Into<String>, values: Vec<f32>) -> NewImage {
-    let content = Some(Data::Embedding(Embedding { values }));
     NewImage {
         id: id.into(),
-        data: content,
+        data: Some(Data::Embedding(Embedding { values })),
         ..NewImage::default()
     }
 }
 
-/// Gives a new image an embedding of a field. Beside a picture, the field must be a supplied one.
+/// Adds an embedding for `field` to `image`. If the image also has content, the field must be client-supplied.
 pub fn with_embedding(mut image: NewImage, field: impl Into<String>, values: Vec<f32>) -> NewImage {
     image.embeddings.insert(field.into(), Embedding { values });
     image
 }
 
-/// A put that gives a stored image an embedding of a supplied field, and leaves all else of it as it is.
+/// Creates an upsert that sets one client-supplied embedding of a stored image, and changes nothing else.
 pub fn embedding_update(id: impl Into<String>, field: impl Into<String>, values: Vec<f32>) -> NewImage {
     let field = field.into();
     with_embedding(
@@ -51,31 +50,31 @@ pub fn embedding_update(id: impl Into<String>, field: impl Into<String>, values:
     )
 }
 
-/// How images are read. By default linearizable, without embeddings.
+/// Options for reading images. By default, reads are linearizable and omit embeddings and thumbnails.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ReadOptions {
-    /// How fresh the answer must be.
+    /// The read consistency level.
     pub consistency: Consistency,
     /// Return each image's embeddings.
     pub include_embeddings: bool,
     /// Return each image's thumbnail.
     pub include_thumbnail: bool,
-    /// In a batch, return what each image would pass on if it were renamed.
+    /// Return each image's rename token, which transfers its data to a new ID. Only applies to batch reads.
     pub include_rename_token: bool,
 }
 
-/// The result for one image of a put or an update.
+/// The result of an upsert or an update for one image.
 #[derive(Debug, Clone)]
 pub struct UpsertOutcome {
-    /// The image's id.
+    /// The image's ID.
     pub id: String,
     /// What happened to the image, or why it was not stored.
     pub result: Result<WriteEffect, ClientError>,
-    /// Its copies that were stored already, if the image has asked with `find_duplicates`.
+    /// The existing copies of the image, if the request set `find_duplicates`.
     pub duplicates: Vec<Duplicate>,
     /// Whether `duplicates` may be incomplete, for example because the collection has no thumbnails.
     pub duplicates_incomplete: bool,
-    /// The fields whose values have ended with the replaced image, such as supplied embeddings of another picture.
+    /// The fields whose values were dropped because the content changed, such as client-supplied embeddings.
     pub dropped_fields: Vec<String>,
 }
 
@@ -96,8 +95,14 @@ impl UpsertOutcome {
 }
 
 impl Omma {
-    /// Stores 1 to 256 images. The outcomes have the same order. Images with a temporary error are retried. Those that are
-    /// still not known to be stored when the retries end have an error with [`ClientError::retry_after`].
+    /// Upserts 1 to 256 images, and returns their outcomes in the same order.
+    ///
+    /// Transient errors are retried. If an image's write is still unconfirmed after the last retry, its outcome is an
+    /// error that has a [`ClientError::retry_after`].
+    ///
+    /// # Errors
+    /// Fails if the whole request fails, for example with `CollectionNotFound`. Errors for individual images are
+    /// reported in their outcomes.
     pub async fn upsert_images(
         &self,
         collection: &str,
@@ -110,13 +115,16 @@ impl Omma {
         };
         let send = |request| async move { self.images().upsert_images(request).await };
         let response = self
-            .call_batch("UpsertImages", request, send, |answer| &answer.results)
+            .call_batch("UpsertImages", request, send, |response| &response.results)
             .await?;
-        self.remember(response.session_token.as_ref());
+        self.record_session_token(response.session_token.as_ref());
         Ok(response.results.into_iter().map(UpsertOutcome::from_result).collect())
     }
 
-    /// Reads one image. Fails with the reason `ImageNotFound` if it does not exist.
+    /// Reads one image.
+    ///
+    /// # Errors
+    /// Fails with `CollectionNotFound` or `ImageNotFound` if the collection or the image does not exist.
     pub async fn get_image(&self, collection: &str, id: &str, options: &ReadOptions) -> Result<Image, ClientError> {
         let request = GetImageRequest {
             collection: collection.to_owned(),
@@ -132,6 +140,9 @@ impl Omma {
     }
 
     /// Reads up to 1000 images. Returns those that exist, in the order of `ids`.
+    ///
+    /// # Errors
+    /// Fails with `CollectionNotFound` if the collection does not exist.
     pub async fn batch_get_images(
         &self,
         collection: &str,
@@ -159,13 +170,19 @@ impl Omma {
         }
     }
 
-    /// Deletes up to 1000 images; returns the number of those that existed.
+    /// Deletes up to 1000 images, and returns how many of them existed.
+    ///
+    /// # Errors
+    /// Fails with `CollectionNotFound` if the collection does not exist.
     pub async fn delete_images(&self, collection: &str, ids: Vec<String>) -> Result<u32, ClientError> {
         self.delete(collection, ids, BTreeMap::new()).await
     }
 
-    /// Deletes up to 1000 images, given as [`Image::etag`] by id, unless they have changed since. Returns the number of
-    /// those that were deleted.
+    /// Deletes up to 1000 images unless they have changed, and returns how many were deleted. `etags` maps each image
+    /// ID to its expected [`Image::etag`].
+    ///
+    /// # Errors
+    /// Fails with `CollectionNotFound` if the collection does not exist.
     pub async fn delete_unchanged(
         &self,
         collection: &str,
@@ -191,7 +208,7 @@ impl Omma {
         };
         let send = |request| async move { self.images().delete_images(request).await };
         let response = self.call("DeleteImages", request, send).await?;
-        self.remember(response.session_token.as_ref());
+        self.record_session_token(response.session_token.as_ref());
         Ok(response.deleted_count)
     }
 }

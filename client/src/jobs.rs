@@ -1,4 +1,4 @@
-//! Jobs: long work of the cluster.
+//! Monitors and controls background jobs.
 
 use std::time::Duration;
 
@@ -10,11 +10,13 @@ use omma_proto::v1::{
 use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
 
-/// Pause between two looks at a job.
-const POLL: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Omma {
-    /// The jobs that have not ended and the latest that have, the newest first: those of one collection, or of all.
+    /// Returns the active and recently finished jobs, newest first, of one collection or of all collections.
+    ///
+    /// # Errors
+    /// Fails if the RPC fails. See [`ClientError`] for the errors that all RPCs share.
     pub async fn list_jobs(&self, collection: Option<&str>) -> Result<Vec<Job>, ClientError> {
         let request = ListJobsRequest {
             collection: collection.unwrap_or_default().to_owned(),
@@ -23,14 +25,20 @@ impl Omma {
         Ok(self.call("ListJobs", request, send).await?.jobs)
     }
 
-    /// One job. Fails with the reason `JobNotFound` if it does not exist, or ended long ago.
+    /// Returns a job's state and progress.
+    ///
+    /// # Errors
+    /// Fails with `JobNotFound` if the job does not exist, or finished long ago.
     pub async fn get_job(&self, job_id: u64) -> Result<Job, ClientError> {
         let send = |request| async move { self.jobs().get_job(request).await };
         self.take_job(self.call("GetJob", GetJobRequest { job_id }, send).await?.job)
     }
 
-    /// A page of the images that a job has skipped, ordered by id. `page_token` is empty for the first one. A page may be empty
-    /// although more follow.
+    /// Returns one page of the images that a job has skipped, sorted by ID. `page_token` is empty for the first page. A
+    /// page can be empty even if more follow.
+    ///
+    /// # Errors
+    /// Fails with `JobNotFound` if the job does not exist.
     pub async fn list_skipped_images(
         &self,
         job_id: u64,
@@ -45,23 +53,29 @@ impl Omma {
         self.call("ListSkippedImages", request, send).await
     }
 
-    /// Waits until a job is done, cancelled, failed, or waiting because it has done all that it can; also while it is queued
-    /// or paused.
-    /// Calls `progress` a few times a second. Only each look at the job has a deadline: drop the future to stop waiting,
-    /// which leaves the job running.
+    /// Polls a job while it is queued, running or paused, and calls `progress` after each poll. Returns the job once it
+    /// is done, cancelled, failed, or waiting for more work.
+    ///
+    /// There is no overall timeout. Dropping the future stops waiting, and leaves the job running.
+    ///
+    /// # Errors
+    /// Fails if polling fails. A job that has failed is not an error, so check the state of the returned job.
     pub async fn wait_for_job(&self, job_id: u64, mut progress: impl FnMut(&Job)) -> Result<Job, ClientError> {
-        let omma = self.patient();
+        let omma = self.for_long_operation();
         loop {
             let job = omma.get_job(job_id).await?;
             if !matches!(job.state(), JobState::Queued | JobState::Running | JobState::Paused) {
                 return Ok(job);
             }
             progress(&job);
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Pauses a job. Fails with the reason `JobEnded` if it is done or cancelled.
+    /// Pauses a job.
+    ///
+    /// # Errors
+    /// Fails with `JobNotFound` if the job does not exist, and with `JobEnded` if it is done or cancelled.
     pub async fn pause_job(&self, job_id: u64) -> Result<Job, ClientError> {
         let request = PauseJobRequest {
             job_id,
@@ -71,7 +85,10 @@ impl Omma {
         self.take_job(self.call("PauseJob", request, send).await?.job)
     }
 
-    /// Resumes a job where it was paused, or where it has failed.
+    /// Resumes a paused or failed job from where it stopped.
+    ///
+    /// # Errors
+    /// Fails with `JobNotFound` if the job does not exist.
     pub async fn resume_job(&self, job_id: u64) -> Result<Job, ClientError> {
         let request = ResumeJobRequest {
             job_id,
@@ -81,7 +98,10 @@ impl Omma {
         self.take_job(self.call("ResumeJob", request, send).await?.job)
     }
 
-    /// Ends a job for good. What it has done stays done.
+    /// Cancels a job permanently, without undoing its completed work.
+    ///
+    /// # Errors
+    /// Fails with `JobNotFound` if the job does not exist.
     pub async fn cancel_job(&self, job_id: u64) -> Result<Job, ClientError> {
         let request = CancelJobRequest {
             job_id,
@@ -91,10 +111,10 @@ impl Omma {
         self.take_job(self.call("CancelJob", request, send).await?.job)
     }
 
-    /// The job of an answer. Later reads of the session see what it has done so far.
+    /// Unwraps the job in a response, and records its session token so that later reads see the job's writes so far.
     pub(crate) fn take_job(&self, job: Option<Job>) -> Result<Job, ClientError> {
         let job = job.ok_or_else(|| ClientError::malformed("job"))?;
-        self.remember(job.session_token.as_ref());
+        self.record_session_token(job.session_token.as_ref());
         Ok(job)
     }
 }

@@ -1,25 +1,26 @@
-//! Rust client of Omma, an image-search engine that finds the stored images which look most like a given picture.
+//! The Rust client for Omma, a distributed image search engine.
 //!
 //! ```no_run
-//! # async fn example() -> Result<(), omma_client::ClientError> {
+//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! use omma_client::{Omma, SearchOptions, query};
 //!
 //! let omma = Omma::connect("http://127.0.0.1:7700").await?;
-//! let picture = std::fs::read("cat.jpg").unwrap_or_default();
-//! let answer = omma.search("photos", query::picture(picture, 10), &SearchOptions::default()).await?;
-//! for hit in answer.hits {
+//! let query = query::text("a red bicycle", 10);
+//! let response = omma.search("photos", query, &SearchOptions::default()).await?;
+//! for hit in response.hits {
 //!     println!("{:.3} {}", hit.score, hit.id);
 //! }
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! Every call has a deadline that includes its retries: 30 s, unless [`Builder::timeout`] sets another. Calls are
-//! retried if the connection broke or the server says that it helps. Writes can be retried because each carries a
-//! request id. [`Omma::ingest`] stores many images, and survives broken connections.
+//! Every request has a timeout that includes its retries. It defaults to 30 s, and can be set with
+//! [`Builder::timeout`]. Requests are retried after connection failures and transient server errors. This is safe for
+//! writes, because each carries a request ID. To store many images, use [`Omma::ingest`], which streams them and
+//! reconnects automatically.
 //!
-//! With the feature `trace`, each call is a `tracing` span and sends its W3C context. So the traces of a program with
-//! OpenTelemetry's layer include Omma.
+//! With the `trace` feature, each RPC creates a `tracing` span and propagates its W3C trace context, so Omma's spans
+//! appear in your program's OpenTelemetry traces.
 
 #![forbid(unsafe_code)]
 

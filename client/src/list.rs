@@ -8,27 +8,30 @@ use omma_proto::v1::{
 use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
 
-/// What to list. By default all images, ordered by id, without embeddings, 100 per page.
+/// Options for listing images. By default, all images are listed by ID, 100 per page and without embeddings.
 #[derive(Debug, Clone, Default)]
 pub struct ListOptions {
     /// Only images that satisfy this filter.
     pub filter: Option<Filter>,
-    /// Only images whose id begins with this.
+    /// Only images whose ID starts with this prefix.
     pub id_prefix: String,
-    /// Order by an attribute or by the time of insertion, instead of the id.
+    /// Order by an attribute or by the time of insertion, instead of the ID.
     pub order: Option<ImageOrder>,
-    /// Most images per page, up to 1000; 0 means 100.
+    /// The maximum number of images per page, up to 1000. 0 means 100.
     pub page_size: u32,
     /// Return each image's embeddings.
     pub include_embeddings: bool,
     /// Return each image's thumbnail.
     pub include_thumbnail: bool,
-    /// How fresh the answer must be.
+    /// The read consistency level.
     pub consistency: Consistency,
 }
 
 impl Omma {
-    /// One page of images. `page_token` comes from the previous page, and is empty for the first one.
+    /// Returns one page of images. `page_token` comes from the previous page, and is empty for the first one.
+    ///
+    /// # Errors
+    /// Fails if the collection does not exist, or if the options or the page token are invalid.
     pub async fn list_images(
         &self,
         collection: &str,
@@ -51,25 +54,37 @@ impl Omma {
         self.call("ListImages", request, send).await
     }
 
-    /// Calls `take` with each image of a list, page by page, until the end or until `take` returns `false`.
+    /// Calls `visit` for each matching image, fetching one page at a time. Stops early if `visit` returns `false`.
+    ///
+    /// # Errors
+    /// Fails if a page cannot be fetched. See [`Omma::list_images`].
+    // RENAME: for_each_image
     pub async fn each_image(
         &self,
         collection: &str,
         options: &ListOptions,
-        mut take: impl FnMut(Image) -> bool,
+        mut visit: impl FnMut(Image) -> bool,
     ) -> Result<(), ClientError> {
         let mut page_token = String::new();
         loop {
             let page = self.list_images(collection, options, &page_token).await?;
-            if !page.images.into_iter().all(&mut take) || page.next_page_token.is_empty() {
+            for image in page.images {
+                if !visit(image) {
+                    return Ok(());
+                }
+            }
+            if page.next_page_token.is_empty() {
                 return Ok(());
             }
             page_token = page.next_page_token;
         }
     }
 
-    /// Number of images that satisfy a filter, or of all images. Also the number of images for each value of up to 16
-    /// `attributes`: the `max_values` most frequent ones, up to 1000, where 0 means 100.
+    /// Counts the images that match `filter`, or all images. For each of up to 16 `attributes`, it also returns counts
+    /// for the `max_values` most frequent values. `max_values` is at most 1000, and 0 means 100.
+    ///
+    /// # Errors
+    /// Fails if the collection does not exist, or if an argument is invalid.
     pub async fn count_images(
         &self,
         collection: &str,
@@ -81,7 +96,10 @@ impl Omma {
             .await
     }
 
-    /// As [`Omma::count_images`], with each time as the beginning of its day, month or year in UTC.
+    /// Like [`Omma::count_images`], but groups timestamps by day, month or year in UTC.
+    ///
+    /// # Errors
+    /// Fails if the collection does not exist, or if an argument is invalid.
     pub async fn count_by_period(
         &self,
         collection: &str,
@@ -103,8 +121,11 @@ impl Omma {
         self.call("CountImages", request, send).await
     }
 
-    /// Starts a job that deletes all images that satisfy a filter, and gives it two seconds. If `collection` is an alias,
-    /// the job stays with the collection that has it now.
+    /// Starts a job that deletes all images that match `filter`, and waits up to two seconds for it to finish. If
+    /// `collection` is an alias, it is resolved once, when the job starts.
+    ///
+    /// # Errors
+    /// See [`Omma::delete_matching_images`].
     pub async fn start_deletion(&self, collection: &str, filter: Filter) -> Result<Job, ClientError> {
         self.take_job(self.delete_matching_images(collection, filter).await?.job)
     }
@@ -128,9 +149,11 @@ impl Omma {
         self.call("DeleteMatchingImages", request, send).await
     }
 
-    /// As [`Omma::start_deletion`], and then [`Omma::wait_for_job`]. Returns the number of deleted images, which may be
-    /// too low if a shard node has failed meanwhile. Fails with the code `Cancelled` if the job is cancelled, and
-    /// with `Aborted` if it fails.
+    /// Deletes all images that match `filter`, and waits for the job to finish. Returns the number of deleted images,
+    /// which can be too low if a shard node failed during the job.
+    ///
+    /// # Errors
+    /// Fails if the job cannot be started, is cancelled (code `Cancelled`), or fails (code `Aborted`).
     pub async fn delete_matching(
         &self,
         collection: &str,

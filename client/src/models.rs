@@ -1,4 +1,4 @@
-//! The cluster's models, and how their files get there.
+//! Lists, uploads, loads and deletes the cluster's models.
 
 use std::io::SeekFrom;
 use std::path::{Path, PathBuf};
@@ -15,14 +15,14 @@ use tokio::time::{Instant, sleep};
 use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
 
-/// Most bytes of one upload request, and the least to which a server's limit may bring that down.
-const PART_BYTES: u64 = 2 << 20;
-const LEAST_PART_BYTES: u64 = 4 << 10;
-/// How often the cluster may lose a part of one file, or not take it, before the upload fails.
-const MAX_SETBACKS: u32 = 8;
-/// Longest wait for the shard nodes to get and load a model, and the pause between two questions.
+/// The initial size of an upload chunk. It is reduced, down to about `MIN_CHUNK_BYTES`, if the server rejects it.
+const MAX_CHUNK_BYTES: u64 = 2 << 20;
+const MIN_CHUNK_BYTES: u64 = 4 << 10;
+/// The maximum number of chunks of one file that may make no progress before the upload fails.
+const MAX_STALLED_CHUNKS: u32 = 8;
+/// The maximum time to wait for the shard nodes to fetch and load a model.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(3600);
-const POLL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The files of a model on this machine, with their digests.
 #[derive(Debug, Clone)]
@@ -32,22 +32,28 @@ pub struct ModelFolder {
 }
 
 impl ModelFolder {
-    /// Hashes the files at `paths`, which are within `folder` and have '/' between their parts. No other file is read or
-    /// sent. Blocks.
+    /// Hashes the files at `paths`, which are relative to `folder` and use '/' as the separator. No other files are
+    /// read or uploaded. Performs blocking I/O.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be read.
     pub fn read(folder: &Path, paths: impl IntoIterator<Item = String>) -> Result<Self, ClientError> {
-        let file = |path: String| {
-            let whole = folder.join(&path);
+        let hash_file = |path: String| {
+            let full_path = folder.join(&path);
             let mut hasher = blake3::Hasher::new();
-            std::fs::File::open(&whole)
+            std::fs::File::open(&full_path)
                 .and_then(|file| hasher.update_reader(file))
-                .map_err(unreadable(&whole))?;
+                .map_err(read_error(&full_path))?;
             Ok(ModelFile {
                 path,
                 size_bytes: hasher.count(),
                 digest: hasher.finalize().as_bytes().to_vec(),
             })
         };
-        let mut files = paths.into_iter().map(file).collect::<Result<Vec<_>, ClientError>>()?;
+        let mut files = paths
+            .into_iter()
+            .map(hash_file)
+            .collect::<Result<Vec<_>, ClientError>>()?;
         files.sort_by(|a, b| a.path.cmp(&b.path));
         Ok(Self {
             folder: folder.to_owned(),
@@ -55,44 +61,55 @@ impl ModelFolder {
         })
     }
 
-    /// The files, ordered by path as in [`Model::files`].
+    /// Returns the files, sorted by path as in [`Model::files`].
     pub fn files(&self) -> &[ModelFile] {
         &self.files
     }
 
-    /// Size of all files.
+    /// Returns the total size of the files.
     pub fn size_bytes(&self) -> u64 {
         self.files.iter().map(|file| file.size_bytes).sum()
     }
 }
 
-fn unreadable(path: &Path) -> impl Fn(std::io::Error) -> ClientError {
+fn read_error(path: &Path) -> impl Fn(std::io::Error) -> ClientError {
     move |error| ClientError::invalid(format!("cannot read {}: {error}", path.display()))
 }
 
 impl Omma {
-    /// The cluster's models, ordered by name, and the name of its default model.
+    /// Returns the cluster's models, sorted by name, and the name of its default model.
+    ///
+    /// # Errors
+    /// Fails if the RPC fails. See [`ClientError`] for the errors that all RPCs share.
     pub async fn list_models(&self) -> Result<ListModelsResponse, ClientError> {
         let send = |request| async move { self.models().list_models(request).await };
         self.call("ListModels", ListModelsRequest {}, send).await
     }
 
-    /// Uploads what the cluster lacks of a model's files, so it also goes on with an interrupted upload. Calls `progress`
-    /// with the bytes that the cluster has. [`Omma::load_model`] must follow within an hour.
+    /// Uploads a model's files, skipping any data that the cluster already has. Calls `progress` with the number of
+    /// bytes that the cluster has received. Call [`Omma::load_model`] within an hour afterwards.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be read or has changed since it was hashed, or if the server rejects the upload.
     pub async fn upload_model(&self, model: &ModelFolder, mut progress: impl FnMut(u64)) -> Result<(), ClientError> {
-        let omma = self.patient();
-        let mut before = 0;
+        let omma = self.for_long_operation();
+        let mut completed_bytes = 0;
         for file in &model.files {
-            omma.upload_file(&model.folder.join(&file.path), file, |received| {
-                progress(before + received)
+            omma.upload_file(&model.folder.join(&file.path), file, |received_bytes| {
+                progress(completed_bytes + received_bytes)
             })
             .await?;
-            before += file.size_bytes;
+            completed_bytes += file.size_bytes;
         }
         Ok(())
     }
 
-    async fn upload_file(&self, path: &Path, file: &ModelFile, mut tell: impl FnMut(u64)) -> Result<(), ClientError> {
+    async fn upload_file(
+        &self,
+        path: &Path,
+        file: &ModelFile,
+        mut progress: impl FnMut(u64),
+    ) -> Result<(), ClientError> {
         let upload = async |offset, data: Vec<u8>| {
             let digest = file.digest.clone();
             let size_bytes = file.size_bytes;
@@ -105,62 +122,65 @@ impl Omma {
             let send = |request| async move { self.models().upload_model_file(request).await };
             self.call("UploadModelFile", request, send)
                 .await
-                .map(|answer| answer.received_bytes)
+                .map(|response| response.received_bytes)
         };
-        let mut source = tokio::fs::File::open(path).await.map_err(unreadable(path))?;
+        let mut source = tokio::fs::File::open(path).await.map_err(read_error(path))?;
         let mut offset = upload(0, Vec::new()).await?;
-        let mut part_bytes = PART_BYTES;
-        let mut setbacks = 0;
+        let mut chunk_bytes = MAX_CHUNK_BYTES;
+        let mut stalled_chunks = 0;
         while offset < file.size_bytes {
-            tell(offset);
-            let mut data = vec![0; part_bytes.min(file.size_bytes - offset) as usize];
-            source.seek(SeekFrom::Start(offset)).await.map_err(unreadable(path))?;
-            source.read_exact(&mut data).await.map_err(unreadable(path))?;
+            progress(offset);
+            let mut data = vec![0; chunk_bytes.min(file.size_bytes - offset) as usize];
+            source.seek(SeekFrom::Start(offset)).await.map_err(read_error(path))?;
+            source.read_exact(&mut data).await.map_err(read_error(path))?;
             match upload(offset, data).await {
-                Ok(received) => {
-                    setbacks += u32::from(received <= offset);
-                    offset = received;
+                Ok(received_bytes) => {
+                    stalled_chunks += u32::from(received_bytes <= offset);
+                    offset = received_bytes;
                 }
-                Err(error) if error.reason() == Some(Reason::MessageTooLarge) && part_bytes > LEAST_PART_BYTES => {
-                    part_bytes /= 4;
+                Err(error) if error.reason() == Some(Reason::MessageTooLarge) && chunk_bytes > MIN_CHUNK_BYTES => {
+                    chunk_bytes /= 4;
                 }
                 Err(error) => return Err(error),
             }
-            if setbacks > MAX_SETBACKS {
+            if stalled_chunks > MAX_STALLED_CHUNKS {
                 let text = format!(
-                    "the cluster does not keep {}: has the file changed meanwhile?",
+                    "the cluster keeps discarding {}: has the file changed during the upload?",
                     path.display()
                 );
                 return Err(ClientError::invalid(text));
             }
         }
-        tell(file.size_bytes);
+        progress(file.size_bytes);
         Ok(())
     }
 
-    /// Lets the shard nodes load a model whose `files` were uploaded, or a built-in one without files, and waits up to an
-    /// hour for them. Calls `progress` meanwhile. Fails with the reason `UnusableModel` if a node cannot run it, and with
-    /// `ModelExists` if another model has the name.
+    /// Makes the shard nodes load a model, and waits up to an hour for them while calling `progress`. The `files` must
+    /// have been uploaded, and are empty for a built-in model.
+    ///
+    /// # Errors
+    /// Fails with `UnusableModel` if a node cannot run the model, with `ModelExists` if its name is taken, and with
+    /// `DeadlineExceeded` after an hour.
     pub async fn load_model(
         &self,
         name: &str,
         files: &[ModelFile],
         mut progress: impl FnMut(&LoadModelResponse),
     ) -> Result<Model, ClientError> {
-        let omma = &self.patient();
-        let begun = Instant::now();
+        let omma = &self.for_long_operation();
+        let start = Instant::now();
         let request = LoadModelRequest {
             model: name.to_owned(),
             files: files.to_vec(),
         };
-        while begun.elapsed() < LOAD_TIMEOUT {
+        while start.elapsed() < LOAD_TIMEOUT {
             let send = |request| async move { omma.models().load_model(request).await };
-            let answer = omma.call("LoadModel", request.clone(), send).await?;
-            if let Some(model) = answer.model {
+            let response = omma.call("LoadModel", request.clone(), send).await?;
+            if let Some(model) = response.model {
                 return Ok(model);
             }
-            progress(&answer);
-            sleep(POLL).await;
+            progress(&response);
+            sleep(POLL_INTERVAL).await;
         }
         Err(ClientError::deadline_exceeded(
             format!("the shard nodes have not loaded {name} within an hour"),
@@ -168,7 +188,10 @@ impl Omma {
         ))
     }
 
-    /// Deletes a model from the cluster. Fails with the reason `ModelInUse` if a collection uses it.
+    /// Deletes a model from the cluster.
+    ///
+    /// # Errors
+    /// Fails with `ModelNotFound` if the model does not exist, and with `ModelInUse` if a collection uses it.
     pub async fn delete_model(&self, name: &str) -> Result<(), ClientError> {
         let request = DeleteModelRequest {
             model: name.to_owned(),

@@ -1,14 +1,14 @@
-//! Creates queries. `k` is the number of hits, 1 to 1000; 0 means 10.
+//! Functions that build queries. In all of them, `k` is the number of hits, from 1 to 1000. 0 means 10.
 
 use bytes::Bytes;
 use omma_proto::v1::query::Target;
-use omma_proto::v1::weighted_target::Target as Part;
-use omma_proto::v1::{BoundingBox, Embedding, Filter, GroupBy, Query, WeightedField, WeightedTarget};
+use omma_proto::v1::{BoundingBox, Embedding, Filter, GroupBy, Query, WeightedField, WeightedTarget, weighted_target};
 
-/// The lowest relevance of images that really match a query, with every model: a value for `Query::min_relevance`.
+/// The value of `Query::min_relevance` that keeps only good matches, regardless of the model.
+// RENAME: MIN_MATCH_RELEVANCE
 pub const ALIKE: f32 = 0.5;
 
-fn of(target: Target, k: u32) -> Query {
+fn from_target(target: Target, k: u32) -> Query {
     Query {
         target: Some(target),
         k,
@@ -16,61 +16,63 @@ fn of(target: Target, k: u32) -> Query {
     }
 }
 
-/// The images that look most like an encoded picture.
+/// Searches for images that are similar to an image file.
+// RENAME: image
 pub fn picture(bytes: impl Into<Bytes>, k: u32) -> Query {
-    of(Target::Image(bytes.into()), k)
+    from_target(Target::Image(bytes.into()), k)
 }
 
-/// The images nearest to an embedding.
+/// Searches for the nearest neighbors of an embedding.
 pub fn embedding(values: Vec<f32>, k: u32) -> Query {
-    of(Target::Embedding(Embedding { values }), k)
+    from_target(Target::Embedding(Embedding { values }), k)
 }
 
-/// The images nearest to a stored image, without that image.
+/// Searches for images that are similar to a stored image, which is excluded from the results.
+// RENAME: image_id
 pub fn stored(image_id: impl Into<String>, k: u32) -> Query {
-    of(Target::ImageId(image_id.into()), k)
+    from_target(Target::ImageId(image_id.into()), k)
 }
 
-/// The images that show what the words describe, such as "a red bicycle".
-pub fn text(words: impl Into<String>, k: u32) -> Query {
-    of(Target::Text(words.into()), k)
+/// Searches for images that match a text, such as "a red bicycle".
+pub fn text(text: impl Into<String>, k: u32) -> Query {
+    from_target(Target::Text(text.into()), k)
 }
 
-/// Combines up to 16 targets, each with its weight. A negative weight avoids what is similar to its target.
-pub fn terms(targets: impl IntoIterator<Item = (Part, f32)>, k: u32) -> Query {
-    let term = |(target, weight)| WeightedTarget {
-        target: Some(target),
-        weight: Some(weight),
-        r#box: None,
-    };
-    let mut terms: Vec<_> = targets.into_iter().map(term).collect();
-    if let [
-        WeightedTarget {
-            weight: Some(1.0),
-            target,
-            ..
-        },
-    ] = &mut terms[..]
-        && let Some(target) = target.take()
-    {
-        return of(target.into(), k);
+/// Combines up to 16 weighted targets. A negative weight steers the results away from its target.
+// RENAME: targets
+pub fn terms(targets: impl IntoIterator<Item = (weighted_target::Target, f32)>, k: u32) -> Query {
+    let mut targets: Vec<_> = targets.into_iter().collect();
+    if matches!(targets[..], [(_, 1.0)]) {
+        let (target, _) = targets.remove(0);
+        return from_target(target.into(), k);
     }
+
+    let targets = targets
+        .into_iter()
+        .map(|(target, weight)| WeightedTarget {
+            target: Some(target),
+            weight: Some(weight),
+            r#box: None,
+        })
+        .collect();
     Query {
-        targets: terms,
+        targets,
         k,
         ..Query::default()
     }
 }
 
-/// Searches for only a part of the query's picture or stored image.
-pub fn cropped(query: Query, part: BoundingBox) -> Query {
+/// Restricts the query image to a region.
+// RENAME: with_box
+pub fn cropped(query: Query, region: BoundingBox) -> Query {
     Query {
-        r#box: Some(part),
+        r#box: Some(region),
         ..query
     }
 }
 
 /// Limits the hits of a query to `max_hits` for each value of an attribute.
+// RENAME: with_group_by
 pub fn grouped(query: Query, attribute: impl Into<String>, max_hits: u32) -> Query {
     Query {
         group_by: Some(GroupBy {
@@ -82,6 +84,7 @@ pub fn grouped(query: Query, attribute: impl Into<String>, max_hits: u32) -> Que
 }
 
 /// Limits a query to images that satisfy the filter.
+// RENAME: with_filter
 pub fn filtered(query: Query, filter: Filter) -> Query {
     Query {
         filter: Some(filter),
@@ -89,7 +92,8 @@ pub fn filtered(query: Query, filter: Filter) -> Query {
     }
 }
 
-/// Lets a query compare these fields instead of the default one: up to 8, each with a weight from 0.001 to 100.
+/// Searches these fields instead of the default one. There can be up to 8, each with a weight from 0.001 to 100.
+// RENAME: with_fields
 pub fn using<N: Into<String>>(query: Query, fields: impl IntoIterator<Item = (N, f32)>) -> Query {
     let field = |(name, weight): (N, f32)| WeightedField {
         name: name.into(),

@@ -1,4 +1,4 @@
-//! Decides whether a failed call is retried. Pure.
+//! The retry policy for failed RPCs.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use tonic::Code;
 
 use crate::error::{ClientError, Origin};
 
-/// Whether a retry may help, and the least delay before it.
+/// Returns the minimum delay before a retry, or `None` if the error is permanent.
 ///
-/// A server says so with `RetryInfo`. After a broken connection, the next one may work.
-pub(crate) fn wait_before_retry(error: &ClientError) -> Option<Duration> {
+/// Connection errors are always retryable. Server errors are only retryable if they include a `RetryInfo`.
+pub(crate) fn min_retry_delay(error: &ClientError) -> Option<Duration> {
     if error.origin() == Origin::Transport {
         return Some(Duration::ZERO);
     }
@@ -21,30 +21,30 @@ pub(crate) fn wait_before_retry(error: &ClientError) -> Option<Duration> {
     }
 }
 
-/// The error of the first image that a retry may help.
+/// Returns the first retryable error among the per-image results.
 pub(crate) fn first_retryable(results: &[WriteResult]) -> Option<ClientError> {
     let mut errors = results
         .iter()
         .filter_map(|result| ClientError::from_rpc(result.error.as_ref()));
-    errors.find(|error| wait_before_retry(error).is_some())
+    errors.find(|error| min_retry_delay(error).is_some())
 }
 
-/// Delay before the next attempt; `None`: give up. `tries` attempts were made, and `limit` are allowed. If the server
-/// is overloaded, this limit does not apply, unless it is 1. `backoff` is the regular delay, `left` the time until the
-/// deadline.
-pub(crate) fn decide(
+/// Returns the delay before the next attempt, which is at least `backoff`, or `None` to give up.
+///
+/// If the server is overloaded, `max_attempts` is ignored unless it is 1, which disables retries.
+pub(crate) fn next_retry_delay(
     error: &ClientError,
-    tries: u32,
-    limit: u32,
+    attempts: u32,
+    max_attempts: u32,
     backoff: Duration,
-    left: Duration,
+    time_left: Duration,
 ) -> Option<Duration> {
-    let may_wait = error.reason() == Some(Reason::Overloaded) && limit > 1;
-    if tries >= limit && !may_wait {
+    let ignore_limit = error.reason() == Some(Reason::Overloaded) && max_attempts > 1;
+    if attempts >= max_attempts && !ignore_limit {
         return None;
     }
-    let wait = wait_before_retry(error)?.max(backoff);
-    (wait < left).then_some(wait)
+    let delay = min_retry_delay(error)?.max(backoff);
+    (delay < time_left).then_some(delay)
 }
 
 #[cfg(test)]
@@ -56,41 +56,49 @@ mod tests {
     use crate::error::TransportFailure;
 
     const BACKOFF: Duration = Duration::from_millis(10);
-    const LONG: Duration = Duration::from_secs(10);
+    const TIME_LEFT: Duration = Duration::from_secs(10);
 
-    fn of(reason: Reason) -> ClientError {
+    fn error_with(reason: Reason) -> ClientError {
         ApiError::new(reason, "x").to_status().into()
     }
 
     #[test]
     fn only_temporary_errors_are_retried() {
         for &reason in Reason::ALL {
-            let error = of(reason);
+            let error = error_with(reason);
             let expected = error.retry_after().map(|hint| hint.max(BACKOFF));
-            assert_eq!(decide(&error, 1, 3, BACKOFF, LONG), expected, "{reason:?}");
-            assert_eq!(decide(&error, 1, 1, BACKOFF, LONG), None, "{reason:?}");
+            assert_eq!(
+                next_retry_delay(&error, 1, 3, BACKOFF, TIME_LEFT),
+                expected,
+                "{reason:?}"
+            );
+            assert_eq!(next_retry_delay(&error, 1, 1, BACKOFF, TIME_LEFT), None, "{reason:?}");
         }
         let without_hint = ClientError::from(Status::unavailable("from a proxy"));
-        assert_eq!(decide(&without_hint, 1, 3, BACKOFF, LONG), None);
+        assert_eq!(next_retry_delay(&without_hint, 1, 3, BACKOFF, TIME_LEFT), None);
     }
 
     #[test]
-    fn calls_over_broken_connections_are_retried() {
+    fn connection_errors_are_retried() {
         let error = ClientError::transport(TransportFailure::Broken, "gone");
-        assert_eq!(decide(&error, 1, 3, BACKOFF, LONG), Some(BACKOFF));
-        assert_eq!(decide(&error, 1, 1, BACKOFF, LONG), None);
+        assert_eq!(next_retry_delay(&error, 1, 3, BACKOFF, TIME_LEFT), Some(BACKOFF));
+        assert_eq!(next_retry_delay(&error, 1, 1, BACKOFF, TIME_LEFT), None);
     }
 
     #[test]
-    fn tries_and_time_are_bounded() {
-        let moved = of(Reason::GroupUnavailable);
-        assert_eq!(decide(&moved, 3, 3, BACKOFF, LONG), None);
-        let busy = of(Reason::Overloaded);
+    fn attempts_and_time_are_bounded() {
+        let unavailable = error_with(Reason::GroupUnavailable);
+        assert_eq!(next_retry_delay(&unavailable, 3, 3, BACKOFF, TIME_LEFT), None);
+        let busy = error_with(Reason::Overloaded);
         assert!(
-            decide(&busy, 3, 3, BACKOFF, LONG).is_some(),
-            "it says when to come back"
+            next_retry_delay(&busy, 3, 3, BACKOFF, TIME_LEFT).is_some(),
+            "an overloaded server is retried beyond the attempt limit"
         );
-        assert_eq!(decide(&busy, 1, 1, BACKOFF, LONG), None, "no retries are wanted");
-        assert_eq!(decide(&busy, 1, 3, BACKOFF, Duration::from_millis(99)), None);
+        assert_eq!(
+            next_retry_delay(&busy, 1, 1, BACKOFF, TIME_LEFT),
+            None,
+            "retries are disabled"
+        );
+        assert_eq!(next_retry_delay(&busy, 1, 3, BACKOFF, Duration::from_millis(99)), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Searches.
+//! Search, recommendation and embedding RPCs.
 
 use omma_common::error::Reason;
 use omma_common::limits::DEFAULT_K;
@@ -10,28 +10,33 @@ use omma_proto::v1::{
 use crate::call::Omma;
 use crate::error::ClientError;
 
-/// Options of a search. By default linearizable, from all shard groups, without attributes.
+/// Options for a search. By default, it is linearizable, requires all shard groups, and returns no attributes.
 #[derive(Debug, Clone, Default)]
 pub struct SearchOptions {
-    /// How fresh the answer must be.
+    /// The read consistency level.
     pub consistency: Consistency,
-    /// Accept an answer without some shard groups. Its coverage says which are missing.
+    /// Return partial results if some shard groups fail. The response's `coverage` lists the missing groups.
     pub allow_partial: bool,
     /// Return each hit's attributes.
     pub include_attributes: bool,
-    /// Return only these of them, even without `include_attributes`.
+    /// Return only these attributes. Takes effect even without `include_attributes`.
     pub attribute_names: Vec<String>,
     /// Return each hit's thumbnail.
     pub include_thumbnail: bool,
 }
 
-/// How many of `k` hits are still to come.
-fn lacking(k: u32, found: usize) -> u32 {
-    (if k == 0 { DEFAULT_K } else { k }).saturating_sub(found as u32)
+/// Returns how many of the `k` requested hits have not been received yet.
+fn remaining_hits(k: u32, received_count: usize) -> u32 {
+    let k = if k == 0 { DEFAULT_K } else { k };
+    k.saturating_sub(received_count as u32)
 }
 
 impl Omma {
-    /// Answers one query. Returns the hits, best first, with coverage and timings.
+    /// Runs a query, and returns the hits, best first, with coverage and timings.
+    ///
+    /// # Errors
+    /// Fails if the collection does not exist, the query is invalid, or a shard group is unavailable and partial
+    /// results are not allowed.
     pub async fn search(
         &self,
         collection: &str,
@@ -41,8 +46,11 @@ impl Omma {
         self.search_page(collection, query, options, "").await
     }
 
-    /// The page of hits after the one with this `next_page_token`, which had the same query; the first page for an empty token.
-    /// If the hits do not fit into one answer, it asks for the rest.
+    /// Returns one page of hits. `page_token` is empty for the first page, and otherwise the `next_page_token` of the
+    /// previous page of the same query. A page that exceeds the message size limit is fetched in several requests.
+    ///
+    /// # Errors
+    /// Fails like [`Omma::search`], or if the page token is invalid.
     pub async fn search_page(
         &self,
         collection: &str,
@@ -66,25 +74,24 @@ impl Omma {
             .call("Search", request(query.k, page_token.to_owned()), send)
             .await?;
         while page.truncated {
-            let rest = self
-                .call(
-                    "Search",
-                    request(lacking(query.k, page.hits.len()), page.next_page_token),
-                    send,
-                )
-                .await?;
+            let k = remaining_hits(query.k, page.hits.len());
+            let rest = self.call("Search", request(k, page.next_page_token), send).await?;
             page.hits.extend(rest.hits);
             page.coverage = rest
                 .coverage
                 .filter(|coverage| !coverage.failures.is_empty())
                 .or(page.coverage);
-            (page.next_page_token, page.truncated) = (rest.next_page_token, rest.truncated);
+            page.next_page_token = rest.next_page_token;
+            page.truncated = rest.truncated;
         }
         Ok(page)
     }
 
-    /// Finds images for somebody who has liked some, and disliked others. The session tokens are set here. If the hits do not fit
-    /// into one answer, it asks for the rest.
+    /// Recommends images based on likes and dislikes. The session tokens are set automatically. A page that exceeds the
+    /// message size limit is fetched in several requests.
+    ///
+    /// # Errors
+    /// Fails if the collection does not exist, the request is invalid, or a shard group is unavailable.
     pub async fn recommend(&self, request: RecommendRequest) -> Result<RecommendResponse, ClientError> {
         let request = RecommendRequest {
             session_tokens: self.session_tokens(),
@@ -93,27 +100,24 @@ impl Omma {
         let send = |request| async move { self.searches().recommend(request).await };
         let mut page = self.call("Recommend", request.clone(), send).await?;
         while page.truncated {
-            let k = lacking(request.k, page.hits.len());
-            let page_token = page.next_page_token;
-            let rest = self
-                .call(
-                    "Recommend",
-                    RecommendRequest {
-                        k,
-                        page_token,
-                        ..request.clone()
-                    },
-                    send,
-                )
-                .await?;
+            let next_request = RecommendRequest {
+                k: remaining_hits(request.k, page.hits.len()),
+                page_token: page.next_page_token,
+                ..request.clone()
+            };
+            let rest = self.call("Recommend", next_request, send).await?;
             page.hits.extend(rest.hits);
-            (page.next_page_token, page.truncated) = (rest.next_page_token, rest.truncated);
+            page.next_page_token = rest.next_page_token;
+            page.truncated = rest.truncated;
         }
         Ok(page)
     }
 
-    /// The embeddings of up to 64 pictures or texts, in their order. An empty `field` is that of the model which a search would use.
-    /// Returns the name of the field, and the outcome for each input.
+    /// Embeds up to 64 images or texts. Returns the name of the field that was used, and one result per input, in
+    /// order. An empty `field` selects the one that a search would use.
+    ///
+    /// # Errors
+    /// Fails if the collection or the field does not exist. Errors for individual inputs are reported in their results.
     pub async fn embed(
         &self,
         collection: &str,
@@ -131,14 +135,18 @@ impl Omma {
         Ok((response.field, response.results.into_iter().map(outcome).collect()))
     }
 
-    /// Answers up to 64 queries. The outcomes have the same order. Those that do not fit into the answer are asked again alone.
+    /// Runs up to 64 queries, and returns their results in the same order. Queries whose hits do not fit in the
+    /// response are sent again individually.
+    ///
+    /// # Errors
+    /// Fails if the whole request fails. Errors for individual queries are reported in their results.
     pub async fn batch_search(
         &self,
         collection: &str,
         queries: Vec<Query>,
         options: &SearchOptions,
     ) -> Result<Vec<Result<SearchResponse, ClientError>>, ClientError> {
-        let asked = queries.len();
+        let query_count = queries.len();
         let request = BatchSearchRequest {
             collection: collection.to_owned(),
             queries: queries.clone(),
@@ -151,7 +159,7 @@ impl Omma {
         };
         let send = |request| async move { self.searches().batch_search(request).await };
         let response = self.call("BatchSearch", request, send).await?;
-        if response.results.len() != asked {
+        if response.results.len() != query_count {
             return Err(ClientError::malformed("result for each query"));
         }
         let mut outcomes = Vec::new();

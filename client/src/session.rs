@@ -1,12 +1,12 @@
-//! A session, whose reads see its own writes.
+//! Sessions, which provide read-your-writes consistency.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use omma_common::session::Session as Requirements;
 use omma_proto::v1::SessionToken;
 
-/// Most tokens to keep that cannot be merged, because a newer server made them.
-const MAX_FOREIGN: usize = 64;
+/// The maximum number of tokens to keep if they cannot be merged, because a newer server issued them.
+const MAX_UNMERGED_TOKENS: usize = 64;
 
 /// Collects the tokens of writes for later reads. Clones share them.
 ///
@@ -15,7 +15,7 @@ const MAX_FOREIGN: usize = 64;
 pub struct Session(Arc<Mutex<Vec<SessionToken>>>);
 
 impl Session {
-    /// A session without writes.
+    /// Creates an empty session.
     pub fn new() -> Self {
         Self::default()
     }
@@ -26,14 +26,14 @@ impl Session {
         let mut tokens = self.lock();
         tokens.push(token.clone());
         match Requirements::from_tokens(&tokens) {
-            Ok(joined) => *tokens = vec![joined.to_token()],
+            Ok(merged) => *tokens = vec![merged.to_token()],
             // This client cannot merge the tokens of a newer server, so it keeps the latest ones.
-            Err(_) if tokens.len() > MAX_FOREIGN => drop(tokens.remove(0)),
+            Err(_) if tokens.len() > MAX_UNMERGED_TOKENS => drop(tokens.remove(0)),
             Err(_) => {}
         }
     }
 
-    /// The tokens that a read must send.
+    /// Returns the tokens to send with a read.
     pub fn tokens(&self) -> Vec<SessionToken> {
         self.lock().clone()
     }
@@ -62,8 +62,8 @@ mod tests {
         }
         session.record(None);
         let tokens = session.clone().tokens();
-        let joined = Requirements::from_tokens(&tokens).unwrap();
-        assert_eq!((tokens.len(), joined.required(1), joined.required(2)), (1, 9, 7));
+        let merged = Requirements::from_tokens(&tokens).unwrap();
+        assert_eq!((tokens.len(), merged.required(1), merged.required(2)), (1, 9, 7));
     }
 
     #[test]
@@ -73,6 +73,9 @@ mod tests {
             session.record(Some(&SessionToken { value: vec![200, n] }));
         }
         let tokens = session.tokens();
-        assert_eq!((tokens.len(), tokens[MAX_FOREIGN - 1].value[1]), (MAX_FOREIGN, 99));
+        assert_eq!(
+            (tokens.len(), tokens[MAX_UNMERGED_TOKENS - 1].value[1]),
+            (MAX_UNMERGED_TOKENS, 99)
+        );
     }
 }

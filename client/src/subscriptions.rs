@@ -11,11 +11,15 @@ use omma_proto::v1::{
 use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
 
-/// How long a server may wait for an event before it answers without one.
-const MAX_WAIT: Duration = Duration::from_secs(15);
+/// The maximum time that the server holds a long poll open while there are no events.
+const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(15);
 
 impl Omma {
-    /// Creates a subscription. Each matching image that is stored afterwards makes one event. The request id is set here.
+    /// Creates a subscription, which emits an event for each matching image that is stored afterwards. The request ID
+    /// is generated automatically.
+    ///
+    /// # Errors
+    /// Fails if the collection does not exist, the name is taken, or the query is invalid.
     pub async fn create_subscription(&self, request: CreateSubscriptionRequest) -> Result<Subscription, ClientError> {
         let request = CreateSubscriptionRequest {
             request_id: new_request_id(),
@@ -28,9 +32,12 @@ impl Omma {
             .ok_or_else(|| ClientError::malformed("subscription"))
     }
 
-    /// The subscriptions of a collection, the oldest first.
+    /// Returns a collection's subscriptions, oldest first.
+    ///
+    /// # Errors
+    /// Fails with `CollectionNotFound` if the collection does not exist.
     pub async fn list_subscriptions(&self, collection: &str) -> Result<Vec<Subscription>, ClientError> {
-        let mut all = Vec::new();
+        let mut subscriptions = Vec::new();
         let mut page_token = String::new();
         let send = |request| async move { self.subscriptions().list_subscriptions(request).await };
         loop {
@@ -39,15 +46,18 @@ impl Omma {
                 page_token,
             };
             let page = self.call("ListSubscriptions", request, send).await?;
-            all.extend(page.subscriptions);
+            subscriptions.extend(page.subscriptions);
             if page.next_page_token.is_empty() {
-                return Ok(all);
+                return Ok(subscriptions);
             }
             page_token = page.next_page_token;
         }
     }
 
     /// Deletes a subscription and its events.
+    ///
+    /// # Errors
+    /// Fails with `SubscriptionNotFound` if the subscription does not exist.
     pub async fn delete_subscription(&self, collection: &str, name: &str) -> Result<(), ClientError> {
         let collection = collection.to_owned();
         let subscription = name.to_owned();
@@ -60,20 +70,23 @@ impl Omma {
         self.call("DeleteSubscription", request, send).await.map(drop)
     }
 
-    /// The next events after the request's cursor; none if there are no more for now.
+    /// Returns the events after the request's cursor. The page is empty if there are no new events.
+    ///
+    /// # Errors
+    /// Fails if the subscription does not exist, or if the cursor is invalid.
     pub async fn list_events(&self, request: ListEventsRequest) -> Result<ListEventsResponse, ClientError> {
         let send = |request| async move { self.subscriptions().list_events(request).await };
         self.call("ListEvents", request, send).await
     }
 
-    /// The pages of events from that of `request` on, without an end; some are empty. It goes on if a server restarts within the
-    /// deadline of one call, and ends after an error.
+    /// Returns an endless stream of event pages, starting at the request's cursor. Pages can be empty. The stream
+    /// survives server restarts that are shorter than the request timeout, and ends after the first error.
     pub fn follow_events(
         &self,
         request: ListEventsRequest,
     ) -> impl Stream<Item = Result<ListEventsResponse, ClientError>> + use<> {
-        let omma = self.patient();
-        let wait = MAX_WAIT.min(self.timeout() / 2).try_into().ok();
+        let omma = self.for_long_operation();
+        let wait = LONG_POLL_TIMEOUT.min(self.timeout() / 2).try_into().ok();
         stream::try_unfold((omma, request), move |(omma, request)| async move {
             let page = omma.list_events(request.clone()).await?;
             let next = ListEventsRequest {

@@ -9,7 +9,7 @@ use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
 use crate::images::UpsertOutcome;
 
-/// An update that sets these attributes of an image, and keeps its others.
+/// Creates an update that sets the given attributes of an image, and leaves its other attributes unchanged.
 pub fn attribute_update<N: Into<String>>(
     id: impl Into<String>,
     set: impl IntoIterator<Item = (N, AttributeValue)>,
@@ -23,8 +23,12 @@ pub fn attribute_update<N: Into<String>>(
 }
 
 impl Omma {
-    /// Sets and removes attributes of 1 to 1000 images, each atomically. The outcomes have the same order. An update fails alone
-    /// with `ImageNotFound`, `ImageChanged` or `ConditionNotMet`, or if its image would exceed a limit.
+    /// Sets and removes attributes of 1 to 1000 images, and returns the outcomes in the same order. Each image is
+    /// updated atomically.
+    ///
+    /// # Errors
+    /// Fails if the whole request fails. Errors for individual images, such as `ImageNotFound`, `ImageChanged`,
+    /// `ConditionNotMet` or an exceeded limit, are reported in their outcomes.
     pub async fn update_attributes(
         &self,
         collection: &str,
@@ -40,14 +44,17 @@ impl Omma {
         };
         let send = |request| async move { self.images().update_attributes(request).await };
         let response = self
-            .call_batch("UpdateAttributes", request, send, |answer| &answer.results)
+            .call_batch("UpdateAttributes", request, send, |response| &response.results)
             .await?;
-        self.remember(response.session_token.as_ref());
+        self.record_session_token(response.session_token.as_ref());
         Ok(response.results.into_iter().map(UpsertOutcome::from_result).collect())
     }
 
-    /// Starts a job that updates all images that satisfy a filter, and gives it two seconds. [`Omma::wait_for_job`] follows it.
-    /// The request id is set here.
+    /// Starts a job that updates all images that match a filter, and waits up to two seconds for it to finish. Use
+    /// [`Omma::wait_for_job`] to wait longer. The request ID is generated automatically.
+    ///
+    /// # Errors
+    /// See [`Omma::update_matching_images`].
     pub async fn start_update(&self, request: UpdateMatchingImagesRequest) -> Result<Job, ClientError> {
         self.take_job(self.update_matching_images(request).await?.job)
     }
@@ -55,7 +62,8 @@ impl Omma {
     /// Starts an update like [`Omma::start_update`], and returns the whole response, including its `missing_counts`.
     ///
     /// # Errors
-    /// Fails with `InvalidArgument` if the update or its filter is invalid, or if the filter may match more images than intended.
+    /// Fails with `InvalidArgument` if the update or its filter is invalid, or if the filter may match more images than
+    /// intended.
     pub async fn update_matching_images(
         &self,
         request: UpdateMatchingImagesRequest,

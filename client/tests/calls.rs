@@ -1,6 +1,6 @@
-//! Tests unary calls against a server in this process.
+//! Tests unary RPCs against an in-process fake server.
 
-// Helpers of tests fail by panicking, as tests do.
+// Test helpers may panic.
 #![allow(clippy::unwrap_used)]
 
 mod support;
@@ -21,19 +21,27 @@ async fn start(faults: Faults) -> (FakeServer, Omma) {
 }
 
 #[tokio::test]
-async fn images_go_in_and_come_out() {
+async fn images_can_be_upserted_searched_read_and_deleted() {
     let (_server, omma) = start(Faults::default()).await;
     omma.create_collection("photos", None).await.unwrap();
-    let pictures = [("a", "aaaaaaaa"), ("b", "aaaabbbb"), ("z", "~~~~~~~~")];
-    let new = pictures
+    let files = [("a", "aaaaaaaa"), ("b", "aaaabbbb"), ("z", "~~~~~~~~")];
+    let new_images = files
         .map(|(id, bytes)| image_from_content(id, bytes.as_bytes().to_vec()))
         .to_vec();
-    let outcomes = omma.upsert_images("photos", new.clone()).await.unwrap();
-    assert!(outcomes.iter().all(|o| matches!(o.result, Ok(WriteEffect::Created))));
-    let again = omma.upsert_images("photos", new).await.unwrap();
-    assert!(again.iter().all(|o| matches!(o.result, Ok(WriteEffect::Unchanged))));
+    let outcomes = omma.upsert_images("photos", new_images.clone()).await.unwrap();
+    assert!(
+        outcomes
+            .iter()
+            .all(|outcome| matches!(outcome.result, Ok(WriteEffect::Created)))
+    );
+    let repeated_outcomes = omma.upsert_images("photos", new_images).await.unwrap();
+    assert!(
+        repeated_outcomes
+            .iter()
+            .all(|outcome| matches!(outcome.result, Ok(WriteEffect::Unchanged)))
+    );
 
-    let answer = omma
+    let response = omma
         .search(
             "photos",
             query::picture("aaaaaaaa".as_bytes(), 2),
@@ -42,14 +50,14 @@ async fn images_go_in_and_come_out() {
         .await
         .unwrap();
     assert_eq!(
-        answer.hits.iter().map(|h| h.id.as_str()).collect::<Vec<_>>(),
+        response.hits.iter().map(|hit| hit.id.as_str()).collect::<Vec<_>>(),
         ["a", "b"]
     );
-    let near = omma
+    let neighbors = omma
         .search("photos", query::stored("a", 1), &SearchOptions::default())
         .await
         .unwrap();
-    assert_eq!(near.hits[0].id, "b");
+    assert_eq!(neighbors.hits[0].id, "b");
 
     let options = ReadOptions {
         include_embeddings: true,
@@ -60,11 +68,14 @@ async fn images_go_in_and_come_out() {
     assert_eq!(image.embeddings["fake"].values.len(), DIMENSION);
     let missing = omma.get_image("photos", "none", &options).await.unwrap_err();
     assert_eq!(missing.reason(), Some(Reason::ImageNotFound));
-    let some = omma
+    let images = omma
         .batch_get_images("photos", vec!["z".into(), "none".into(), "a".into()], &options)
         .await
         .unwrap();
-    assert_eq!(some.iter().map(|i| i.id.as_str()).collect::<Vec<_>>(), ["z", "a"]);
+    assert_eq!(
+        images.iter().map(|image| image.id.as_str()).collect::<Vec<_>>(),
+        ["z", "a"]
+    );
 
     assert_eq!(
         omma.delete_images("photos", vec!["a".into(), "none".into()])
@@ -86,16 +97,22 @@ async fn all_pages_are_listed() {
         };
         omma.create_collection(name, Some(space)).await.unwrap();
     }
-    let listed = omma.list_collections().await.unwrap();
-    assert_eq!(listed.iter().map(|c| c.name.as_str()).collect::<Vec<_>>(), names);
-    let taken = omma.create_collection("a", None).await.unwrap_err();
-    assert_eq!(taken.reason(), Some(Reason::CollectionExists));
+    let collections = omma.list_collections().await.unwrap();
+    assert_eq!(
+        collections
+            .iter()
+            .map(|collection| collection.name.as_str())
+            .collect::<Vec<_>>(),
+        names
+    );
+    let error = omma.create_collection("a", None).await.unwrap_err();
+    assert_eq!(error.reason(), Some(Reason::CollectionExists));
     omma.delete_collection("a").await.unwrap();
     assert_eq!(omma.list_collections().await.unwrap().len(), 4);
 }
 
 #[tokio::test]
-async fn unavailable_calls_are_retried_a_limited_number_of_times() {
+async fn unavailable_errors_are_retried_a_limited_number_of_times() {
     let (server, omma) = start(Faults {
         unavailable_calls: 3,
         ..Faults::default()
@@ -105,8 +122,8 @@ async fn unavailable_calls_are_retried_a_limited_number_of_times() {
     assert_eq!(server.state.lock().faults.unavailable_calls, 0);
 
     server.state.lock().faults.unavailable_calls = 1000;
-    let impatient = Omma::builder(server.endpoint()).retries(2).connect().await.unwrap();
-    let error = impatient
+    let limited_client = Omma::builder(server.endpoint()).retries(2).connect().await.unwrap();
+    let error = limited_client
         .search("c", query::stored("x", 1), &SearchOptions::default())
         .await
         .unwrap_err();
@@ -128,13 +145,15 @@ async fn an_image_with_a_temporary_error_is_retried_with_its_request_id() {
     let images = |ids: [&str; 2]| ids.map(|id| image_from_embedding(id, vec![1.0; DIMENSION])).to_vec();
     let outcomes = omma.upsert_images("c", images(["a", "b"])).await.unwrap();
     assert!(
-        outcomes.iter().all(|o| matches!(o.result, Ok(WriteEffect::Created))),
+        outcomes
+            .iter()
+            .all(|outcome| matches!(outcome.result, Ok(WriteEffect::Created))),
         "{outcomes:?}"
     );
 
     server.state.lock().faults.unknown_outcomes = 10;
-    let impatient = Omma::builder(server.endpoint()).retries(2).connect().await.unwrap();
-    let outcomes = impatient.upsert_images("c", images(["c", "d"])).await.unwrap();
+    let limited_client = Omma::builder(server.endpoint()).retries(2).connect().await.unwrap();
+    let outcomes = limited_client.upsert_images("c", images(["c", "d"])).await.unwrap();
     assert!(matches!(outcomes[0].result, Ok(WriteEffect::Created)), "{outcomes:?}");
     assert_eq!(
         outcomes[1].result.as_ref().unwrap_err().reason(),
@@ -144,21 +163,24 @@ async fn an_image_with_a_temporary_error_is_retried_with_its_request_id() {
 }
 
 #[tokio::test]
-async fn the_deadline_travels_to_the_server() {
+async fn timeout_is_sent_to_the_server() {
     let (server, omma) = start(Faults::default()).await;
     omma.create_collection("c", None).await.unwrap();
-    let quick = omma.with_timeout(Duration::from_secs(2));
-    quick
+    let client = omma.with_timeout(Duration::from_secs(2));
+    client
         .search("c", query::picture("abc".as_bytes(), 1), &SearchOptions::default())
         .await
         .unwrap();
-    let sent = server.state.lock().last_timeout.clone().unwrap();
-    let micros: u64 = sent.trim_end_matches('u').parse().unwrap_or_else(|_| panic!("{sent}"));
-    assert!((1_000_000..=2_000_000).contains(&micros), "{sent}");
+    let header = server.state.lock().last_timeout.clone().unwrap();
+    let micros: u64 = header
+        .trim_end_matches('u')
+        .parse()
+        .unwrap_or_else(|_| panic!("{header}"));
+    assert!((1_000_000..=2_000_000).contains(&micros), "{header}");
 }
 
 #[tokio::test]
-async fn queries_of_a_batch_fail_alone() {
+async fn batch_queries_fail_independently() {
     let (_server, omma) = start(Faults::default()).await;
     omma.create_collection("c", None).await.unwrap();
     omma.upsert_images("c", vec![image_from_embedding("e", vec![1.0; DIMENSION])])
@@ -168,14 +190,14 @@ async fn queries_of_a_batch_fail_alone() {
         query::embedding(vec![2.0; DIMENSION], 1),
         query::embedding(vec![0.0; DIMENSION], 1),
     ];
-    let answers = omma
+    let results = omma
         .batch_search("c", queries, &SearchOptions::default())
         .await
         .unwrap();
-    let hits = &answers[0].as_ref().unwrap().hits;
+    let hits = &results[0].as_ref().unwrap().hits;
     assert!((hits[0].score - 1.0).abs() < 1e-5);
     assert_eq!(
-        answers[1].as_ref().unwrap_err().reason(),
+        results[1].as_ref().unwrap_err().reason(),
         Some(Reason::InvalidEmbedding)
     );
 }
@@ -185,8 +207,9 @@ async fn a_session_remembers_writes() {
     let (_server, omma) = start(Faults::default()).await;
     omma.create_collection("c", None).await.unwrap();
     let session = Session::new();
-    let mine = omma.with_session(session.clone());
-    mine.upsert_images("c", vec![image_from_embedding("e", vec![1.0; DIMENSION])])
+    let client = omma.with_session(session.clone());
+    client
+        .upsert_images("c", vec![image_from_embedding("e", vec![1.0; DIMENSION])])
         .await
         .unwrap();
     assert_eq!(session.tokens().len(), 1);
@@ -194,12 +217,12 @@ async fn a_session_remembers_writes() {
         consistency: Consistency::Session,
         ..ReadOptions::default()
     };
-    assert!(mine.get_image("c", "e", &options).await.is_ok());
-    assert!(mine.status().await.unwrap().groups.len() == 4);
+    assert!(client.get_image("c", "e", &options).await.is_ok());
+    assert!(client.status().await.unwrap().groups.len() == 4);
 }
 
 #[tokio::test]
-async fn an_upload_goes_on_where_it_ended_and_notices_a_changed_file() {
+async fn model_upload_resumes_and_detects_a_changed_file() {
     let (server, omma) = start(Faults::default()).await;
     let folder = tempfile::tempdir().unwrap();
     let weights: Vec<u8> = (0..1_000_000u32).map(|n| (n % 251) as u8).collect();
@@ -214,11 +237,14 @@ async fn an_upload_goes_on_where_it_ended_and_notices_a_changed_file() {
         .lock()
         .model_files
         .insert(digest.clone(), weights[..300_000].to_vec());
-    let mut told = Vec::new();
-    omma.upload_model(&model, |bytes| told.push(bytes)).await.unwrap();
+    let mut progress = Vec::new();
+    omma.upload_model(&model, |bytes| progress.push(bytes)).await.unwrap();
     assert!(server.state.lock().model_files[&digest] == weights);
     assert_eq!(server.state.lock().uploaded_bytes, 700_002);
-    assert!(told.is_sorted() && told.last() == Some(&model.size_bytes()), "{told:?}");
+    assert!(
+        progress.is_sorted() && progress.last() == Some(&model.size_bytes()),
+        "{progress:?}"
+    );
 
     server.state.lock().model_files.clear();
     std::fs::write(folder.path().join("config"), "[]").unwrap();

@@ -1,6 +1,6 @@
-//! Tests ingest streams against a server in this process that injects faults.
+//! Tests streaming ingestion against an in-process fake server that injects faults.
 
-// Helpers of tests fail by panicking, as tests do.
+// Test helpers may panic.
 #![allow(clippy::unwrap_used)]
 
 mod support;
@@ -28,7 +28,7 @@ async fn ingest(omma: &Omma, images: Vec<NewImage>, options: IngestOptions) -> (
     for item in items {
         match item {
             Ok(outcome) => outcomes.push(outcome),
-            Err(e) => error = Some(e.to_string()),
+            Err(stream_error) => error = Some(stream_error.to_string()),
         }
     }
     (outcomes, error)
@@ -44,11 +44,11 @@ async fn start(faults: Faults) -> (FakeServer, Omma) {
 #[tokio::test]
 async fn every_image_has_one_outcome() {
     let (server, omma) = start(Faults::default()).await;
-    let mut all = images(300);
-    all[7] = image_from_content("image 7", b"broken".to_vec());
-    let (outcomes, error) = ingest(&omma, all, IngestOptions::default()).await;
+    let mut source = images(300);
+    source[7] = image_from_content("image 7", b"broken".to_vec());
+    let (outcomes, error) = ingest(&omma, source, IngestOptions::default()).await;
     assert_eq!((outcomes.len(), error), (300, None));
-    let positions: BTreeSet<u64> = outcomes.iter().map(|o| o.position).collect();
+    let positions: BTreeSet<u64> = outcomes.iter().map(|outcome| outcome.position).collect();
     assert_eq!(positions, (0..300).collect());
     for outcome in outcomes {
         assert_eq!(outcome.id, format!("image {}", outcome.position));
@@ -61,7 +61,7 @@ async fn every_image_has_one_outcome() {
     assert_eq!(
         server.state.lock().streams_finished,
         1,
-        "a server would count the call as cancelled"
+        "the client must close the stream gracefully"
     );
 }
 
@@ -78,8 +78,12 @@ async fn a_broken_stream_loses_nothing_and_keeps_request_ids() {
     };
     let (outcomes, error) = ingest(&omma, images(100), options).await;
     assert_eq!((outcomes.len(), error), (100, None));
-    // Stored once, by the first attempt, whose answer was lost. The retry had the same request id.
-    assert!(outcomes.iter().all(|o| matches!(o.result, Ok(WriteEffect::Created))));
+    // An image whose response was lost still reports `Created`, because its retry has the same request ID.
+    assert!(
+        outcomes
+            .iter()
+            .all(|outcome| matches!(outcome.result, Ok(WriteEffect::Created)))
+    );
 
     let state = server.state.lock();
     assert_eq!((state.store.count(), state.streams_opened), (100, 4));
@@ -100,7 +104,7 @@ async fn a_broken_stream_loses_nothing_and_keeps_request_ids() {
 }
 
 #[tokio::test]
-async fn refused_images_are_retried() {
+async fn rejected_images_are_retried() {
     let (server, omma) = start(Faults {
         overloaded: 2,
         ..Faults::default()
@@ -108,13 +112,13 @@ async fn refused_images_are_retried() {
     .await;
     let (outcomes, error) = ingest(&omma, images(20), IngestOptions::default()).await;
     assert_eq!((outcomes.len(), error), (20, None));
-    assert!(outcomes.iter().all(|o| o.result.is_ok()));
+    assert!(outcomes.iter().all(|outcome| outcome.result.is_ok()));
     let state = server.state.lock();
     assert_eq!((state.arrivals.len(), state.streams_opened), (60, 1));
 }
 
 #[tokio::test]
-async fn an_ingest_fails_if_the_server_stops_answering() {
+async fn ingest_fails_if_the_server_stops_responding() {
     let (_server, omma) = start(Faults {
         silent: true,
         ..Faults::default()
@@ -128,13 +132,13 @@ async fn an_ingest_fails_if_the_server_stops_answering() {
     };
     let work = ingest(&omma, images(10), options);
     let (outcomes, error) = tokio::time::timeout(Duration::from_secs(10), work).await.unwrap();
-    assert!(error.unwrap().contains("unanswered"));
+    assert!(error.unwrap().contains("no response"));
     assert_eq!(
         outcomes.len(),
         4,
-        "those that were taken in; the source was read no further"
+        "only one window of images must be read from the source"
     );
-    assert!(outcomes.iter().all(|o| o.result.is_err()));
+    assert!(outcomes.iter().all(|outcome| outcome.result.is_err()));
 }
 
 #[tokio::test]
@@ -143,7 +147,7 @@ async fn an_unknown_collection_ends_the_ingest_at_once() {
     let omma = Omma::connect(server.endpoint()).await.unwrap();
     let (outcomes, error) = ingest(&omma, images(3), IngestOptions::default()).await;
     assert!(error.unwrap().contains("COLLECTION_NOT_FOUND"));
-    assert!(outcomes.iter().all(|o| o.result.is_err()));
+    assert!(outcomes.iter().all(|outcome| outcome.result.is_err()));
 }
 
 #[tokio::test]

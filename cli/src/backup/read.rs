@@ -71,7 +71,8 @@ impl GroupCopier<'_> {
                     self.bar.set_position(start_position);
                     snapshot = self.new_snapshot(snapshot.group_id).await?;
                 }
-                // The collection was deleted. Taking a new snapshot gives a more precise error if it has been recreated.
+                // The collection was deleted. Taking a new snapshot gives a more precise error if it has been
+                // recreated.
                 Err(CliError::Client(error)) if error.reason() == Some(Reason::CollectionNotFound) => {
                     self.new_snapshot(snapshot.group_id).await?;
                     return Err(CliError::Client(error));
@@ -102,7 +103,8 @@ impl GroupCopier<'_> {
         snapshot.ok_or_else(|| CliError::Failed("the cluster map has changed: run the backup again".into()))
     }
 
-    /// Writes a snapshot's parts and manifest. `writer` holds the open part, so that the caller can abort it on failure.
+    /// Writes a snapshot's parts and manifest. `writer` holds the open part, so that the caller can abort it on
+    /// failure.
     async fn copy_snapshot(
         &self,
         snapshot: &GroupBackup,

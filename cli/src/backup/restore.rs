@@ -43,8 +43,8 @@ struct RestoreFlags {
     /// its collections since then.
     #[arg(long)]
     resume: bool,
-    /// Restore even if the cluster lacks some models. Their fields keep their embeddings, but cannot embed new images or
-    /// text.
+    /// Restore even if the cluster lacks some models. Their fields keep their embeddings, but cannot embed new images
+    /// or text.
     #[arg(long)]
     without_models: bool,
 }

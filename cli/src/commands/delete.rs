@@ -20,7 +20,8 @@ pub(crate) struct DeleteArgs {
     /// Delete all images that match this filter (see `omma search --help`).
     ///
     /// Use `omma count` to preview how many match. The deletion runs as a background job, which continues if this
-    /// command is interrupted (see `omma jobs`). If a shard node fails during the job, the reported count may be too low.
+    /// command is interrupted (see `omma jobs`). If a shard node fails during the job, the reported count may be too
+    /// low.
     #[arg(long = "where", value_name = "FILTER", value_parser = filter::parse, conflicts_with = "ids")]
     filter: Option<Filter>,
     #[command(flatten)]

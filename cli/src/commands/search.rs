@@ -75,7 +75,8 @@ pub(crate) struct SearchArgs {
     /// Only return good matches, even if that leaves no hits. Equivalent to --min-relevance 0.5.
     #[arg(long, conflicts_with = "min_relevance")]
     only_matches: bool,
-    /// Multiplier for the number of candidates to examine, from 0.1 to 100. Higher values improve recall, but are slower.
+    /// Multiplier for the number of candidates to examine, from 0.1 to 100. Higher values improve recall, but are
+    /// slower.
     #[arg(long, value_name = "FACTOR", value_parser = float_in_range(0.1, 100.0))]
     accuracy: Option<f32>,
     /// Diversify the results, with a strength from 0 to 1. Without a value, the strength is 0.5.
@@ -144,7 +145,8 @@ struct TargetArgs {
     /// Image file to search with: JPEG, PNG, GIF, WebP, BMP, TIFF, HEIC or camera raw.
     #[arg(group = "target")]
     image: Vec<PathBuf>,
-    /// Search by text, such as "a ship on the sea" or "IMG_0417". Matches image content, recognized text and file names.
+    /// Search by text, such as "a ship on the sea" or "IMG_0417". Matches image content, recognized text and file
+    /// names.
     #[arg(long, short, group = "target", value_name = "TEXT")]
     text: Vec<String>,
     /// Find images similar to this stored image.

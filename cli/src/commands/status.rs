@@ -93,7 +93,8 @@ fn wrong_model_warnings(status: &GetClusterStatusResponse) -> String {
     status.nodes.iter().filter_map(line).collect()
 }
 
-/// Describes the nodes' text encoders, if any. If they differ, a text query's results depend on the node that embeds it.
+/// Describes the nodes' text encoders, if any. If they differ, a text query's results depend on the node that embeds
+/// it.
 fn describe_text_encoders(nodes: &[NodeStatus]) -> String {
     let encoders = nodes.iter().filter_map(|node| node.encoder.as_ref());
     let names: BTreeSet<&str> = encoders

@@ -49,7 +49,8 @@ pub(super) struct Outcome {
     pub(super) singleton_count: usize,
     /// The number of queries with so many unlabeled hits that their metrics are underestimated.
     pub(super) mostly_unlabeled_count: usize,
-    /// The searched fields that were trained on labels. Their training set is not recorded, so it may include the queries.
+    /// The searched fields that were trained on labels. Their training set is not recorded, so it may include the
+    /// queries.
     pub(super) learned_fields: Vec<String>,
 }
 

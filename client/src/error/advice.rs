@@ -1,4 +1,4 @@
-//! Says what a caller can do about an error.
+//! Suggestions that are appended to error messages.
 
 use omma_common::error::Reason;
 use tonic::Code;
@@ -17,25 +17,25 @@ pub(super) fn for_reason(reason: Reason) -> Option<&'static str> {
         Reason::FieldNotFound => "`omma collection get` shows the fields of a collection",
         Reason::ModelNotFound => "`omma model list` shows the cluster's models",
         Reason::ModelNotReady => "`omma status` shows which nodes have loaded it",
-        Reason::SubscriptionNotFound => "`omma subscription list` shows those of a collection",
+        Reason::SubscriptionNotFound => "`omma subscription list` shows a collection's subscriptions",
         Reason::JobNotFound => "`omma jobs` lists the jobs",
-        Reason::NotCalibrated => "ask for a minimum score instead, or give the model a calibration.json",
+        Reason::NotCalibrated => "use a minimum score instead, or add a calibration.json to the model",
         Reason::NoEncoder => "send embeddings, or add a model that can encode this",
         Reason::UnsupportedImage => "convert it to JPEG or PNG",
-        Reason::ImageTooLarge | Reason::MessageTooLarge => "send it smaller, or in smaller parts",
+        Reason::ImageTooLarge | Reason::MessageTooLarge => "reduce its size, or split it into smaller requests",
         Reason::NotLeader | Reason::UnknownGroup | Reason::GroupUnavailable | Reason::NodeUnreachable => {
             "the cluster may be electing a leader; try again shortly"
         }
-        Reason::PartialResult => "try again, or allow partial answers",
+        Reason::PartialResult => "try again, or allow partial results",
         Reason::ClusterForming => "the cluster has just started; try again shortly",
-        Reason::ShuttingDown => "ask another coordinator, or try again when it is back",
+        Reason::ShuttingDown => "use another coordinator, or try again after it has restarted",
         Reason::Unauthenticated => "set an API key: --api-key, OMMA_API_KEY, or Builder::api_key",
-        Reason::PermissionDenied => "use credentials that may do this",
+        Reason::PermissionDenied => "use credentials that have this permission",
         Reason::Overloaded | Reason::IndexBehind => "slow down and try again",
-        Reason::DiskFull => "make room on the nodes' disks, or add nodes",
+        Reason::DiskFull => "free up disk space on the nodes, or add nodes",
         Reason::MemoryFull => "give the nodes more memory, add nodes, or delete collections",
-        Reason::BackupExpired => "begin the backup of the group again",
-        Reason::OutcomeUnknown => "repeat it with the same request id",
+        Reason::BackupExpired => "restart the backup of the shard group",
+        Reason::OutcomeUnknown => "retry with the same request ID",
         Reason::DeadlineExceeded => "allow more time; a write may still take effect",
         Reason::DataLoss | Reason::Internal => "see the nodes' logs",
         _ => return None,
@@ -46,7 +46,7 @@ pub(super) fn for_reason(reason: Reason) -> Option<&'static str> {
 pub(super) fn for_code(code: Code) -> Option<&'static str> {
     match code {
         Code::Unimplemented => {
-            Some("the server does not know this call: is it an Omma coordinator of the same version?")
+            Some("the server does not support this RPC: is it an Omma coordinator of the same version?")
         }
         Code::DeadlineExceeded => for_reason(Reason::DeadlineExceeded),
         Code::ResourceExhausted => for_reason(Reason::Overloaded),
@@ -54,21 +54,23 @@ pub(super) fn for_code(code: Code) -> Option<&'static str> {
     }
 }
 
-/// Advice for a call that did not reach the server, or whose answer was lost.
+/// Advice for a request that did not reach the server, or whose response was lost.
 pub(super) fn for_failure(failure: TransportFailure) -> &'static str {
     match failure {
-        TransportFailure::Name => "check the server's name, or give its address",
+        TransportFailure::Dns => "check the server's name, or give its address",
         TransportFailure::Refused => "is an Omma server running at that address? `omma serve` starts one",
         TransportFailure::Unreachable => "check the address, and whether a firewall is in the way",
         TransportFailure::Tls => {
-            "check that the server uses TLS, with a certificate from an authority that the system trusts or that --ca names"
+            "check that the server uses TLS, and that the system or --ca trusts its certificate authority"
         }
-        TransportFailure::Broken => "try again; if no call gets through, the server may need TLS (https://)",
-        TransportFailure::NoAnswer => "the server may be busy or cut off; allow more time, or send less at once",
+        TransportFailure::Broken => "try again; if all requests fail, the server may need TLS (https://)",
+        TransportFailure::Unresponsive => {
+            "the server may be busy or unreachable; allow more time, or send less at once"
+        }
     }
 }
 
-/// Whether the last attempt's error explains the missing answer better than the passed deadline.
+/// Returns whether an attempt that failed with `reason` is the likely cause of a later timeout.
 pub(super) fn explains_timeout(reason: Option<Reason>) -> bool {
     matches!(
         reason,

@@ -1,4 +1,4 @@
-//! Finds out why a connection failed, from the causes of a status.
+//! Classifies connection failures by inspecting an error's chain of sources.
 
 use std::error::Error;
 use std::io::{self, ErrorKind};
@@ -10,42 +10,41 @@ use tonic::TimeoutExpired;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TransportFailure {
     /// The server's name cannot be resolved.
-    Name,
+    Dns,
     /// The connection was refused: no server listens at the address.
     Refused,
-    /// Nothing answered at the address.
+    /// The connection attempt timed out, or there is no route to the host.
     Unreachable,
     /// The TLS handshake failed.
     Tls,
     /// The connection broke.
     Broken,
-    /// The server stopped answering on an open connection.
-    NoAnswer,
+    /// The server stopped responding on an open connection.
+    Unresponsive,
 }
 
 impl TransportFailure {
     /// Whether the connection was never established.
     pub(super) fn before_connecting(self) -> bool {
-        !matches!(self, Self::Broken | Self::NoAnswer)
+        !matches!(self, Self::Broken | Self::Unresponsive)
     }
 
-    /// The kind of failure behind `error`.
-    pub(crate) fn of(error: &(dyn Error + 'static)) -> Self {
+    pub(crate) fn from_error(error: &(dyn Error + 'static)) -> Self {
         causes(error)
-            .find_map(|cause| of_io(cause.downcast_ref()?))
+            .find_map(|cause| classify_io_error(cause.downcast_ref()?))
             .unwrap_or(Self::Broken)
     }
 }
 
-/// Whether tonic cancelled the call at its deadline.
+/// Returns whether tonic cancelled the request at its deadline.
 pub(super) fn is_timeout(error: &(dyn Error + 'static)) -> bool {
     causes(error).any(|cause| cause.is::<TimeoutExpired>())
 }
 
-fn of_io(error: &io::Error) -> Option<TransportFailure> {
+fn classify_io_error(error: &io::Error) -> Option<TransportFailure> {
     let dial_error = error.get_ref().and_then(|inner| inner.downcast_ref::<DialError>());
     match (dial_error, error.kind()) {
-        (Some(DialError::Name { .. }), _) => Some(TransportFailure::Name),
+        (Some(DialError::Name { .. }), _) => Some(TransportFailure::Dns),
         (Some(DialError::Tls { .. }), _) => Some(TransportFailure::Tls),
         (None, ErrorKind::ConnectionRefused) => Some(TransportFailure::Refused),
         (None, ErrorKind::TimedOut | ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable) => {
@@ -59,8 +58,8 @@ fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn
     std::iter::successors(Some(error), |&error| error.source())
 }
 
-/// An error with its causes, without repetitions: "transport error: tcp connect error: Connection refused".
-pub(crate) fn chain(error: &dyn Error) -> String {
+/// Formats an error and its sources without repetition, as in "transport error: tcp connect error: Connection refused".
+pub(crate) fn format_error_chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut next = error.source();
     while let Some(cause) = next {
@@ -82,23 +81,26 @@ mod tests {
     struct Wrapped(#[source] io::Error);
 
     #[test]
-    fn failures_are_read_from_whatever_is_below() {
-        let of = |kind: ErrorKind| TransportFailure::of(&Wrapped(kind.into()));
-        assert_eq!(of(ErrorKind::ConnectionRefused), TransportFailure::Refused);
-        assert_eq!(of(ErrorKind::TimedOut), TransportFailure::Unreachable);
-        assert_eq!(of(ErrorKind::NetworkUnreachable), TransportFailure::Unreachable);
-        assert_eq!(of(ErrorKind::ConnectionReset), TransportFailure::Broken);
+    fn failures_are_classified_by_their_source() {
+        let classify = |kind: ErrorKind| TransportFailure::from_error(&Wrapped(kind.into()));
+        assert_eq!(classify(ErrorKind::ConnectionRefused), TransportFailure::Refused);
+        assert_eq!(classify(ErrorKind::TimedOut), TransportFailure::Unreachable);
+        assert_eq!(classify(ErrorKind::NetworkUnreachable), TransportFailure::Unreachable);
+        assert_eq!(classify(ErrorKind::ConnectionReset), TransportFailure::Broken);
         let eof = || io::Error::from(ErrorKind::UnexpectedEof);
         let refused = || io::Error::from(ErrorKind::ConnectionRefused);
         assert_eq!(
-            TransportFailure::of(&Wrapped(DialError::Tls { source: eof() }.into())),
+            TransportFailure::from_error(&Wrapped(DialError::Tls { source: eof() }.into())),
             TransportFailure::Tls
         );
         let name = DialError::Name {
             host: "x".into(),
             source: refused(),
         };
-        assert_eq!(TransportFailure::of(&Wrapped(name.into())), TransportFailure::Name);
+        assert_eq!(
+            TransportFailure::from_error(&Wrapped(name.into())),
+            TransportFailure::Dns
+        );
         assert!(is_timeout(&TimeoutExpired(())) && !is_timeout(&Wrapped(eof())));
     }
 }

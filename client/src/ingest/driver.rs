@@ -1,4 +1,4 @@
-//! The task that owns the stream.
+//! The background task that sends images over the ingest stream, and reconnects when it breaks.
 
 use std::time::Duration;
 
@@ -18,10 +18,10 @@ use super::{IngestOptions, Ingested};
 use crate::call::{Omma, new_request_id};
 use crate::error::{ClientError, Origin, TransportFailure};
 use crate::images::UpsertOutcome;
-use crate::retry::wait_before_retry;
+use crate::retry::min_retry_delay;
 
-/// Longest wait for the server to end a stream that has no more images.
-const CLOSING: Duration = Duration::from_secs(1);
+/// The maximum time to wait for the server to close the stream after the last response.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) struct Driver {
     omma: Omma,
@@ -30,9 +30,9 @@ pub(super) struct Driver {
     window: Window,
     outcomes: mpsc::Sender<Result<Ingested, ClientError>>,
     source_ended: bool,
-    /// Time of the last answer, or since when images wait for one.
-    last_sign: Instant,
-    /// Streams that broke since the last answer.
+    /// The time from which the response timeout is measured: the last response, or when the window stopped being empty.
+    last_activity: Instant,
+    /// The number of streams that have failed since the last response.
     failures: u32,
     backoff: Backoff,
 }
@@ -52,7 +52,7 @@ impl Driver {
             window,
             outcomes,
             source_ended: false,
-            last_sign: Instant::now(),
+            last_activity: Instant::now(),
             failures: 0,
             backoff: reconnect_backoff(),
         }
@@ -60,7 +60,7 @@ impl Driver {
 
     pub(super) async fn run(mut self, mut images: BoxStream<'static, NewImage>) {
         loop {
-            // Opens a stream only once there is an image: a server may wait for the first message before it answers.
+            // Wait for an image before opening a stream, because a server may not respond until its first message.
             if self.window.is_empty() {
                 let image = tokio::select! {
                     image = images.next() => image,
@@ -69,11 +69,11 @@ impl Driver {
                 let Some(image) = image else { return };
                 self.enqueue(image);
             }
-            let mut traced = RpcSpan::client("IngestImages", &self.omma.address);
-            let served = self.serve(&mut images).instrument(traced.span().clone()).await;
-            traced.end(served.as_ref().err().map(|error| (error.code(), error.reason())));
-            drop(traced);
-            let Err(error) = served else { return };
+            let mut span = RpcSpan::client("IngestImages", &self.omma.address);
+            let result = self.run_stream(&mut images).instrument(span.span().clone()).await;
+            span.end(result.as_ref().err().map(|error| (error.code(), error.reason())));
+            drop(span);
+            let Err(error) = result else { return };
             self.failures += 1;
             if self.failures > self.options.reconnects || !is_retryable(&error) {
                 return self.give_up(error).await;
@@ -89,83 +89,88 @@ impl Driver {
     fn enqueue(&mut self, image: NewImage) -> IngestImagesRequest {
         let now = Instant::now();
         if self.window.is_empty() {
-            self.last_sign = now;
+            self.last_activity = now;
         }
         self.window.push(&self.collection, image, new_request_id(), now)
     }
 
-    /// Opens a stream, and sends all unanswered images on it, then further ones. Returns when all are answered, or when
-    /// the receiver of the outcomes is gone. Fails if the stream breaks.
-    async fn serve(&mut self, images: &mut BoxStream<'static, NewImage>) -> Result<(), ClientError> {
+    /// Opens a stream, resends all pending images, and then sends new ones. Returns when every image has a response, or
+    /// when the outcome receiver is dropped. Fails if the stream breaks.
+    async fn run_stream(&mut self, images: &mut BoxStream<'static, NewImage>) -> Result<(), ClientError> {
         // The channel has room for the whole window. Each image is in it at most once, so sending never waits.
         let (requests, outgoing) = mpsc::channel(self.options.window_images.max(1));
-        // Fails only if the stream is no longer read. The responses then have the reason.
+        // Sending only fails if the stream has broken, which the response stream reports.
         let send = |request: IngestImagesRequest| drop(requests.try_send(request));
-        self.window.resend().into_iter().for_each(send);
-        self.last_sign = Instant::now();
+        for request in self.window.resend() {
+            send(request);
+        }
+        self.last_activity = Instant::now();
         let mut client = self.omma.images();
         #[cfg_attr(not(feature = "trace"), allow(unused_mut))]
         let mut request = tonic::Request::new(ReceiverStream::new(outgoing));
         #[cfg(feature = "trace")]
         omma_common::telemetry::inject(request.metadata_mut());
-        let opened = tokio::time::timeout(self.options.answer_timeout, client.ingest_images(request)).await;
-        let mut responses = opened.map_err(|_| self.no_answer())??.into_inner();
+        let result = tokio::time::timeout(self.options.answer_timeout, client.ingest_images(request)).await;
+        let mut responses = result.map_err(|_| self.timeout_error())??.into_inner();
 
         while !(self.source_ended && self.window.is_empty()) {
-            let silence_at = self.last_sign + self.options.answer_timeout;
+            let deadline = self.last_activity + self.options.answer_timeout;
             let retry_at = self.window.next_due();
             tokio::select! {
                 biased;
                 () = self.outcomes.closed() => return Ok(()),
-                answer = responses.message() => match answer? {
-                    Some(answer) => self.settle(answer).await,
+                response = responses.message() => match response? {
+                    Some(response) => self.handle_response(response).await,
                     None => return Err(ClientError::transport(TransportFailure::Broken, "the server ended the stream")),
                 },
-                () = tokio::time::sleep_until(retry_at.unwrap_or(silence_at)), if retry_at.is_some() => {
-                    self.window.take_due(Instant::now()).into_iter().for_each(send);
+                () = tokio::time::sleep_until(retry_at.unwrap_or(deadline)), if retry_at.is_some() => {
+                    for request in self.window.take_due(Instant::now()) {
+                        send(request);
+                    }
                 }
                 image = images.next(), if !self.source_ended && self.window.has_room() => match image {
                     Some(image) => send(self.enqueue(image)),
                     None => self.source_ended = true,
                 },
-                () = tokio::time::sleep_until(silence_at), if !self.window.is_empty() => return Err(self.no_answer()),
+                () = tokio::time::sleep_until(deadline), if !self.window.is_empty() => return Err(self.timeout_error()),
             }
         }
-        // All images are answered. But the server counts a call as failed if its client leaves before its end.
+        // Close the stream gracefully. Otherwise, the server would count the RPC as failed.
         drop(requests);
-        let _ = tokio::time::timeout(CLOSING, responses.message()).await;
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, responses.message()).await;
         Ok(())
     }
 
-    /// Passes on the outcome of an image, or schedules a retry.
-    async fn settle(&mut self, answer: IngestImagesResponse) {
+    /// Delivers an image's outcome, or schedules a retry if its error is transient.
+    async fn handle_response(&mut self, response: IngestImagesResponse) {
         let now = Instant::now();
-        self.last_sign = now;
-        (self.failures, self.backoff) = (0, reconnect_backoff());
-        self.window.pin(answer.collection_uid);
-        let Some(pending) = self.window.get_mut(answer.sequence) else {
+        self.last_activity = now;
+        self.failures = 0;
+        self.backoff = reconnect_backoff();
+        self.window.pin_collection(response.collection_uid);
+        let Some(pending) = self.window.get_mut(response.sequence) else {
             return;
         };
-        let dropped_fields = answer
+        let dropped_fields = response
             .result
             .as_ref()
             .map(|result| result.dropped_fields.clone())
             .unwrap_or_default();
-        let outcome = match answer.result {
+        let outcome = match response.result {
             Some(result) => UpsertOutcome::from_result(result).result,
             None => Err(ClientError::malformed("result for an image")),
         };
-        let age = now.saturating_duration_since(pending.since);
+        let age = now.saturating_duration_since(pending.first_sent_at);
         if let Err(error) = &outcome
             && (self.options.retry_when_full || !matches!(error.reason(), Some(Reason::DiskFull | Reason::MemoryFull)))
-            && let Some(wait) = wait_for_refused(error, pending.rejections, age, self.options.answer_timeout)
+            && let Some(wait) = resend_delay(error, pending.rejections, age, self.options.answer_timeout)
         {
             pending.rejections += 1;
-            pending.due = Some(now + wait);
+            pending.retry_at = Some(now + wait);
             return;
         }
-        self.omma.remember(answer.session_token.as_ref());
-        if let Some(pending) = self.window.answer(answer.sequence) {
+        self.omma.record_session_token(response.session_token.as_ref());
+        if let Some(pending) = self.window.remove(response.sequence) {
             self.deliver(pending, outcome, dropped_fields).await;
         }
     }
@@ -185,7 +190,7 @@ impl Driver {
             .await;
     }
 
-    /// Returns `error` as the outcome of every unanswered image, then the error itself.
+    /// Reports `error` as the outcome of every pending image, and then as the final item of the stream.
     async fn give_up(mut self, error: ClientError) {
         for pending in self.window.drain() {
             self.deliver(pending, Err(error.clone()), Vec::new()).await;
@@ -193,11 +198,11 @@ impl Driver {
         let _ = self.outcomes.send(Err(error)).await;
     }
 
-    fn no_answer(&self) -> ClientError {
-        let waiting = self.window.len();
-        let answer_timeout = self.options.answer_timeout;
-        let message = format!("{waiting} images are unanswered and none was answered for {answer_timeout:?}");
-        ClientError::transport(TransportFailure::NoAnswer, message)
+    fn timeout_error(&self) -> ClientError {
+        let pending_count = self.window.len();
+        let timeout = self.options.answer_timeout;
+        let message = format!("no response for {timeout:?}, with {pending_count} images pending");
+        ClientError::transport(TransportFailure::Unresponsive, message)
     }
 }
 
@@ -205,13 +210,13 @@ fn reconnect_backoff() -> Backoff {
     Backoff::new(Duration::from_millis(50), Duration::from_secs(2))
 }
 
-/// Whether to open the stream again after `error`. Proxies and dying servers may return any error, so only errors that
-/// would certainly occur again are final.
+/// Returns whether to reconnect after `error`. Proxies and crashing servers can return almost any code, so only errors
+/// that would certainly recur are fatal.
 fn is_retryable(error: &ClientError) -> bool {
     use tonic::Code::{Aborted, Cancelled, DeadlineExceeded, Internal, ResourceExhausted, Unavailable, Unknown};
     match (error.origin(), error.reason()) {
         (Origin::Transport, _) => true,
-        (_, Some(_)) if error.code() != DeadlineExceeded => wait_before_retry(error).is_some(),
+        (_, Some(_)) if error.code() != DeadlineExceeded => min_retry_delay(error).is_some(),
         _ => matches!(
             error.code(),
             Aborted | Cancelled | DeadlineExceeded | Internal | ResourceExhausted | Unavailable | Unknown
@@ -219,14 +224,15 @@ fn is_retryable(error: &ClientError) -> bool {
     }
 }
 
-/// Delay before a refused image is sent again; `None` if its error is final. The delay doubles with each rejection.
-fn wait_for_refused(error: &ClientError, rejections: u32, age: Duration, answer_timeout: Duration) -> Option<Duration> {
+/// Returns the delay before a rejected image is resent, or `None` if its error is permanent or it has been retried for
+/// too long. The delay doubles with each rejection.
+fn resend_delay(error: &ClientError, rejections: u32, age: Duration, timeout: Duration) -> Option<Duration> {
     if error.origin() != Origin::Server {
         return None;
     }
-    let hint = wait_before_retry(error)?.max(Duration::from_millis(10));
+    let hint = min_retry_delay(error)?.max(Duration::from_millis(10));
     let wait = hint.saturating_mul(1 << rejections.min(5)).min(Duration::from_secs(2));
-    (age + wait < answer_timeout).then_some(wait)
+    (age + wait < timeout).then_some(wait)
 }
 
 #[cfg(test)]
@@ -236,23 +242,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rejections_wait_longer_each_time_but_not_for_ever() {
+    fn resend_delay_grows_until_the_timeout() {
         let error = ClientError::from(ApiError::new(Reason::Overloaded, "full").to_status());
-        let answer_timeout = Duration::from_secs(10);
-        let wait = |rejections, age| wait_for_refused(&error, rejections, Duration::from_secs(age), answer_timeout);
+        let timeout = Duration::from_secs(10);
+        let wait = |rejections, age| resend_delay(&error, rejections, Duration::from_secs(age), timeout);
         assert_eq!(wait(0, 0), Some(Duration::from_millis(100)));
         assert_eq!(wait(2, 0), Some(Duration::from_millis(400)));
         assert_eq!(wait(40, 0), Some(Duration::from_secs(2)));
         assert_eq!(wait(0, 10), None);
-        let bad = ClientError::from(ApiError::new(Reason::InvalidImage, "no picture").to_status());
-        assert_eq!(wait_for_refused(&bad, 0, Duration::ZERO, answer_timeout), None);
+        let bad = ClientError::from(ApiError::new(Reason::InvalidImage, "not an image").to_status());
+        assert_eq!(resend_delay(&bad, 0, Duration::ZERO, timeout), None);
     }
 
     #[test]
-    fn a_stream_that_is_refused_is_not_opened_again() {
-        let of = |reason| ClientError::from(ApiError::new(reason, "x").to_status());
-        assert!(!is_retryable(&of(Reason::CollectionNotFound)));
-        assert!(is_retryable(&of(Reason::ShuttingDown)));
+    fn only_transient_stream_errors_are_retried() {
+        let error_with = |reason| ClientError::from(ApiError::new(reason, "x").to_status());
+        assert!(!is_retryable(&error_with(Reason::CollectionNotFound)));
+        assert!(is_retryable(&error_with(Reason::ShuttingDown)));
         assert!(is_retryable(&ClientError::transport(TransportFailure::Broken, "reset")));
         assert!(is_retryable(&tonic::Status::cancelled("gone").into()));
         assert!(is_retryable(&tonic::Status::unknown("h2 protocol error").into()));

@@ -1,8 +1,8 @@
-//! Stores many images: a stream of images becomes a stream of outcomes.
+//! Streaming bulk ingestion.
 //!
-//! One task owns the bidirectional gRPC stream. At most one window of images is unanswered at any time, and the source
-//! is only read while the window has room. So memory stays bounded even if the cluster is slow. If the stream breaks,
-//! the task opens a new one and sends the unanswered images again with their old request ids, so that each takes effect
+//! One task owns the bidirectional gRPC stream. It tracks the images in flight in a bounded window, and only reads from
+//! the source while the window has room, so memory stays bounded even if the cluster is slow. If the stream breaks, the
+//! task reconnects and resends the pending images with their original request IDs, so that each write takes effect
 //! once.
 
 mod driver;
@@ -20,19 +20,20 @@ use crate::call::Omma;
 use crate::error::ClientError;
 use driver::Driver;
 
-/// Limits of an ingest.
+/// Flow control and retry settings for [`Omma::ingest`].
 #[derive(Debug, Clone)]
 pub struct IngestOptions {
-    /// Most unanswered images at a time.
+    /// The maximum number of images in flight.
     pub window_images: usize,
-    /// Most bytes of unanswered images at a time, approximately: the last image may exceed it.
+    /// The approximate maximum number of bytes in flight. The last image may exceed it.
     pub window_bytes: usize,
-    /// Most attempts in a row to reopen a broken stream without an answer in between.
+    /// The maximum number of consecutive reconnection attempts without any response.
     pub reconnects: u32,
-    /// Longest wait for any answer while some are due; after that, the stream counts as broken. Also how long a single
-    /// image is retried after temporary errors.
+    /// The time without a response after which the stream is considered broken. It also limits how long one image is
+    /// retried after transient errors.
+    // RENAME: response_timeout
     pub answer_timeout: Duration,
-    /// Whether images are retried, for `answer_timeout`, while disks or memory are full. If not, they fail at once.
+    /// Whether to retry images while the cluster's disks or memory are full, instead of failing them immediately.
     pub retry_when_full: bool,
 }
 
@@ -48,14 +49,15 @@ impl Default for IngestOptions {
     }
 }
 
-/// The outcome of one image of an ingest.
+/// The outcome of ingesting one image.
+// RENAME: IngestOutcome
 #[derive(Debug, Clone)]
 pub struct Ingested {
     /// Position of the image in the source, from 0.
     pub position: u64,
-    /// The image's id.
+    /// The image's ID.
     pub id: String,
-    /// What happened to the image, or why it is not known to be stored.
+    /// The effect of the write, or the error that prevented it from being confirmed.
     pub result: Result<WriteEffect, ClientError>,
     /// See [`crate::UpsertOutcome::dropped_fields`].
     pub dropped_fields: Vec<String>,
@@ -65,9 +67,9 @@ impl Omma {
     /// Stores a stream of images. The outcomes come in any order, one for each image taken from the source. A bad image
     /// only affects its own outcome.
     ///
-    /// If no stream can be held any more, every unanswered image gets that error as its outcome. The error itself is
-    /// the last item, and the rest of the source is not read. Dropping the returned stream stops the ingest; images
-    /// that were already sent may still be stored.
+    /// If the connection cannot be restored, every pending image gets that error as its outcome. The error is then
+    /// yielded as the last item, and the rest of the source is not read. Dropping the returned stream stops the
+    /// ingestion, but images that were already sent may still be stored.
     pub fn ingest<S>(
         &self,
         collection: &str,

@@ -1,65 +1,64 @@
-//! Keeps track of the unanswered images of a stream. Pure.
+//! Tracks the images that have been sent on an ingest stream but not acknowledged yet.
 
 use std::collections::BTreeMap;
 
 use omma_proto::v1::{IngestImagesRequest, NewImage, new_image::Data};
 use tokio::time::Instant;
 
-/// Approximate size of an image besides its picture: ids, attributes, framing.
+/// The approximate size of a request without its content: IDs, attributes and framing.
 const OVERHEAD_BYTES: usize = 512;
 
-/// An unanswered image.
+/// An image that has no final outcome yet.
 #[derive(Debug, Clone)]
 pub(super) struct Pending {
     pub(super) request: IngestImagesRequest,
     bytes: usize,
-    /// Time of the first attempt.
-    pub(super) since: Instant,
-    /// Number of temporary errors so far.
+    pub(super) first_sent_at: Instant,
+    /// The number of transient errors so far.
     pub(super) rejections: u32,
-    /// Time of the next attempt, if the image waits for one.
-    pub(super) due: Option<Instant>,
+    /// The time of the next attempt, if a retry is scheduled.
+    pub(super) retry_at: Option<Instant>,
 }
 
-/// The unanswered images, by sequence number.
+/// The pending images, keyed by sequence number.
 #[derive(Debug)]
 pub(super) struct Window {
     pending: BTreeMap<u64, Pending>,
     bytes: usize,
     next_sequence: u64,
-    most_images: usize,
-    most_bytes: usize,
-    /// The collection that the first image was written to; 0 before that.
+    max_images: usize,
+    max_bytes: usize,
+    /// The UID of the collection that the first image was written to, or 0 until that is known.
     collection_uid: u64,
 }
 
 impl Window {
-    pub(super) fn new(most_images: usize, most_bytes: usize) -> Self {
-        let most_images = most_images.max(1);
+    pub(super) fn new(max_images: usize, max_bytes: usize) -> Self {
+        let max_images = max_images.max(1);
         Self {
             pending: BTreeMap::new(),
             bytes: 0,
             next_sequence: 1,
-            most_images,
-            most_bytes,
+            max_images,
+            max_bytes,
             collection_uid: 0,
         }
     }
 
-    /// Keeps all images in the collection of the first answer, even if its alias is switched before the next stream.
-    pub(super) fn pin(&mut self, collection_uid: u64) {
+    /// Pins all writes to the collection from the first response, even if its alias is switched before a reconnect.
+    pub(super) fn pin_collection(&mut self, collection_uid: u64) {
         if self.collection_uid == 0 {
             self.collection_uid = collection_uid;
-            self.pending
-                .values_mut()
-                .for_each(|pending| pending.request.collection_uid = collection_uid);
+            for pending in self.pending.values_mut() {
+                pending.request.collection_uid = collection_uid;
+            }
         }
     }
 
     /// Whether there is room for another image. An empty window always has room, so that an image larger than the
     /// window can pass.
     pub(super) fn has_room(&self) -> bool {
-        self.pending.is_empty() || (self.pending.len() < self.most_images && self.bytes < self.most_bytes)
+        self.pending.is_empty() || (self.pending.len() < self.max_images && self.bytes < self.max_bytes)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -78,7 +77,7 @@ impl Window {
         request_id: String,
         now: Instant,
     ) -> IngestImagesRequest {
-        let bytes = weight(&image);
+        let bytes = estimated_size(&image);
         let sequence = self.next_sequence;
         self.next_sequence += 1;
         self.bytes += bytes;
@@ -94,46 +93,50 @@ impl Window {
         let pending = Pending {
             request: request.clone(),
             bytes,
-            since: now,
+            first_sent_at: now,
             rejections: 0,
-            due: None,
+            retry_at: None,
         };
         self.pending.insert(sequence, pending);
         request
     }
 
-    /// Removes an answered image; `None` if it was answered before.
-    pub(super) fn answer(&mut self, sequence: u64) -> Option<Pending> {
+    /// Removes an image once its outcome is final. Returns `None` if it was already removed.
+    pub(super) fn remove(&mut self, sequence: u64) -> Option<Pending> {
         let pending = self.pending.remove(&sequence)?;
         self.bytes -= pending.bytes;
         Some(pending)
     }
 
-    /// An image; `None` if it was answered before.
     pub(super) fn get_mut(&mut self, sequence: u64) -> Option<&mut Pending> {
         self.pending.get_mut(&sequence)
     }
 
-    /// Time of the next scheduled attempt.
+    /// Returns the time of the earliest scheduled retry.
     pub(super) fn next_due(&self) -> Option<Instant> {
-        self.pending.values().filter_map(|p| p.due).min()
+        self.pending.values().filter_map(|pending| pending.retry_at).min()
     }
 
-    /// Requests of all images that are due now.
+    /// Returns the requests whose retries are due, and unschedules them.
     pub(super) fn take_due(&mut self, now: Instant) -> Vec<IngestImagesRequest> {
-        let due = self
-            .pending
-            .values_mut()
-            .filter(|p| p.due.is_some_and(|due| due <= now));
-        due.map(|p| (p.due = None, p.request.clone()).1).collect()
+        let mut requests = Vec::new();
+        for pending in self.pending.values_mut() {
+            if pending.retry_at.is_some_and(|retry_at| retry_at <= now) {
+                pending.retry_at = None;
+                requests.push(pending.request.clone());
+            }
+        }
+        requests
     }
 
-    /// Requests of all unanswered images, in their order, for a new connection.
+    /// Returns all pending requests in order, to be sent on a new stream, and cancels their scheduled retries.
     pub(super) fn resend(&mut self) -> Vec<IngestImagesRequest> {
-        self.pending
-            .values_mut()
-            .map(|p| (p.due = None, p.request.clone()).1)
-            .collect()
+        let mut requests = Vec::new();
+        for pending in self.pending.values_mut() {
+            pending.retry_at = None;
+            requests.push(pending.request.clone());
+        }
+        requests
     }
 
     /// Empties the window.
@@ -143,7 +146,7 @@ impl Window {
     }
 }
 
-fn weight(image: &NewImage) -> usize {
+fn estimated_size(image: &NewImage) -> usize {
     let content = match &image.data {
         Some(Data::Content(bytes)) => bytes.len(),
         Some(Data::Embedding(embedding)) => embedding.values.len() * 4,
@@ -173,7 +176,7 @@ mod tests {
         assert!(window.has_room());
         push(&mut window, "b", 1);
         assert!(!window.has_room());
-        assert!(window.answer(first).is_some() && window.has_room());
+        assert!(window.remove(first).is_some() && window.has_room());
         push(&mut window, "c", 20_000);
         assert!(!window.has_room());
     }
@@ -182,9 +185,9 @@ mod tests {
     fn one_image_always_fits() {
         let mut window = Window::new(10, 10);
         assert!(window.has_room());
-        let only = push(&mut window, "huge", 1000);
+        let sequence = push(&mut window, "huge", 1000);
         assert!(!window.has_room());
-        assert_eq!(window.answer(only).unwrap().request.sequence, only);
+        assert_eq!(window.remove(sequence).unwrap().request.sequence, sequence);
         assert!(window.has_room() && window.is_empty());
         assert_eq!(window.bytes, 0);
     }
@@ -193,31 +196,32 @@ mod tests {
     fn images_that_are_sent_again_keep_their_request_ids() {
         let mut window = Window::new(10, 1 << 20);
         let sequences: Vec<u64> = ["a", "b", "c"].iter().map(|id| push(&mut window, id, 1)).collect();
-        window.answer(sequences[1]);
-        let again: Vec<_> = window
+        window.remove(sequences[1]);
+        let resent: Vec<_> = window
             .resend()
             .into_iter()
-            .map(|r| (r.sequence, r.request_id))
+            .map(|request| (request.sequence, request.request_id))
             .collect();
         assert_eq!(
-            again,
+            resent,
             [
                 (sequences[0], "request-a".to_owned()),
                 (sequences[2], "request-c".to_owned())
             ]
         );
         assert!(
-            window.answer(sequences[1]).is_none(),
-            "an answer that comes twice is dropped"
+            window.remove(sequences[1]).is_none(),
+            "a duplicate response must be ignored"
         );
     }
 
     #[test]
-    fn refused_images_wait_before_they_are_sent_again() {
+    fn rejected_images_wait_before_they_are_resent() {
         let mut window = Window::new(10, 1 << 20);
-        let (now, later) = (Instant::now(), Instant::now() + Duration::from_secs(1));
+        let now = Instant::now();
+        let later = now + Duration::from_secs(1);
         let sequence = push(&mut window, "a", 1);
-        window.get_mut(sequence).unwrap().due = Some(later);
+        window.get_mut(sequence).unwrap().retry_at = Some(later);
         assert_eq!(window.next_due(), Some(later));
         assert!(window.take_due(now).is_empty());
         assert_eq!(window.take_due(later).len(), 1);

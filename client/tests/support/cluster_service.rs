@@ -1,4 +1,4 @@
-//! The service for the cluster's nodes and moves.
+//! A fake `ClusterService` with three nodes.
 
 use omma_common::error::{ApiError, Reason};
 use omma_proto::v1::cluster_service_server::ClusterService;
@@ -10,10 +10,10 @@ use super::services::GROUPS;
 use super::store::space;
 
 fn find_node(node: &str) -> Result<u64, Status> {
-    let found = [11, 12, 13]
+    let node_id = [11, 12, 13]
         .into_iter()
         .find(|id: &u64| *node == id.to_string() || *node == format!("127.0.0.1:77{id}"));
-    found.ok_or_else(|| ApiError::new(Reason::NodeNotFound, format!("there is no shard node {node:?}")).into())
+    node_id.ok_or_else(|| ApiError::new(Reason::NodeNotFound, format!("there is no shard node {node:?}")).into())
 }
 
 #[tonic::async_trait]
@@ -25,7 +25,7 @@ impl ClusterService for Shared {
         let mut state = self.lock();
         // A node is drained after one status request.
         let draining = state.draining;
-        let state_of = |node_id: u64| match draining {
+        let node_state = |node_id: u64| match draining {
             Some((id, done)) if id == node_id && done => NodeState::Drained,
             Some((id, _)) if id == node_id => NodeState::Draining,
             _ => NodeState::Active,
@@ -65,7 +65,7 @@ impl ClusterService for Shared {
                 runtime: "none".into(),
                 ..Default::default()
             }),
-            state: state_of(node_id).into(),
+            state: node_state(node_id).into(),
             ..Default::default()
         };
         Ok(Response::new(GetClusterStatusResponse {
@@ -134,7 +134,7 @@ impl ClusterService for Shared {
 
     async fn list_moves(&self, request: Request<ListMovesRequest>) -> Result<Response<ListMovesResponse>, Status> {
         let state = self.lock();
-        let moving = |group_id| Move {
+        let replica_move = |group_id| Move {
             group_id,
             from_node_id: 11,
             to_node_id: 13,
@@ -148,8 +148,8 @@ impl ClusterService for Shared {
         // Two pages with one move each, while a node drains.
         let (moves, next_page_token) = match (state.draining, request.into_inner().page_token.as_str()) {
             (None, _) => (vec![], String::new()),
-            (_, "") => (vec![moving(1)], "second".to_owned()),
-            _ => (vec![moving(2)], String::new()),
+            (_, "") => (vec![replica_move(1)], "second".to_owned()),
+            _ => (vec![replica_move(2)], String::new()),
         };
         let slot_moves = state.slot_moves.clone();
         Ok(Response::new(ListMovesResponse {

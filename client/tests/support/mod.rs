@@ -1,7 +1,6 @@
-//! A server of the public API within the test process. It keeps images in memory, searches them exactly, and can inject
-//! faults.
+//! An in-process fake of the public API. It keeps images in memory, searches them exactly, and can inject faults.
 
-// Each test binary uses a part of it.
+// Each test binary uses only part of this module.
 #![allow(dead_code, unused_imports, unreachable_pub, clippy::unwrap_used, clippy::expect_used)]
 
 mod cluster_service;
@@ -24,26 +23,25 @@ use tonic::transport::server::TcpIncoming;
 
 pub use store::{DIMENSION, Store, embed};
 
-/// Faults to inject, and what the server has seen.
+/// The faults that the server injects.
 #[derive(Debug, Default)]
 pub struct Faults {
-    /// Break the ingest stream after this many answers, once for each entry.
+    /// For each entry, break one ingest stream after that number of responses.
     pub break_stream_after: Vec<usize>,
-    /// When a stream breaks, store the next image without an answer.
-    pub lose_answers: bool,
-    /// Refuse each image this many times with OVERLOADED before it is stored.
+    /// Reject each image this many times with `OVERLOADED` before storing it.
     pub overloaded: u32,
-    /// Answer this many calls with GROUP_UNAVAILABLE.
+    /// Reject this many requests with `GROUP_UNAVAILABLE`.
     pub unavailable_calls: u32,
-    /// In this many answers of UpsertImages, call the outcome of the last image unknown, although it is stored.
+    /// In this many `UpsertImages` responses, report `OUTCOME_UNKNOWN` for the last image, although it was stored.
     pub unknown_outcomes: u32,
-    /// Refuse every image with DISK_FULL.
+    /// Reject every image with `DISK_FULL`.
     pub disk_full: bool,
-    /// Never answer ingested images.
+    /// Never respond on ingest streams.
     pub silent: bool,
-    /// Take this many more ingested images. Then leave the stream open without reading it.
+    /// Accept this many more ingested images, and then stop reading the stream without closing it.
     pub stall_after: Option<usize>,
-    /// Another client stores these images just before the next ingest or delete.
+    /// Images to store just before the next ingest, update or delete, to simulate another client.
+    // RENAME: concurrent_writes
     pub meanwhile: Vec<omma_proto::v1::NewImage>,
 }
 
@@ -52,17 +50,18 @@ pub struct Faults {
 pub struct State {
     pub store: Store,
     pub faults: Faults,
-    /// (image id, request id) of each ingested image, in order of arrival.
+    /// The image ID and request ID of each ingested image, in order of arrival.
     pub arrivals: Vec<(String, String)>,
-    /// How often each image has arrived.
+    /// The number of times that each image has been sent.
+    // RENAME: attempts
     pub tries: HashMap<String, u32>,
-    /// A stream has met `stall_after`.
+    /// Whether a stream has reached `stall_after`.
     pub has_stalled: bool,
-    /// Ids of batch_get_images.
+    /// The total number of IDs in `BatchGetImages` requests.
+    // RENAME: lookup_count
     pub looked_up: usize,
-    /// Ingest streams that began.
     pub streams_opened: usize,
-    /// Ingest streams whose client still listened after its last image.
+    /// The number of ingest streams that the client closed gracefully.
     pub streams_finished: usize,
     /// `grpc-timeout` of the last search.
     pub last_timeout: Option<String>,
@@ -70,22 +69,22 @@ pub struct State {
     pub draining: Option<(u64, bool)>,
     pub moves_paused: bool,
     pub slot_moves: Vec<omma_proto::v1::SlotMove>,
-    /// What has arrived of each file of a model, by its digest.
+    /// The bytes received so far for each model file, keyed by its digest.
     pub model_files: HashMap<Vec<u8>, Vec<u8>>,
-    /// Bytes of such files in all requests.
+    /// The total number of bytes in all accepted upload requests.
     pub uploaded_bytes: usize,
 }
 
 impl State {
-    /// Counts an ingested image, and returns whether its stream stalls instead of taking it.
-    fn stalls(&mut self) -> bool {
+    /// Counts an ingested image toward `stall_after`, and returns whether the stream should stall.
+    fn check_stall(&mut self) -> bool {
         self.has_stalled = self.faults.stall_after == Some(0);
-        self.faults.stall_after = self.faults.stall_after.map(|left| left.saturating_sub(1));
+        self.faults.stall_after = self.faults.stall_after.map(|remaining| remaining.saturating_sub(1));
         self.has_stalled
     }
 }
 
-/// Locked only briefly, and never across an await.
+/// A handle to the server's state, which implements all services. Never hold its lock across an await.
 #[derive(Debug, Clone, Default)]
 pub struct Shared(Arc<Mutex<State>>);
 
@@ -109,11 +108,11 @@ impl FakeServer {
         state.lock().faults = faults;
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let most = omma_common::limits::MAX_MESSAGE_BYTES;
+        let max_bytes = omma_common::limits::MAX_MESSAGE_BYTES;
         let server = tonic::transport::Server::builder()
             .add_service(CollectionServiceServer::new(state.clone()))
-            .add_service(ImageServiceServer::new(state.clone()).max_decoding_message_size(most))
-            .add_service(SearchServiceServer::new(state.clone()).max_decoding_message_size(most))
+            .add_service(ImageServiceServer::new(state.clone()).max_decoding_message_size(max_bytes))
+            .add_service(SearchServiceServer::new(state.clone()).max_decoding_message_size(max_bytes))
             .add_service(ClusterServiceServer::new(state.clone()))
             .add_service(ModelServiceServer::new(state.clone()))
             .serve_with_incoming(TcpIncoming::from(listener));

@@ -1,4 +1,4 @@
-//! The service for models. It takes files as a cluster does, and runs nothing.
+//! A fake `ModelService` that accepts uploads, but cannot load models.
 
 use omma_common::error::{ApiError, Reason};
 use omma_proto::v1::model_service_server::ModelService;
@@ -7,8 +7,8 @@ use tonic::{Request, Response, Status};
 
 use super::Shared;
 
-/// Largest part that this server takes: less than a client sends at first.
-const PART_BYTES: usize = 200_000;
+/// The largest accepted chunk. It is below the client's initial chunk size, so that the client has to reduce it.
+const MAX_CHUNK_BYTES: usize = 200_000;
 
 #[tonic::async_trait]
 impl ModelService for Shared {
@@ -20,16 +20,17 @@ impl ModelService for Shared {
         &self,
         request: Request<UploadModelFileRequest>,
     ) -> Result<Response<UploadModelFileResponse>, Status> {
-        let (r, state) = (request.into_inner(), &mut *self.lock());
-        if r.data.len() > PART_BYTES {
+        let request = request.into_inner();
+        let state = &mut *self.lock();
+        if request.data.len() > MAX_CHUNK_BYTES {
             return Err(ApiError::new(Reason::MessageTooLarge, "the message is too large").into());
         }
-        state.uploaded_bytes += r.data.len();
-        let file = state.model_files.entry(r.digest.clone()).or_default();
-        if r.offset == file.len() as u64 {
-            file.extend_from_slice(&r.data);
+        state.uploaded_bytes += request.data.len();
+        let file = state.model_files.entry(request.digest.clone()).or_default();
+        if request.offset == file.len() as u64 {
+            file.extend_from_slice(&request.data);
         }
-        if file.len() as u64 == r.size_bytes && blake3::hash(file).as_bytes()[..] != r.digest {
+        if file.len() as u64 == request.size_bytes && blake3::hash(file).as_bytes()[..] != request.digest {
             file.clear();
         }
         Ok(Response::new(UploadModelFileResponse {
@@ -38,10 +39,10 @@ impl ModelService for Shared {
     }
 
     async fn load_model(&self, _: Request<LoadModelRequest>) -> Result<Response<LoadModelResponse>, Status> {
-        Err(Status::unimplemented("tried with a real cluster"))
+        Err(Status::unimplemented("not supported by the fake server"))
     }
 
     async fn delete_model(&self, _: Request<DeleteModelRequest>) -> Result<Response<DeleteModelResponse>, Status> {
-        Err(Status::unimplemented("tried with a real cluster"))
+        Err(Status::unimplemented("not supported by the fake server"))
     }
 }

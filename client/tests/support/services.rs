@@ -1,4 +1,4 @@
-//! The services for collections, images and searches, over [`super::Store`].
+//! Fake collection, image and search services, backed by [`super::Store`].
 
 use std::pin::Pin;
 
@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::store::{no_image, space};
+use super::store::{image_not_found, space};
 use super::{Shared, State};
 
 pub const GROUPS: u32 = 3;
@@ -32,7 +32,7 @@ fn token(state: &State) -> Option<SessionToken> {
     Some(session.to_token())
 }
 
-fn put_one(state: &mut State, collection: &str, image: NewImage, request_id: &str) -> WriteResult {
+fn upsert_one(state: &mut State, collection: &str, image: NewImage, request_id: &str) -> WriteResult {
     let id = image.id.clone();
     write_result(id, state.store.put(collection, image, request_id))
 }
@@ -54,7 +54,7 @@ fn write_result(id: String, outcome: Result<WriteEffect, ApiError>) -> WriteResu
     }
 }
 
-fn answer(hits: Vec<Hit>, include_attributes: bool) -> SearchResponse {
+fn search_response(hits: Vec<Hit>, include_attributes: bool) -> SearchResponse {
     let strip = |hit: Hit| {
         if include_attributes {
             hit
@@ -65,7 +65,7 @@ fn answer(hits: Vec<Hit>, include_attributes: bool) -> SearchResponse {
             }
         }
     };
-    let took = |micros: i32| {
+    let duration = |micros: i32| {
         Some(prost_types::Duration {
             seconds: 0,
             nanos: micros * 1000,
@@ -79,8 +79,8 @@ fn answer(hits: Vec<Hit>, include_attributes: bool) -> SearchResponse {
             failures: vec![],
         }),
         timings: Some(SearchTimings {
-            total: took(900),
-            fan_out: took(500),
+            total: duration(900),
+            fan_out: duration(500),
             ..Default::default()
         }),
         unknown_words: vec![],
@@ -94,10 +94,10 @@ impl CollectionService for Shared {
         &self,
         request: Request<CreateCollectionRequest>,
     ) -> Result<Response<CreateCollectionResponse>, Status> {
-        let r = request.into_inner();
+        let request = request.into_inner();
         let mut state = self.lock();
         maybe_unavailable(&mut state)?;
-        let collection = state.store.create(&r.collection, r.vector_space)?;
+        let collection = state.store.create(&request.collection, request.vector_space)?;
         Ok(Response::new(CreateCollectionResponse {
             collection: Some(collection),
         }))
@@ -117,12 +117,17 @@ impl CollectionService for Shared {
         &self,
         request: Request<ListCollectionsRequest>,
     ) -> Result<Response<ListCollectionsResponse>, Status> {
-        // Two items per page, so that clients must use paging.
+        // Return two items per page, so that clients have to paginate.
         let after = request.into_inner().page_token;
-        let all = self.lock().store.list();
-        let mut page: Vec<_> = all.into_iter().filter(|c| c.name > after).take(3).collect();
+        let collections = self.lock().store.list();
+        let mut page: Vec<_> = collections
+            .into_iter()
+            .filter(|collection| collection.name > after)
+            .take(3)
+            .collect();
         let next_page_token = if page.len() == 3 {
-            (page.pop(), page[1].name.clone()).1
+            page.pop();
+            page[1].name.clone()
         } else {
             String::new()
         };
@@ -146,45 +151,45 @@ impl CollectionService for Shared {
         &self,
         _: Request<UpdateCollectionRequest>,
     ) -> Result<Response<UpdateCollectionResponse>, Status> {
-        Err(Status::unimplemented("tried with a real cluster"))
+        Err(Status::unimplemented("not supported by the fake server"))
     }
 
     async fn add_field(&self, _: Request<AddFieldRequest>) -> Result<Response<AddFieldResponse>, Status> {
-        Err(Status::unimplemented("tried with a real cluster"))
+        Err(Status::unimplemented("not supported by the fake server"))
     }
 
     async fn learn_projection(
         &self,
         _: Request<LearnProjectionRequest>,
     ) -> Result<Response<LearnProjectionResponse>, Status> {
-        Err(Status::unimplemented("tried with a real cluster"))
+        Err(Status::unimplemented("not supported by the fake server"))
     }
 
     async fn get_projection(
         &self,
         _: Request<GetProjectionRequest>,
     ) -> Result<Response<GetProjectionResponse>, Status> {
-        Err(Status::unimplemented("tried with a real cluster"))
+        Err(Status::unimplemented("not supported by the fake server"))
     }
 
     async fn drop_field(&self, _: Request<DropFieldRequest>) -> Result<Response<DropFieldResponse>, Status> {
-        Err(Status::unimplemented("tried with a real cluster"))
+        Err(Status::unimplemented("not supported by the fake server"))
     }
 
     async fn set_alias(&self, _: Request<SetAliasRequest>) -> Result<Response<SetAliasResponse>, Status> {
-        Err(Status::unimplemented("tried with a real cluster"))
+        Err(Status::unimplemented("not supported by the fake server"))
     }
 
     async fn get_alias(&self, _: Request<GetAliasRequest>) -> Result<Response<GetAliasResponse>, Status> {
-        Err(Status::unimplemented("tried with a real cluster"))
+        Err(Status::unimplemented("not supported by the fake server"))
     }
 
     async fn list_aliases(&self, _: Request<ListAliasesRequest>) -> Result<Response<ListAliasesResponse>, Status> {
-        Err(Status::unimplemented("tried with a real cluster"))
+        Err(Status::unimplemented("not supported by the fake server"))
     }
 
     async fn delete_alias(&self, _: Request<DeleteAliasRequest>) -> Result<Response<DeleteAliasResponse>, Status> {
-        Err(Status::unimplemented("tried with a real cluster"))
+        Err(Status::unimplemented("not supported by the fake server"))
     }
 }
 
@@ -194,33 +199,35 @@ impl SearchService for Shared {
         let timeout = request
             .metadata()
             .get("grpc-timeout")
-            .and_then(|t| t.to_str().ok())
+            .and_then(|value| value.to_str().ok())
             .map(str::to_owned);
-        let r = request.into_inner();
+        let request = request.into_inner();
         let mut state = self.lock();
         state.last_timeout = timeout;
         maybe_unavailable(&mut state)?;
-        let hits = state.store.search(&r.collection, &r.query.unwrap_or_default())?;
-        Ok(Response::new(answer(hits, r.include_attributes)))
+        let hits = state
+            .store
+            .search(&request.collection, &request.query.unwrap_or_default())?;
+        Ok(Response::new(search_response(hits, request.include_attributes)))
     }
 
     async fn embed(&self, _: Request<EmbedRequest>) -> Result<Response<EmbedResponse>, Status> {
-        Err(Status::unimplemented("tried with a real cluster"))
+        Err(Status::unimplemented("not supported by the fake server"))
     }
 
     async fn recommend(&self, _: Request<RecommendRequest>) -> Result<Response<RecommendResponse>, Status> {
-        Err(Status::unimplemented("tried with a real cluster"))
+        Err(Status::unimplemented("not supported by the fake server"))
     }
 
     async fn batch_search(
         &self,
         request: Request<BatchSearchRequest>,
     ) -> Result<Response<BatchSearchResponse>, Status> {
-        let r = request.into_inner();
+        let request = request.into_inner();
         let state = self.lock();
-        let one = |query: &Query| match state.store.search(&r.collection, query) {
+        let run_query = |query: &Query| match state.store.search(&request.collection, query) {
             Ok(hits) => BatchSearchResult {
-                response: Some(answer(hits, r.include_attributes)),
+                response: Some(search_response(hits, request.include_attributes)),
                 error: None,
             },
             Err(error) => BatchSearchResult {
@@ -229,7 +236,7 @@ impl SearchService for Shared {
             },
         };
         Ok(Response::new(BatchSearchResponse {
-            results: r.queries.iter().map(one).collect(),
+            results: request.queries.iter().map(run_query).collect(),
         }))
     }
 }
@@ -242,21 +249,21 @@ impl ImageService for Shared {
         &self,
         request: Request<UpsertImagesRequest>,
     ) -> Result<Response<UpsertImagesResponse>, Status> {
-        let r = request.into_inner();
+        let request = request.into_inner();
         let mut state = self.lock();
         maybe_unavailable(&mut state)?;
-        state.store.get(&r.collection)?;
-        let mut results: Vec<_> = r
+        state.store.get(&request.collection)?;
+        let mut results: Vec<_> = request
             .images
             .into_iter()
-            .map(|i| put_one(&mut state, &r.collection, i, &r.request_id))
+            .map(|image| upsert_one(&mut state, &request.collection, image, &request.request_id))
             .collect();
-        if let Some(last) = results.last_mut().filter(|_| state.faults.unknown_outcomes > 0) {
+        if state.faults.unknown_outcomes > 0
+            && let Some(last) = results.last_mut()
+        {
             state.faults.unknown_outcomes -= 1;
-            (last.effect, last.error) = (
-                0,
-                Some(ApiError::new(Reason::OutcomeUnknown, "the leader died").to_rpc_status()),
-            );
+            last.effect = 0;
+            last.error = Some(ApiError::new(Reason::OutcomeUnknown, "the leader died").to_rpc_status());
         }
         Ok(Response::new(UpsertImagesResponse {
             results,
@@ -269,7 +276,7 @@ impl ImageService for Shared {
         request: Request<Streaming<IngestImagesRequest>>,
     ) -> Result<Response<Self::IngestImagesStream>, Status> {
         let mut requests = request.into_inner();
-        // Like some servers, answers only after the first message.
+        // Like some real servers, do not respond until the first message arrives.
         let Some(first) = requests.message().await? else {
             return Err(ApiError::field("collection", "is missing").into());
         };
@@ -278,29 +285,30 @@ impl ImageService for Shared {
             state.streams_opened += 1;
             state.store.get(&first.collection)?;
             let faults = &mut state.faults;
-            let plan = if faults.break_stream_after.is_empty() {
+            let break_after = if faults.break_stream_after.is_empty() {
                 None
             } else {
                 Some(faults.break_stream_after.remove(0))
             };
-            (plan, faults.silent)
+            (break_after, faults.silent)
         };
         let (responses, receiver) = mpsc::channel(4);
         let shared = self.clone();
         tokio::spawn(async move {
             let collection = first.collection.clone();
             let mut next = Some(first);
-            let mut answered = 0;
+            let mut response_count = 0;
             while let Some(request) = next {
-                if shared.lock().stalls() {
+                if shared.lock().check_stall() {
                     return responses.closed().await;
                 }
                 let response = ingest_one(&shared, &collection, request);
-                if break_after == Some(answered) {
-                    // The image may have been stored, but the answer is lost.
-                    return drop(responses.send(Err(Status::unknown("h2 protocol error"))).await);
+                if break_after == Some(response_count) {
+                    // The image may have been stored, but its response is lost.
+                    let _ = responses.send(Err(Status::unknown("h2 protocol error"))).await;
+                    return;
                 }
-                answered += 1;
+                response_count += 1;
                 if !silent && responses.send(Ok(response)).await.is_err() {
                     return;
                 }
@@ -316,19 +324,23 @@ impl ImageService for Shared {
     }
 
     async fn count_images(&self, _: Request<CountImagesRequest>) -> Result<Response<CountImagesResponse>, Status> {
-        Err(Status::unimplemented("tried with a real cluster"))
+        Err(Status::unimplemented("not supported by the fake server"))
     }
 
     async fn update_attributes(
         &self,
         request: Request<UpdateAttributesRequest>,
     ) -> Result<Response<UpdateAttributesResponse>, Status> {
-        let (r, mut state) = (request.into_inner(), self.lock());
-        for other in std::mem::take(&mut state.faults.meanwhile) {
-            put_one(&mut state, &r.collection, other, "");
+        let request = request.into_inner();
+        let mut state = self.lock();
+        for image in std::mem::take(&mut state.faults.meanwhile) {
+            upsert_one(&mut state, &request.collection, image, "");
         }
-        let update = |one: AttributeUpdate| write_result(one.id.clone(), state.store.update(&r.collection, one));
-        let results = r.updates.into_iter().map(update).collect();
+        let results = request
+            .updates
+            .into_iter()
+            .map(|update| write_result(update.id.clone(), state.store.update(&request.collection, update)))
+            .collect();
         Ok(Response::new(UpdateAttributesResponse {
             results,
             session_token: token(&state),
@@ -339,21 +351,24 @@ impl ImageService for Shared {
         &self,
         _: Request<UpdateMatchingImagesRequest>,
     ) -> Result<Response<UpdateMatchingImagesResponse>, Status> {
-        Err(Status::unimplemented("tried with a real cluster"))
+        Err(Status::unimplemented("not supported by the fake server"))
     }
 
     async fn delete_matching_images(
         &self,
         _: Request<omma_proto::v1::DeleteMatchingImagesRequest>,
     ) -> Result<Response<omma_proto::v1::DeleteMatchingImagesResponse>, Status> {
-        Err(Status::unimplemented("tried with a real cluster"))
+        Err(Status::unimplemented("not supported by the fake server"))
     }
 
     async fn get_image(&self, request: Request<GetImageRequest>) -> Result<Response<GetImageResponse>, Status> {
-        let r = request.into_inner();
-        let image = self.lock().store.image(&r.collection, &r.id, r.include_embeddings)?;
+        let request = request.into_inner();
+        let image = self
+            .lock()
+            .store
+            .image(&request.collection, &request.id, request.include_embeddings)?;
         Ok(Response::new(GetImageResponse {
-            image: Some(image.ok_or_else(|| no_image(&r.id))?),
+            image: Some(image.ok_or_else(|| image_not_found(&request.id))?),
         }))
     }
 
@@ -361,12 +376,12 @@ impl ImageService for Shared {
         &self,
         request: Request<BatchGetImagesRequest>,
     ) -> Result<Response<BatchGetImagesResponse>, Status> {
-        let r = request.into_inner();
+        let request = request.into_inner();
         let mut state = self.lock();
-        state.looked_up += r.ids.len();
+        state.looked_up += request.ids.len();
         let mut images = Vec::new();
-        for id in &r.ids {
-            images.extend(state.store.image(&r.collection, id, r.include_embeddings)?);
+        for id in &request.ids {
+            images.extend(state.store.image(&request.collection, id, request.include_embeddings)?);
         }
         Ok(Response::new(BatchGetImagesResponse {
             images,
@@ -378,26 +393,27 @@ impl ImageService for Shared {
         &self,
         request: Request<DeleteImagesRequest>,
     ) -> Result<Response<DeleteImagesResponse>, Status> {
-        let r = request.into_inner();
+        let request = request.into_inner();
         let mut state = self.lock();
-        for other in std::mem::take(&mut state.faults.meanwhile) {
-            put_one(&mut state, &r.collection, other, "");
+        for image in std::mem::take(&mut state.faults.meanwhile) {
+            upsert_one(&mut state, &request.collection, image, "");
         }
         let etag = |id: &str| {
             state
                 .store
-                .image(&r.collection, id, false)
+                .image(&request.collection, id, false)
                 .ok()
                 .flatten()
                 .map(|image| image.etag)
         };
         let is_unchanged = |id: &&String| {
-            r.if_match
+            request
+                .if_match
                 .get(*id)
-                .is_none_or(|wanted| etag(id).as_ref() == Some(wanted))
+                .is_none_or(|expected| etag(id).as_ref() == Some(expected))
         };
-        let ids: Vec<_> = r.ids.iter().filter(is_unchanged).cloned().collect();
-        let deleted_count = state.store.delete(&r.collection, &ids)?;
+        let ids: Vec<_> = request.ids.iter().filter(is_unchanged).cloned().collect();
+        let deleted_count = state.store.delete(&request.collection, &ids)?;
         Ok(Response::new(DeleteImagesResponse {
             deleted_count,
             session_token: token(&state),
@@ -409,32 +425,24 @@ impl ImageService for Shared {
 fn ingest_one(shared: &Shared, collection: &str, request: IngestImagesRequest) -> IngestImagesResponse {
     let mut state = shared.lock();
     let image = request.image.unwrap_or_default();
-    for other in std::mem::take(&mut state.faults.meanwhile) {
-        put_one(&mut state, collection, other, "");
+    for image in std::mem::take(&mut state.faults.meanwhile) {
+        upsert_one(&mut state, collection, image, "");
     }
     state.arrivals.push((image.id.clone(), request.request_id.clone()));
-    let tries = *state
+    let attempts = *state
         .tries
         .entry(image.id.clone())
-        .and_modify(|tries| *tries += 1)
+        .and_modify(|attempts| *attempts += 1)
         .or_insert(1);
-    let refused = |reason, why: &str| Some(ApiError::new(reason, why).to_rpc_status());
     let result = if state.faults.disk_full {
-        WriteResult {
-            id: image.id,
-            effect: 0,
-            error: refused(Reason::DiskFull, "the disk is nearly full"),
-            ..Default::default()
-        }
-    } else if tries <= state.faults.overloaded {
-        WriteResult {
-            id: image.id,
-            effect: 0,
-            error: refused(Reason::Overloaded, "the queue is full"),
-            ..Default::default()
-        }
+        write_result(
+            image.id,
+            Err(ApiError::new(Reason::DiskFull, "the disk is nearly full")),
+        )
+    } else if attempts <= state.faults.overloaded {
+        write_result(image.id, Err(ApiError::new(Reason::Overloaded, "the queue is full")))
     } else {
-        put_one(&mut state, collection, image, &request.request_id)
+        upsert_one(&mut state, collection, image, &request.request_id)
     };
     IngestImagesResponse {
         sequence: request.sequence,

@@ -1,4 +1,4 @@
-//! Images in memory, searched exactly.
+//! The fake server's in-memory storage, with exact search.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -16,33 +16,36 @@ pub const DIMENSION: usize = 64;
 /// The name of each collection's only field.
 const FIELD: &str = "fake";
 
-/// Replaces the encoder: counts the values of byte / 4. Refuses bytes that do not look like a picture.
-pub fn embed(picture: &[u8]) -> Result<Vec<f32>, ApiError> {
-    if picture.starts_with(b"broken") || picture.is_empty() {
+/// A fake encoder that returns a normalized histogram of byte values. Rejects content that is empty or starts with
+/// "broken".
+pub fn embed(content: &[u8]) -> Result<Vec<f32>, ApiError> {
+    if content.starts_with(b"broken") || content.is_empty() {
         return Err(ApiError::bad_field(
             Reason::InvalidImage,
-            "picture",
-            "is no picture of a known format",
+            "content",
+            "is not an image in a known format",
         ));
     }
     let mut counts = vec![0f32; DIMENSION];
-    picture.iter().for_each(|b| counts[usize::from(b / 4)] += 1.0);
+    for byte in content {
+        counts[usize::from(byte / 4)] += 1.0;
+    }
     normalise(&mut counts, DIMENSION).unwrap();
     Ok(counts)
 }
 
 #[derive(Debug, Clone)]
-struct Stored {
+struct StoredImage {
     embedding: Vec<f32>,
     attributes: BTreeMap<String, AttributeValue>,
     file_attributes: BTreeMap<String, AttributeValue>,
     digest: Vec<u8>,
 }
 
-impl Stored {
-    /// As a server shows it afterwards.
-    fn add(&mut self, of_file: BTreeMap<String, AttributeValue>) {
-        omma_common::file_attributes::add(&mut self.file_attributes, of_file);
+impl StoredImage {
+    /// Merges file attributes, and drops the ones that a real server does not return.
+    fn merge_file_attributes(&mut self, attributes: BTreeMap<String, AttributeValue>) {
+        omma_common::file_attributes::add(&mut self.file_attributes, attributes);
         self.file_attributes
             .retain(|name, _| !omma_common::file_attributes::is_evidence(name));
     }
@@ -54,7 +57,7 @@ impl Stored {
 
 #[derive(Debug, Default)]
 pub struct Store {
-    collections: BTreeMap<String, (Collection, BTreeMap<String, Stored>)>,
+    collections: BTreeMap<String, (Collection, BTreeMap<String, StoredImage>)>,
     aliases: HashMap<String, String>,
     effects: HashMap<String, WriteEffect>,
     next_uid: u64,
@@ -69,8 +72,8 @@ pub fn space() -> VectorSpace {
 }
 
 impl Store {
-    pub fn create(&mut self, name: &str, space_asked: Option<VectorSpace>) -> Result<Collection, ApiError> {
-        omma_common::ids::check_collection_name(name).map_err(|e| ApiError::field("collection", e))?;
+    pub fn create(&mut self, name: &str, vector_space: Option<VectorSpace>) -> Result<Collection, ApiError> {
+        omma_common::ids::check_collection_name(name).map_err(|error| ApiError::field("collection", error))?;
         if self.collections.contains_key(name) {
             return Err(ApiError::new(
                 Reason::CollectionExists,
@@ -78,7 +81,7 @@ impl Store {
             ));
         }
         self.next_uid += 1;
-        let vector_space = Some(space_asked.unwrap_or_else(space));
+        let vector_space = Some(vector_space.unwrap_or_else(space));
         let field = Field {
             name: FIELD.into(),
             id: 16,
@@ -104,14 +107,14 @@ impl Store {
         Ok(collection)
     }
 
-    /// Only `get` knows aliases: a run that writes through one would follow a switch.
+    /// Sets an alias. Only `get` resolves aliases, so a client that writes through one fails the test.
     pub fn set_alias(&mut self, name: &str, collection: &str) {
         self.aliases.insert(name.into(), collection.into());
     }
 
     pub fn get(&self, name: &str) -> Result<Collection, ApiError> {
         let name = self.aliases.get(name).map_or(name, String::as_str);
-        let (collection, images) = self.collections.get(name).ok_or_else(|| no_collection(name))?;
+        let (collection, images) = self.collections.get(name).ok_or_else(|| collection_not_found(name))?;
         let mut hasher = blake3::Hasher::new();
         for (id, image) in images {
             hasher.update(format!("{id}\n{:?}{:?}", image.digest, image.attributes).as_bytes());
@@ -126,12 +129,12 @@ impl Store {
         Ok(collection)
     }
 
-    /// Names the attribute with the time at which images expire. They stay until the test deletes them.
+    /// Sets the expiration attribute. Expired images are not removed automatically.
     pub fn set_expiry(&mut self, name: &str, attribute: &str) {
         self.collections.get_mut(name).unwrap().0.expiry_attribute = attribute.into();
     }
 
-    /// Ids of all images of a collection.
+    /// Returns the IDs of all images in a collection.
     pub fn ids(&self, name: &str) -> std::collections::BTreeSet<String> {
         self.collections
             .get(name)
@@ -141,43 +144,47 @@ impl Store {
     }
 
     pub fn list(&self) -> Vec<Collection> {
-        self.collections.values().map(|(c, _)| c.clone()).collect()
+        self.collections
+            .values()
+            .map(|(collection, _)| collection.clone())
+            .collect()
     }
 
     pub fn delete_collection(&mut self, name: &str) -> Result<(), ApiError> {
         self.collections
             .remove(name)
             .map(|_| ())
-            .ok_or_else(|| no_collection(name))
+            .ok_or_else(|| collection_not_found(name))
     }
 
+    // RENAME: upsert
     pub fn put(&mut self, collection: &str, image: NewImage, request_id: &str) -> Result<WriteEffect, ApiError> {
         let (_, images) = self
             .collections
             .get_mut(collection)
-            .ok_or_else(|| no_collection(collection))?;
-        omma_common::ids::check_image_id(&image.id).map_err(|e| ApiError::field("image.id", e))?;
+            .ok_or_else(|| collection_not_found(collection))?;
+        omma_common::ids::check_image_id(&image.id).map_err(|error| ApiError::field("image.id", error))?;
         let key = format!("{request_id}/{}", image.id);
         if let Some(&effect) = self.effects.get(&key).filter(|_| !request_id.is_empty()) {
             return Ok(effect);
         }
         let (embedding, digest) = match image.data {
-            Some(new_image::Data::Content(bytes)) => (embed(&bytes)?, blake3_of(&bytes)),
-            Some(new_image::Data::Embedding(e)) => {
-                let mut values = e.values;
+            Some(new_image::Data::Content(bytes)) => (embed(&bytes)?, content_digest(&bytes)),
+            Some(new_image::Data::Embedding(embedding)) => {
+                let mut values = embedding.values;
                 normalise(&mut values, DIMENSION)
-                    .map_err(|e| ApiError::bad_field(Reason::InvalidEmbedding, "embedding", e))?;
+                    .map_err(|error| ApiError::bad_field(Reason::InvalidEmbedding, "embedding", error))?;
                 (values, Vec::new())
             }
             None => return Err(ApiError::field("image.content", "must be set")),
         };
-        let mut stored = Stored {
+        let mut stored = StoredImage {
             embedding,
             attributes: image.attributes,
             file_attributes: BTreeMap::new(),
             digest,
         };
-        stored.add(image.file_attributes);
+        stored.merge_file_attributes(image.file_attributes);
         let effect = match images.get(&image.id) {
             None => WriteEffect::Created,
             Some(old)
@@ -190,7 +197,7 @@ impl Store {
             }
             Some(_) => WriteEffect::Updated,
         };
-        let etag = images.get(&image.id).map(Stored::etag).unwrap_or_default();
+        let etag = images.get(&image.id).map(StoredImage::etag).unwrap_or_default();
         if (image.if_absent || !image.if_match.is_empty()) && image.if_match != etag {
             return Err(ApiError::new(Reason::ImageChanged, "the image has changed"));
         }
@@ -200,13 +207,14 @@ impl Store {
         Ok(effect)
     }
 
-    /// Only as `omma index` sends it: with an etag, and with all attributes or none.
+    /// Applies an attribute update. Only supports the updates that `omma index` sends, which have an ETag and replace
+    /// either all attributes or none.
     pub fn update(&mut self, collection: &str, update: AttributeUpdate) -> Result<WriteEffect, ApiError> {
         assert!(update.remove_others || update.set.is_empty());
         let (_, images) = self
             .collections
             .get_mut(collection)
-            .ok_or_else(|| no_collection(collection))?;
+            .ok_or_else(|| collection_not_found(collection))?;
         let stored = images
             .get_mut(&update.id)
             .filter(|stored| stored.etag() == update.if_match);
@@ -214,7 +222,7 @@ impl Store {
         if update.remove_others {
             stored.attributes = update.set;
         }
-        stored.add(update.file_attributes);
+        stored.merge_file_attributes(update.file_attributes);
         self.applied += 1;
         Ok(if stored.etag() == update.if_match {
             WriteEffect::Unchanged
@@ -223,44 +231,48 @@ impl Store {
         })
     }
 
-    pub fn image(&self, collection: &str, id: &str, embedding: bool) -> Result<Option<Image>, ApiError> {
+    pub fn image(&self, collection: &str, id: &str, include_embedding: bool) -> Result<Option<Image>, ApiError> {
         let (_, images) = self
             .collections
             .get(collection)
-            .ok_or_else(|| no_collection(collection))?;
-        Ok(images.get(id).map(|s| Image {
+            .ok_or_else(|| collection_not_found(collection))?;
+        let Some(image) = images.get(id) else { return Ok(None) };
+
+        let mut embeddings = BTreeMap::new();
+        if include_embedding {
+            embeddings.insert(
+                FIELD.into(),
+                Embedding {
+                    values: image.embedding.clone(),
+                },
+            );
+        }
+        Ok(Some(Image {
             id: id.into(),
-            attributes: s.attributes.clone(),
-            file_attributes: s.file_attributes.clone(),
-            content_digest: s.digest.clone(),
-            etag: s.etag(),
-            embeddings: BTreeMap::from_iter(embedding.then(|| {
-                (
-                    FIELD.into(),
-                    Embedding {
-                        values: s.embedding.clone(),
-                    },
-                )
-            })),
+            attributes: image.attributes.clone(),
+            file_attributes: image.file_attributes.clone(),
+            content_digest: image.digest.clone(),
+            etag: image.etag(),
+            embeddings,
             ..Image::default()
         }))
     }
 
-    /// All images whose ids begin with a prefix, or that have an attribute, in one page.
+    /// Lists images in a single page. Only supports ID prefixes and `exists` filters.
     pub fn list_images(&self, request: &ListImagesRequest) -> Result<ListImagesResponse, Status> {
         let (_, images) = self
             .collections
             .get(&request.collection)
-            .ok_or_else(|| no_collection(&request.collection))?;
+            .ok_or_else(|| collection_not_found(&request.collection))?;
         let attribute = match request.filter.as_ref().map(|filter| &filter.condition) {
             None => None,
             Some(Some(Condition::Exists(exists))) => Some(&exists.attribute),
-            Some(_) => return Err(Status::unimplemented("tried with a real cluster")),
+            Some(_) => return Err(Status::unimplemented("not supported by the fake server")),
         };
-        let is_wanted = |(id, image): &(&String, &Stored)| {
+        let is_match = |(id, image): &(&String, &StoredImage)| {
             id.starts_with(&request.id_prefix) && attribute.is_none_or(|name| image.attributes.contains_key(name))
         };
-        let ids = images.iter().filter(is_wanted).map(|(id, _)| id);
+        let ids = images.iter().filter(is_match).map(|(id, _)| id);
         let images = ids
             .filter_map(|id| self.image(&request.collection, id, false).ok().flatten())
             .collect();
@@ -274,7 +286,7 @@ impl Store {
         let (_, images) = self
             .collections
             .get_mut(collection)
-            .ok_or_else(|| no_collection(collection))?;
+            .ok_or_else(|| collection_not_found(collection))?;
         self.applied += 1;
         Ok(ids.iter().filter(|id| images.remove(*id).is_some()).count() as u32)
     }
@@ -287,39 +299,41 @@ impl Store {
         let (_, images) = self
             .collections
             .get(collection)
-            .ok_or_else(|| no_collection(collection))?;
-        let (vector, itself) = match &query.target {
+            .ok_or_else(|| collection_not_found(collection))?;
+        let (vector, excluded_id) = match &query.target {
             Some(query::Target::Image(bytes)) => (embed(bytes)?, None),
-            Some(query::Target::Embedding(e)) => {
-                let mut values = e.values.clone();
+            Some(query::Target::Embedding(embedding)) => {
+                let mut values = embedding.values.clone();
                 normalise(&mut values, DIMENSION)
-                    .map_err(|e| ApiError::bad_field(Reason::InvalidEmbedding, "query.embedding", e))?;
+                    .map_err(|error| ApiError::bad_field(Reason::InvalidEmbedding, "query.embedding", error))?;
                 (values, None)
             }
             Some(query::Target::ImageId(id)) => {
-                let stored = images.get(id).ok_or_else(|| no_image(id))?;
+                let stored = images.get(id).ok_or_else(|| image_not_found(id))?;
                 (stored.embedding.clone(), Some(id.as_str()))
             }
             None | Some(query::Target::Text(_)) => {
                 return Err(ApiError::field(
                     "query.target",
-                    "must be set to something that is known here",
+                    "is missing, or not supported by the fake server",
                 ));
             }
         };
         let k = if query.k == 0 { 10 } else { query.k };
         let mut top = TopK::new(k as usize);
-        let wanted = |stored: &Stored| match query.filter.as_ref().map(|f| &f.condition) {
+        let matches_filter = |stored: &StoredImage| match query.filter.as_ref().map(|filter| &filter.condition) {
             None => Ok(true),
-            Some(Some(Condition::Equals(c))) => Ok(stored.attributes.get(&c.attribute) == c.value.as_ref()),
-            Some(other) => Err(ApiError::field("query.filter", format!("is not known here: {other:?}"))),
+            Some(Some(Condition::Equals(condition))) => {
+                Ok(stored.attributes.get(&condition.attribute) == condition.value.as_ref())
+            }
+            Some(other) => Err(ApiError::field("query.filter", format!("is not supported: {other:?}"))),
         };
-        for (id, stored) in images.iter().filter(|(id, _)| Some(id.as_str()) != itself) {
-            if !wanted(stored)? {
+        for (id, stored) in images.iter().filter(|(id, _)| Some(id.as_str()) != excluded_id) {
+            if !matches_filter(stored)? {
                 continue;
             }
             let score: f32 = vector.iter().zip(&stored.embedding).map(|(a, b)| a * b).sum();
-            if query.min_score.is_none_or(|least| score >= least) {
+            if query.min_score.is_none_or(|min_score| score >= min_score) {
                 top.push((id.clone(), score));
             }
         }
@@ -333,14 +347,14 @@ impl Store {
     }
 }
 
-fn blake3_of(bytes: &[u8]) -> Vec<u8> {
+fn content_digest(bytes: &[u8]) -> Vec<u8> {
     blake3::hash(bytes).as_bytes().to_vec()
 }
 
-fn no_collection(name: &str) -> ApiError {
+fn collection_not_found(name: &str) -> ApiError {
     ApiError::new(Reason::CollectionNotFound, format!("there is no collection {name:?}"))
 }
 
-pub fn no_image(id: &str) -> ApiError {
+pub fn image_not_found(id: &str) -> ApiError {
     ApiError::new(Reason::ImageNotFound, format!("there is no image {id:?}"))
 }

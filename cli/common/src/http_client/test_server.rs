@@ -1,4 +1,5 @@
-//! A web server or proxy for tests. Other crates include this file, because a feature would make cargo compile them twice.
+//! A web server or proxy for tests. Other crates include this file, because a feature would make cargo compile them
+//! twice.
 
 #![allow(clippy::unwrap_used, reason = "only tests use it")]
 

@@ -70,7 +70,8 @@ pub(crate) struct AddFieldArgs {
     /// For mislabeled: the attribute that holds the labels, such as folder.
     #[arg(long, value_name = "ATTRIBUTE", conflicts_with = "dimension")]
     labels: Option<String>,
-    /// For tags, map, outlier and mislabeled: the model or field whose embeddings to use. Defaults to the default field.
+    /// For tags, map, outlier and mislabeled: the model or field whose embeddings to use. Defaults to the default
+    /// field.
     #[arg(long, visible_alias = "model", value_name = "FIELD", conflicts_with = "dimension")]
     input: Option<String>,
     /// Compute the values in a background job instead of during writes.
