@@ -1,4 +1,4 @@
-//! The data to store and to search for.
+//! Loads or generates the dataset and the queries.
 
 use std::path::{Path, PathBuf};
 
@@ -10,19 +10,18 @@ use omma_client::proto::NewImage;
 use omma_client::{image_from_content, image_from_embedding};
 use walkdir::WalkDir;
 
-use crate::generate::Recipe;
+use crate::generate::GeneratorConfig;
 use crate::vectors::{Rows, Vectors};
 
-/// Attribute of each vector with its [`hundredth`], by which searches select a share of all vectors.
-pub(crate) const HUNDREDTH: &str = "hundredth";
+/// The attribute that holds each vector's [`bucket`]. Filtered searches use it to select a fraction of the vectors.
+pub(crate) const BUCKET_ATTRIBUTE: &str = "hundredth";
 
-/// Assigns each row to one of a hundred parts, 0 to 99, whose rows are scattered over all (Knuth's multiplicative
-/// hash).
-pub(crate) fn hundredth(row: usize) -> i64 {
+/// Assigns a row to one of 100 buckets, numbered 0 to 99, using Knuth's multiplicative hash.
+pub(crate) fn bucket(row: usize) -> i64 {
     ((u64::from((row as u32).wrapping_mul(2_654_435_761)) * 100) >> 32) as i64
 }
 
-/// Data to store and to search for. Generated vectors, unless files are named.
+/// Options that select the dataset. By default, vectors are generated.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct DataArgs {
     /// Read the vectors to store from this .fvecs file.
@@ -31,108 +30,100 @@ pub(crate) struct DataArgs {
     /// Read the query vectors from this .fvecs file.
     #[arg(long, value_name = "FILE", requires = "vectors")]
     query_vectors: Option<PathBuf>,
-    /// Use the files of this folder and its subfolders, which must be pictures. They are the queries, too.
+    /// Use the image files in this folder and its subfolders, both as the dataset and as queries.
     #[arg(long, value_name = "FOLDER", conflicts_with = "vectors")]
-    pictures: Option<PathBuf>,
-    /// Number of vectors or pictures to store. If left out: all of a file or folder, or 100000 generated vectors.
+    images: Option<PathBuf>,
+    /// Number of vectors or images to store. Defaults to the whole file or folder, or to 100000 generated vectors.
     #[arg(long, value_name = "N")]
     count: Option<usize>,
     /// Number of different queries.
     #[arg(long, value_name = "N", default_value_t = 500)]
     pub(crate) queries: usize,
-    /// Generate this share of the vectors, and of the queries, in other clusters. `ingest` then stores only these rows,
-    /// also of a file.
-    #[arg(long, value_name = "PERCENT", default_value_t = 0, conflicts_with = "pictures")]
+    /// Generate this percentage of the vectors and queries from different clusters, to simulate data drift. `ingest`
+    /// then stores only those rows, even with --vectors.
+    #[arg(long, value_name = "PERCENT", default_value_t = 0, conflicts_with = "images")]
     pub(crate) replaced: i64,
     #[command(flatten)]
-    recipe: Recipe,
+    config: GeneratorConfig,
 }
 
 #[derive(Debug)]
-pub(crate) enum Stored {
-    /// Row `i` has the id `v<i>`.
+pub(crate) enum Dataset {
+    /// Row `i` has the ID `v<i>`.
     Vectors(Rows),
-    /// Names and contents. They are held in memory, so that the measurement does not include reading them.
-    Pictures(Vec<(String, Bytes)>),
+    /// File names and contents. They are preloaded, so that disk reads are not measured.
+    Images(Vec<(String, Bytes)>),
 }
 
-impl Stored {
+impl Dataset {
     pub(crate) fn len(&self) -> usize {
         match self {
             Self::Vectors(vectors) => vectors.len(),
-            Self::Pictures(pictures) => pictures.len(),
+            Self::Images(images) => images.len(),
         }
     }
 
-    /// Image `i`, which must exist.
+    /// Returns image `i`. Panics if it is out of range.
     pub(crate) fn image(&self, i: usize) -> NewImage {
         match self {
             Self::Vectors(vectors) => NewImage {
-                attributes: [(HUNDREDTH.to_owned(), integer(hundredth(i)))].into(),
+                attributes: [(BUCKET_ATTRIBUTE.to_owned(), integer(bucket(i)))].into(),
                 ..image_from_embedding(format!("v{i}"), vectors.row(i))
             },
-            Self::Pictures(pictures) => image_from_content(pictures[i].0.clone(), pictures[i].1.clone()),
+            Self::Images(images) => image_from_content(images[i].0.clone(), images[i].1.clone()),
         }
     }
 }
 
 impl DataArgs {
-    /// Reads or generates the data to store, and the query vectors. Pictures have none.
-    pub(crate) fn load(&self) -> Result<(Stored, Vectors)> {
-        if let Some(folder) = &self.pictures {
-            let pictures = pictures(folder, self.count.unwrap_or(usize::MAX))?;
-            return Ok((Stored::Pictures(pictures), Vectors::default()));
+    /// Returns the dataset and the query vectors, which are empty for an image dataset.
+    pub(crate) fn load(&self) -> Result<(Dataset, Vectors)> {
+        if let Some(folder) = &self.images {
+            let images = read_images(folder, self.count.unwrap_or(usize::MAX))?;
+            return Ok((Dataset::Images(images), Vectors::default()));
         }
-        let (stored, queries) = self.vectors()?;
-        Ok((Stored::Vectors(stored), queries))
+        let (dataset, queries) = self.vectors()?;
+        Ok((Dataset::Vectors(dataset), queries))
     }
 
-    /// Vectors to store, and query vectors.
+    /// Returns the base vectors and the query vectors.
     pub(crate) fn vectors(&self) -> Result<(Rows, Vectors)> {
-        ensure!(self.pictures.is_none(), "this command takes vectors, not pictures");
-        let (Some(stored), Some(queries)) = (&self.vectors, &self.query_vectors) else {
-            let count = self.count.unwrap_or(100_000);
-            let replaced = self.replaced;
-            let generators = Box::new(
-                [
-                    self.recipe,
-                    Recipe {
-                        seed: !self.recipe.seed,
-                        ..self.recipe
-                    },
-                ]
-                .map(Recipe::generator),
-            );
-            let queries = (0..self.queries)
-                .map(|i| generators[usize::from(hundredth(i) < replaced)].query(i as u64))
-                .collect();
-            return Ok((
-                Rows::Generated {
-                    count,
-                    generators,
-                    replaced,
-                },
-                queries,
-            ));
+        ensure!(self.images.is_none(), "this command takes vectors, not images");
+        if let (Some(base_path), Some(query_path)) = (&self.vectors, &self.query_vectors) {
+            let base = Vectors::read(base_path, self.count.unwrap_or(usize::MAX))?;
+            return Ok((Rows::InMemory(base), Vectors::read(query_path, self.queries)?));
+        }
+
+        let drifted_config = GeneratorConfig {
+            seed: !self.config.seed,
+            ..self.config
         };
-        let stored = Vectors::read(stored, self.count.unwrap_or(usize::MAX))?;
-        Ok((Rows::Held(stored), Vectors::read(queries, self.queries)?))
+        let generators = Box::new([self.config.generator(), drifted_config.generator()]);
+        let queries = (0..self.queries)
+            .map(|i| generators[usize::from(bucket(i) < self.replaced)].query(i as u64))
+            .collect();
+        let base = Rows::Generated {
+            count: self.count.unwrap_or(100_000),
+            generators,
+            replaced: self.replaced,
+        };
+        Ok((base, queries))
     }
 }
 
-fn pictures(folder: &Path, most: usize) -> Result<Vec<(String, Bytes)>> {
-    let mut pictures = Vec::new();
+fn read_images(folder: &Path, limit: usize) -> Result<Vec<(String, Bytes)>> {
+    let mut images = Vec::new();
     for entry in WalkDir::new(folder).sort_by_file_name() {
         let entry = entry?;
-        if entry.file_type().is_file() && pictures.len() < most {
+        if entry.file_type().is_file() && images.len() < limit {
             let name = entry
                 .path()
                 .strip_prefix(folder)?
                 .to_str()
                 .context("a file's name is not UTF-8")?;
-            pictures.push((name.to_owned(), std::fs::read(entry.path())?.into()));
+            images.push((name.to_owned(), std::fs::read(entry.path())?.into()));
         }
     }
-    ensure!(!pictures.is_empty(), "{} holds no pictures", folder.display());
-    Ok(pictures)
+    ensure!(!images.is_empty(), "{} contains no images", folder.display());
+    Ok(images)
 }

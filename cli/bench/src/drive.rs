@@ -1,4 +1,4 @@
-//! Sends requests, one after the other or at given times, and measures them.
+//! Sends requests in a closed loop or at a fixed rate, and measures their latency.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,76 +10,84 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use crate::report::Tally;
+use crate::report::Stats;
 
-/// Tolerated delay of the runtime's timers. The latency of a request that starts later counts from its due time.
-const TIMER: Duration = Duration::from_millis(2);
+/// The expected inaccuracy of timers. If a request starts later than this, its latency is measured from its scheduled
+/// time, which avoids coordinated omission.
+const TIMER_TOLERANCE: Duration = Duration::from_millis(2);
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Schedule {
-    /// Requests per second that start even if earlier ones are still running. `None`: each client starts the next
-    /// request when its last one ends.
+    /// The request rate per second for an open loop. If `None`, each client sends its next request when the previous
+    /// one completes.
     pub(crate) rate: Option<f64>,
-    /// Most requests.
+    /// The maximum number of requests.
     pub(crate) requests: Option<u64>,
-    /// No request is due later than this.
-    pub(crate) lasts: Option<Duration>,
+    /// The time after which no more requests are scheduled.
+    pub(crate) duration: Option<Duration>,
 }
 
 impl Schedule {
-    /// When request `i` is due; `None` if it is not part of the run. With a rate this does not depend on the answers,
-    /// so that a slow cluster gets the same requests as a fast one.
-    fn due(&self, i: u64, begun: Instant) -> Option<Instant> {
-        let due = self
+    /// Returns when request `i` should start, or `None` if the run is over. With a fixed rate, this does not depend on
+    /// the responses, so a slow cluster receives the same load as a fast one.
+    fn scheduled_time(&self, i: u64, start: Instant) -> Option<Instant> {
+        let scheduled_time = self
             .rate
-            .map_or_else(Instant::now, |rate| begun + Duration::from_secs_f64(i as f64 / rate));
-        let is_wanted = self.requests.is_none_or(|most| i < most) && self.lasts.is_none_or(|lasts| due - begun < lasts);
-        is_wanted.then_some(due)
+            .map_or_else(Instant::now, |rate| start + Duration::from_secs_f64(i as f64 / rate));
+        let is_within_run = self.requests.is_none_or(|limit| i < limit)
+            && self.duration.is_none_or(|duration| scheduled_time - start < duration);
+        is_within_run.then_some(scheduled_time)
     }
 }
 
-/// Number of stored images or answered queries, and the time of the answer. Later work on it is not measured.
-pub(crate) type Answered = (u64, Instant);
+/// The number of images or queries in a completed request, and the time when its response arrived.
+pub(crate) type Completion = (u64, Instant);
 
-/// Runs `request(number, client)` as scheduled, with `clients` clients.
-pub(crate) async fn drive<F, R>(schedule: Schedule, clients: usize, request: F) -> Result<Tally>
+/// Calls `request(request_index, client_index)` according to `schedule`, from `clients` concurrent tasks.
+pub(crate) async fn drive<F, R>(schedule: Schedule, clients: usize, request: F) -> Result<Stats>
 where
     F: Fn(u64, usize) -> R + Clone + Send + 'static,
-    R: Future<Output = Result<Answered, ClientError>> + Send,
+    R: Future<Output = Result<Completion, ClientError>> + Send,
 {
-    let next = Arc::new(AtomicU64::new(0));
-    let tally = Arc::new(Mutex::new(Tally::new()?));
-    let begun = Instant::now();
-    let mut running = JoinSet::new();
+    let next_index = Arc::new(AtomicU64::new(0));
+    let stats = Arc::new(Mutex::new(Stats::new()?));
+    let start = Instant::now();
+    let mut tasks = JoinSet::new();
     for client in 0..clients {
-        let next = next.clone();
-        let tally = tally.clone();
+        let next_index = next_index.clone();
+        let stats = stats.clone();
         let request = request.clone();
-        running.spawn(async move {
+        tasks.spawn(async move {
             loop {
-                let i = next.fetch_add(1, Ordering::Relaxed);
-                let Some(due) = schedule.due(i, begun) else { return };
-                if due > Instant::now() {
-                    sleep_until(due).await;
+                let i = next_index.fetch_add(1, Ordering::Relaxed);
+                let Some(scheduled_time) = schedule.scheduled_time(i, start) else {
+                    return;
+                };
+                if scheduled_time > Instant::now() {
+                    sleep_until(scheduled_time).await;
                 }
-                let started = Instant::now();
-                let late = started - due;
-                let since = if late > TIMER { due } else { started };
+                let actual_start = Instant::now();
+                let start_delay = actual_start - scheduled_time;
+                let measured_from = if start_delay > TIMER_TOLERANCE {
+                    scheduled_time
+                } else {
+                    actual_start
+                };
                 let outcome = request(i, client).await;
-                let mut tally = tally.lock();
-                tally.latest_start = tally.latest_start.max(late);
+                let mut stats = stats.lock();
+                stats.max_start_delay = stats.max_start_delay.max(start_delay);
                 match outcome {
-                    Ok((images, at)) => tally.succeeded(images, at - since),
-                    Err(error) => tally.failed(&error),
+                    Ok((images, response_time)) => stats.record_success(images, response_time - measured_from),
+                    Err(error) => stats.record_failure(&error),
                 }
             }
         });
     }
-    running.join_all().await;
-    let tally = std::mem::replace(&mut *tally.lock(), Tally::new()?);
-    Ok(Tally {
-        took: begun.elapsed(),
-        ..tally
+    tasks.join_all().await;
+    let stats = std::mem::replace(&mut *stats.lock(), Stats::new()?);
+    Ok(Stats {
+        elapsed: start.elapsed(),
+        ..stats
     })
 }
 
@@ -89,33 +97,33 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn each_request_is_sent_once() {
-        let seen = Arc::new(Mutex::new(Vec::new()));
+        let sent_indexes = Arc::new(Mutex::new(Vec::new()));
         let schedule = Schedule {
             rate: None,
             requests: Some(50),
-            lasts: None,
+            duration: None,
         };
         let request = {
-            let seen = seen.clone();
+            let sent_indexes = sent_indexes.clone();
             move |i, _| {
-                seen.lock().push(i);
+                sent_indexes.lock().push(i);
                 let failed = || tonic::Status::unavailable("x").into();
                 async move { if i == 7 { Err(failed()) } else { Ok((2, Instant::now())) } }
             }
         };
-        let tally = drive(schedule, 4, request).await.unwrap();
-        seen.lock().sort_unstable();
-        assert_eq!(*seen.lock(), (0..50).collect::<Vec<_>>());
-        assert_eq!((tally.latencies.len(), tally.images, tally.error_count()), (49, 98, 1));
+        let stats = drive(schedule, 4, request).await.unwrap();
+        sent_indexes.lock().sort_unstable();
+        assert_eq!(*sent_indexes.lock(), (0..50).collect::<Vec<_>>());
+        assert_eq!((stats.latencies.len(), stats.images, stats.error_count()), (49, 98, 1));
     }
 
-    /// One request stalls. The latencies of requests that were due meanwhile include their wait.
+    /// If one request stalls, the latencies of the requests that queue behind it include their waiting time.
     #[tokio::test(start_paused = true)]
-    async fn a_rate_omits_nothing() {
+    async fn fixed_rate_avoids_coordinated_omission() {
         let schedule = Schedule {
             rate: Some(100.0),
             requests: None,
-            lasts: Some(Duration::from_secs(1)),
+            duration: Some(Duration::from_secs(1)),
         };
         let request = |i, _| async move {
             if i == 20 {
@@ -123,15 +131,15 @@ mod tests {
             }
             Ok((1, Instant::now()))
         };
-        let tally = drive(schedule, 1, request).await.unwrap();
-        assert_eq!(tally.images, 100);
+        let stats = drive(schedule, 1, request).await.unwrap();
+        assert_eq!(stats.images, 100);
         // Requests 20 to 69 waited from 500 ms down to 0: half of all, with a median of 250 ms.
         assert!(
-            tally.latencies.value_at_quantile(0.9) >= 350_000,
+            stats.latencies.value_at_quantile(0.9) >= 350_000,
             "{:?}",
-            tally.latencies
+            stats.latencies
         );
-        assert_eq!(tally.latest_start.as_millis(), 490);
-        assert_eq!(tally.took.as_millis(), 990);
+        assert_eq!(stats.max_start_delay.as_millis(), 490);
+        assert_eq!(stats.elapsed.as_millis(), 990);
     }
 }

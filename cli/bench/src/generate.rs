@@ -1,8 +1,9 @@
-//! Generates unit vectors around random centers, similar to embeddings of pictures: vectors of a cluster differ in few
-//! directions, half of which are the same for all clusters, and clusters overlap. In data without overlap any index
-//! finds all.
+//! Generates clustered unit vectors that resemble image embeddings.
 //!
-//! A row depends only on the seed and its number: more rows or other queries do not change existing ones.
+//! The vectors of a cluster vary in a low-rank subspace, half of which is shared by all clusters. The clusters overlap,
+//! because any index has perfect recall on well-separated data.
+//!
+//! Each row depends only on the seed and its index, so adding rows or queries does not change existing ones.
 
 use clap::Args;
 use omma_common::vector::normalise;
@@ -12,19 +13,19 @@ use crate::vectors::Vectors;
 
 /// Parameters of generated vectors.
 #[derive(Debug, Clone, Copy, Args)]
-pub(crate) struct Recipe {
+pub(crate) struct GeneratorConfig {
     /// Dimension of generated vectors.
     #[arg(long, value_name = "N", default_value_t = 256)]
     pub(crate) dimension: usize,
     /// Number of clusters of generated vectors.
     #[arg(long, value_name = "N", default_value_t = 300)]
     pub(crate) clusters: usize,
-    /// Distance of a generated vector from the center of its cluster, relative to the length of the center. Clusters
-    /// overlap from about 1 on.
+    /// Distance of a generated vector from its cluster's center, relative to the center's norm. Clusters start to
+    /// overlap at about 1.
     #[arg(long, value_name = "LENGTH", default_value_t = 2.0)]
     pub(crate) spread: f32,
-    /// Number of directions in which generated vectors differ from their center. Half of them are the same for all
-    /// clusters, as in real embeddings. 0: all directions.
+    /// Number of directions in which vectors differ from their cluster's center, or 0 for all. Half of them are shared
+    /// by all clusters, as in real embeddings.
     #[arg(long, value_name = "N", default_value_t = 32)]
     pub(crate) rank: usize,
     /// Seed of generated vectors. The same seed gives the same vectors.
@@ -32,81 +33,77 @@ pub(crate) struct Recipe {
     pub(crate) seed: u64,
 }
 
-/// First numbers of the centers and queries, so that no two vectors share a random stream.
-const CENTERS: u64 = 1 << 62;
-const QUERIES: u64 = 1 << 61;
-const DIRECTIONS: u64 = 1 << 60;
-/// Share of the deviation from a center that is in all directions.
+// Offsets that give the centers, queries and directions their own random streams, separate from the rows.
+const CENTER_OFFSET: u64 = 1 << 62;
+const QUERY_OFFSET: u64 = 1 << 61;
+const DIRECTION_OFFSET: u64 = 1 << 60;
+/// The amount of isotropic noise, as a fraction of the spread.
 const NOISE: f32 = 0.1;
 
-/// Makes any row of a recipe.
+/// Generates any row on demand.
 #[derive(Debug, Clone)]
 pub(crate) struct Generator {
-    recipe: Recipe,
+    config: GeneratorConfig,
     centers: Vec<Vec<f32>>,
     directions: Vec<Vec<Vec<f32>>>,
 }
 
 impl Generator {
     pub(crate) fn dimension(&self) -> usize {
-        self.recipe.dimension
+        self.config.dimension
     }
 
-    pub(crate) fn row(&self, number: u64) -> Vec<f32> {
-        let Self {
-            recipe:
-                Recipe {
-                    seed,
-                    spread,
-                    rank,
-                    dimension,
-                    ..
-                },
-            centers,
-            directions,
-        } = self;
-        let mut stream = Stream::of(*seed, number);
-        let cluster = (number % centers.len() as u64) as usize;
-        let all = if *rank == 0 { *spread } else { NOISE * spread };
-        let mut row: Vec<f32> = centers[cluster].iter().map(|x| x + all * stream.bell()).collect();
-        for direction in directions
-            .get(cluster)
-            .into_iter()
-            .flatten()
-            .chain(directions.last().into_iter().flatten())
-        {
-            let by = spread * stream.bell() / (*rank as f32).sqrt();
-            row.iter_mut().zip(direction).for_each(|(x, y)| *x += by * y);
+    pub(crate) fn row(&self, index: u64) -> Vec<f32> {
+        let GeneratorConfig {
+            seed,
+            spread,
+            rank,
+            dimension,
+            ..
+        } = self.config;
+        let mut rng = SplitMix64::new(seed, index);
+        let cluster = (index % self.centers.len() as u64) as usize;
+        let noise = if rank == 0 { spread } else { NOISE * spread };
+        let mut row: Vec<f32> = self.centers[cluster].iter().map(|x| x + noise * rng.normal()).collect();
+
+        let cluster_directions = self.directions.get(cluster).into_iter().flatten();
+        let shared_directions = self.directions.last().into_iter().flatten();
+        for direction in cluster_directions.chain(shared_directions) {
+            let scale = spread * rng.normal() / (rank as f32).sqrt();
+            for (x, y) in row.iter_mut().zip(direction) {
+                *x += scale * y;
+            }
         }
+
         // Fails only for a zero vector, which practically never occurs.
-        if normalise(&mut row, *dimension).is_err() {
+        if normalise(&mut row, dimension).is_err() {
             row.fill(0.0);
             row[0] = 1.0;
         }
         row
     }
 
-    /// A query vector with the same distribution as the rows.
-    pub(crate) fn query(&self, number: u64) -> Vec<f32> {
-        self.row(QUERIES + number)
+    /// Generates a query vector from the same distribution as the rows.
+    pub(crate) fn query(&self, index: u64) -> Vec<f32> {
+        self.row(QUERY_OFFSET + index)
     }
 }
 
-impl Recipe {
+impl GeneratorConfig {
     pub(crate) fn generator(self) -> Generator {
         let clusters = self.clusters.max(1) as u64;
         let centers = (0..clusters)
-            .map(|c| Stream::of(self.seed, CENTERS + c).numbers(&self))
+            .map(|cluster| SplitMix64::new(self.seed, CENTER_OFFSET + cluster).normal_vector(&self))
             .collect();
         Generator {
-            recipe: self,
+            config: self,
             centers,
             directions: self.directions(clusters),
         }
     }
 
     #[cfg(test)]
-    pub(crate) fn stored(self, count: usize) -> Vectors {
+    pub(crate) fn dataset(self, count: usize) -> Vectors {
         let generator = self.generator();
         (0..count as u64).map(|i| generator.row(i)).collect()
     }
@@ -117,31 +114,31 @@ impl Recipe {
         (0..count as u64).map(|i| generator.query(i)).collect()
     }
 
-    /// For each cluster its own directions, followed by the shared ones; empty if vectors differ in all directions.
+    /// Returns one set of directions per cluster, followed by the shared set. Returns nothing if `rank` is 0.
     fn directions(&self, clusters: u64) -> Vec<Vec<Vec<f32>>> {
         let shared = self.rank / 2;
         let rows = |set: u64, count: usize| {
-            let first = DIRECTIONS + (set << 20);
+            let first = DIRECTION_OFFSET + (set << 20);
             (first..first + count as u64)
-                .map(|i| Stream::of(self.seed, i).numbers(self))
+                .map(|i| SplitMix64::new(self.seed, i).normal_vector(self))
                 .collect()
         };
-        let own = (0..clusters).map(|cluster| rows(cluster, self.rank - shared));
+        let per_cluster = (0..clusters).map(|cluster| rows(cluster, self.rank - shared));
         if self.rank == 0 {
             Vec::new()
         } else {
-            own.chain([rows(clusters, shared)]).collect()
+            per_cluster.chain([rows(clusters, shared)]).collect()
         }
     }
 }
 
 /// SplitMix64: a random generator with the same output on every machine and in every version.
-struct Stream(u64);
+struct SplitMix64(u64);
 
-impl Stream {
-    fn of(seed: u64, number: u64) -> Self {
+impl SplitMix64 {
+    fn new(seed: u64, index: u64) -> Self {
         let mut seeds = Self(seed);
-        Self(seeds.next() ^ number.wrapping_mul(0xD134_2543_DE82_EF95))
+        Self(seeds.next() ^ index.wrapping_mul(0xD134_2543_DE82_EF95))
     }
 
     fn next(&mut self) -> u64 {
@@ -152,15 +149,15 @@ impl Stream {
         z ^ (z >> 31)
     }
 
-    /// Nearly normally distributed with variance 1: the sum of four uniform numbers.
-    fn bell(&mut self) -> f32 {
+    /// Returns an approximately standard normal sample, computed as the sum of four uniform samples.
+    fn normal(&mut self) -> f32 {
         let z = self.next();
-        let quarters = (0..4).map(|i| ((z >> (16 * i)) & 0xFFFF) as f32 + 0.5);
-        (quarters.sum::<f32>() / 65_536.0 - 2.0) * 3f32.sqrt()
+        let uniforms = (0..4).map(|i| ((z >> (16 * i)) & 0xFFFF) as f32 + 0.5);
+        (uniforms.sum::<f32>() / 65_536.0 - 2.0) * 3f32.sqrt()
     }
 
-    fn numbers(&mut self, recipe: &Recipe) -> Vec<f32> {
-        (0..recipe.dimension).map(|_| self.bell()).collect()
+    fn normal_vector(&mut self, config: &GeneratorConfig) -> Vec<f32> {
+        (0..config.dimension).map(|_| self.normal()).collect()
     }
 }
 
@@ -168,7 +165,7 @@ impl Stream {
 mod tests {
     use super::*;
 
-    const RECIPE: Recipe = Recipe {
+    const CONFIG: GeneratorConfig = GeneratorConfig {
         dimension: 64,
         clusters: 5,
         spread: 0.5,
@@ -181,52 +178,52 @@ mod tests {
     }
 
     #[test]
-    fn rows_depend_on_seed_and_number_alone() {
+    fn rows_depend_only_on_seed_and_index() {
         for rank in [0, 8] {
-            let recipe = Recipe { rank, ..RECIPE };
-            assert_eq!(recipe.stored(20).numbers[..], recipe.stored(50).numbers[..20 * 64]);
+            let config = GeneratorConfig { rank, ..CONFIG };
+            assert_eq!(config.dataset(20).values[..], config.dataset(50).values[..20 * 64]);
         }
-        let few = RECIPE.stored(20);
-        assert_ne!(RECIPE.queries(20), few);
-        assert_ne!(Recipe { seed: 8, ..RECIPE }.stored(20), few);
-        // This file must not change them, or old measurements cannot be repeated.
-        assert_eq!(Stream::of(7, 3).next(), 0x100D_3DB9_B776_9042);
+        let rows = CONFIG.dataset(20);
+        assert_ne!(CONFIG.queries(20), rows);
+        assert_ne!(GeneratorConfig { seed: 8, ..CONFIG }.dataset(20), rows);
+        // The random stream must never change, or earlier measurements could not be reproduced.
+        assert_eq!(SplitMix64::new(7, 3).next(), 0x100D_3DB9_B776_9042);
     }
 
     #[test]
     fn clusters_overlap_in_few_directions() {
         const ROWS: usize = 1_000;
-        let stored = Recipe {
+        let dataset = GeneratorConfig {
             clusters: 100,
             rank: 16,
             spread: 2.0,
-            ..RECIPE
+            ..CONFIG
         }
-        .stored(ROWS);
-        let score = |i: usize, j: usize| dot(stored.row(i), stored.row(j));
+        .dataset(ROWS);
+        let score = |i: usize, j: usize| dot(dataset.row(i), dataset.row(j));
         let nearest = |i| {
             (0..ROWS)
                 .filter(|j| *j != i)
                 .max_by(|a, b| score(i, *a).total_cmp(&score(i, *b)))
         };
-        let elsewhere = (0..200)
+        let cross_cluster_count = (0..200)
             .filter(|i| nearest(*i).is_some_and(|j| j % 100 != i % 100))
             .count();
         assert!(
-            (40..170).contains(&elsewhere),
-            "{elsewhere} of 200 have their nearest neighbor in another cluster"
+            (40..170).contains(&cross_cluster_count),
+            "{cross_cluster_count} of 200 have their nearest neighbor in another cluster"
         );
     }
 
     #[test]
     fn rows_have_unit_length_and_neighbors_in_their_cluster() {
-        let stored = RECIPE.stored(100);
+        let dataset = CONFIG.dataset(100);
         for i in 0..100 {
-            assert!((dot(stored.row(i), stored.row(i)) - 1.0).abs() < 1e-5);
+            assert!((dot(dataset.row(i), dataset.row(i)) - 1.0).abs() < 1e-5);
         }
         let mean = |distance: usize| {
             (0..50)
-                .map(|i| dot(stored.row(i), stored.row(i + distance)))
+                .map(|i| dot(dataset.row(i), dataset.row(i + distance)))
                 .sum::<f32>()
                 / 50.0
         };

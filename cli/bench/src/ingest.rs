@@ -16,12 +16,12 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::LoadArgs;
-use crate::data::{DataArgs, Stored, hundredth};
+use crate::data::{DataArgs, Dataset, bucket};
 use crate::drive::{Schedule, drive};
-use crate::report::{self, Tally};
+use crate::report::{self, Stats};
 
-/// How long a stream waits while the cluster refuses images because its graphs lag behind.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(120);
+/// The response timeout for streams. It is long because the cluster applies backpressure while indexing lags behind.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Debug, Args)]
 pub(crate) struct IngestArgs {
@@ -29,10 +29,10 @@ pub(crate) struct IngestArgs {
     data: DataArgs,
     #[command(flatten)]
     load: LoadArgs,
-    /// Images per request, with one request per client at a time. If left out, each client uses a stream.
+    /// Images per request, with one request in flight per client. By default, each client uses a stream instead.
     #[arg(long, value_name = "N")]
     batch: Option<usize>,
-    /// Leave out so many images at the beginning, which an earlier run has stored.
+    /// Skip the first N images, for example because an earlier run has stored them.
     #[arg(long, value_name = "N", default_value_t = 0)]
     skip: usize,
     /// Afterwards wait up to this long until all images are in the HNSW graphs of all replicas. The servers' CPU time
@@ -42,129 +42,143 @@ pub(crate) struct IngestArgs {
 }
 
 pub(crate) async fn run(args: IngestArgs) -> Result<ExitCode> {
-    let (IngestArgs { load, batch, .. }, (stored, _)) = (&args, args.data.load()?);
+    let IngestArgs { load, batch, .. } = &args;
+    let (dataset, _) = args.data.load()?;
     ensure!(
         load.rate.is_none() || batch.is_some(),
         "--rate counts requests: set the images per request with --batch"
     );
     let connections = load.connect(|builder| builder).await?;
     let omma = connections[0].clone();
-    ensure_collection(&omma, &load.collection, &stored).await?;
-    let is_new = |row: &usize| args.data.replaced == 0 || hundredth(*row) < args.data.replaced;
-    let rows: Vec<usize> = (args.skip..stored.len()).filter(is_new).collect();
-    let before = load.servers.costs().await?;
-    let begun = Instant::now();
-    let tally = match batch {
-        Some(batch) => by_requests(load, connections, stored, rows, *batch).await?,
-        None => by_streams(load, connections, stored, rows).await?,
+    ensure_collection(&omma, &load.collection, &dataset).await?;
+    let is_new = |row: &usize| args.data.replaced == 0 || bucket(*row) < args.data.replaced;
+    let rows: Vec<usize> = (args.skip..dataset.len()).filter(is_new).collect();
+    let before = load.servers.usages().await?;
+    let start = Instant::now();
+    let stats = match batch {
+        Some(batch) => ingest_in_batches(load, connections, dataset, rows, *batch).await?,
+        None => ingest_in_streams(load, connections, dataset, rows).await?,
     };
     if let Some(timeout) = args.settle {
         settle(&omma, timeout).await?;
     }
-    let settled = args.settle.map(|_| begun.elapsed().as_secs_f64());
-    let costs = load.servers.costs_since(&before).await?;
-    Ok(report::print(&tally, &costs, json!({ "settled_seconds": settled })))
+    let settled_seconds = args.settle.map(|_| start.elapsed().as_secs_f64());
+    let usages = load.servers.usages_since(&before).await?;
+    Ok(report::print(
+        &stats,
+        &usages,
+        json!({ "settled_seconds": settled_seconds }),
+    ))
 }
 
-async fn ensure_collection(omma: &Omma, name: &str, stored: &Stored) -> Result<(), ClientError> {
+async fn ensure_collection(omma: &Omma, name: &str, dataset: &Dataset) -> Result<(), ClientError> {
     match omma.get_collection(name).await {
         Err(error) if error.reason() == Some(Reason::CollectionNotFound) => {}
-        found => return found.map(drop),
+        result => return result.map(drop),
     }
-    let vector_space = match stored {
-        Stored::Vectors(vectors) => Some(VectorSpace {
+    let vector_space = match dataset {
+        Dataset::Vectors(vectors) => Some(VectorSpace {
             id: "bench".to_owned(),
             dimension: vectors.dimension() as u32,
         }),
-        Stored::Pictures(_) => None,
+        Dataset::Images(_) => None,
     };
     omma.create_collection(name, vector_space).await.map(drop)
 }
 
-/// Each client stores one batch after the other, or at the scheduled times.
-async fn by_requests(
+/// Stores the rows with unary requests of `batch` images each.
+async fn ingest_in_batches(
     load: &LoadArgs,
     connections: Vec<Omma>,
-    stored: Stored,
+    dataset: Dataset,
     rows: Vec<usize>,
     batch: usize,
-) -> Result<Tally> {
+) -> Result<Stats> {
     let schedule = Schedule {
         rate: load.rate,
         requests: Some(rows.len().div_ceil(batch) as u64),
-        lasts: None,
+        duration: None,
     };
-    let shared = Arc::new((connections, stored, rows));
+    let shared = Arc::new((connections, dataset, rows));
     let collection = load.collection.clone();
     drive(schedule, load.clients, move |i, client| {
         let shared = shared.clone();
         let collection = collection.clone();
         async move {
-            let (connections, stored, rows) = &*shared;
+            let (connections, dataset, rows) = &*shared;
             let first = i as usize * batch;
             let images = rows
                 .iter()
                 .skip(first)
                 .take(batch)
-                .map(|row| stored.image(*row))
+                .map(|row| dataset.image(*row))
                 .collect();
             let outcomes = connections[client % connections.len()]
                 .upsert_images(&collection, images)
                 .await?;
-            let answered = (outcomes.len() as u64, Instant::now());
-            outcomes.into_iter().try_for_each(|outcome| outcome.result.map(drop))?;
-            Ok(answered)
+            let completion = (outcomes.len() as u64, Instant::now());
+            for outcome in outcomes {
+                outcome.result?;
+            }
+            Ok(completion)
         }
     })
     .await
 }
 
-/// Each client streams every `clients`th image. The latency of an image counts from when the stream takes it.
-async fn by_streams(load: &LoadArgs, connections: Vec<Omma>, stored: Stored, rows: Vec<usize>) -> Result<Tally> {
-    let stored = Arc::new(stored);
-    let tally = Arc::new(Mutex::new(Tally::new()?));
-    let begun = Instant::now();
+/// Stores the rows with one stream per client. An image's latency is measured from when the stream reads it.
+async fn ingest_in_streams(
+    load: &LoadArgs,
+    connections: Vec<Omma>,
+    dataset: Dataset,
+    rows: Vec<usize>,
+) -> Result<Stats> {
+    let dataset = Arc::new(dataset);
+    let stats = Arc::new(Mutex::new(Stats::new()?));
+    let start = Instant::now();
     let mut streams = JoinSet::new();
     for client in 0..load.clients {
-        let stored = stored.clone();
-        let taken = Arc::new(Mutex::new(Vec::new()));
-        let tally = tally.clone();
-        let begins = taken.clone();
-        let own: Vec<usize> = rows.iter().copied().skip(client).step_by(load.clients).collect();
-        let images = own.into_iter().map(move |row| {
-            begins.lock().push(Instant::now());
-            stored.image(row)
+        let dataset = dataset.clone();
+        let send_times = Arc::new(Mutex::new(Vec::new()));
+        let stats = stats.clone();
+        let recorded_times = send_times.clone();
+        let client_rows: Vec<usize> = rows.iter().copied().skip(client).step_by(load.clients).collect();
+        let images = client_rows.into_iter().map(move |row| {
+            recorded_times.lock().push(Instant::now());
+            dataset.image(row)
         });
         let options = IngestOptions {
-            answer_timeout: ANSWER_TIMEOUT,
+            answer_timeout: RESPONSE_TIMEOUT,
             ..IngestOptions::default()
         };
         let omma = &connections[client % connections.len()];
         let mut outcomes = omma.ingest(&load.collection, futures::stream::iter(images), options);
         streams.spawn(async move {
             while let Some(outcome) = outcomes.next().await {
-                let stored = outcome.and_then(|image| image.result.map(|_| image.position));
-                match stored {
-                    Ok(position) => tally.lock().succeeded(1, taken.lock()[position as usize].elapsed()),
-                    Err(error) => tally.lock().failed(&error),
+                let result = outcome.and_then(|image| image.result.map(|_| image.position));
+                match result {
+                    Ok(position) => stats
+                        .lock()
+                        .record_success(1, send_times.lock()[position as usize].elapsed()),
+                    Err(error) => stats.lock().record_failure(&error),
                 }
             }
         });
     }
     streams.join_all().await;
-    let tally = std::mem::replace(&mut *tally.lock(), Tally::new()?);
-    Ok(Tally {
-        took: begun.elapsed(),
-        ..tally
+    let stats = std::mem::replace(&mut *stats.lock(), Stats::new()?);
+    Ok(Stats {
+        elapsed: start.elapsed(),
+        ..stats
     })
 }
 
 /// Waits until all images are in the graphs of all replicas.
 async fn settle(omma: &Omma, timeout: Duration) -> Result<()> {
-    let begun = Instant::now();
+    let start = Instant::now();
     while !is_settled(&omma.status().await?) {
         ensure!(
-            begun.elapsed() < timeout,
+            start.elapsed() < timeout,
             "after {timeout:?}, not all images are in the graphs of all replicas"
         );
         tokio::time::sleep(Duration::from_millis(200)).await;
@@ -172,15 +186,14 @@ async fn settle(omma: &Omma, timeout: Duration) -> Result<()> {
     Ok(())
 }
 
-/// Whether all replicas have applied what their leaders have, and have it in their graphs. Group 0 is the metadata
-/// group.
+/// Returns whether all replicas have caught up and have indexed all images. Ignores the metadata group, whose ID is 0.
 fn is_settled(status: &GetClusterStatusResponse) -> bool {
     status.groups.iter().filter(|group| group.group_id != 0).all(|group| {
         let newest = group.replicas.iter().map(|replica| replica.applied_index).max();
         group
             .replicas
             .iter()
-            .all(|r| r.reachable && Some(r.applied_index) == newest && r.unindexed_count == 0)
+            .all(|replica| replica.reachable && Some(replica.applied_index) == newest && replica.unindexed_count == 0)
     })
 }
 
@@ -192,7 +205,7 @@ mod tests {
 
     #[test]
     fn settled_means_that_all_replicas_have_all_images_in_their_graphs() {
-        let of = |replicas: &[(bool, u64, u64)]| {
+        let is_settled_with = |replicas: &[(bool, u64, u64)]| {
             let replica = |&(reachable, applied_index, unindexed_count): &(bool, u64, u64)| ReplicaStatus {
                 reachable,
                 applied_index,
@@ -210,9 +223,9 @@ mod tests {
                 ..Default::default()
             })
         };
-        assert!(of(&[(true, 10, 0), (true, 10, 0)]));
+        assert!(is_settled_with(&[(true, 10, 0), (true, 10, 0)]));
         for other in [(true, 10, 3), (true, 8, 0), (false, 10, 0)] {
-            assert!(!of(&[(true, 10, 0), other]), "{other:?}");
+            assert!(!is_settled_with(&[(true, 10, 0), other]), "{other:?}");
         }
     }
 }

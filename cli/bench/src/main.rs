@@ -1,8 +1,7 @@
-//! `omma-bench` loads a cluster with writes and searches, and prints speed, recall and cost as JSON. It is a tool for
-//! developers; no release contains it.
+//! `omma-bench` generates write and search load, and prints throughput, latency, recall and resource usage as JSON. It
+//! is a developer tool, and is not included in releases.
 //!
-//! It measures what a client sees: latencies cover whole calls. It computes the exact answers itself, from the data
-//! that it sent.
+//! Latencies are measured end to end at the client. The ground truth for recall is computed locally from the dataset.
 
 #![forbid(unsafe_code)]
 
@@ -28,7 +27,7 @@ use serde_json::json;
 use data::DataArgs;
 use servers::ServerArgs;
 
-/// Measures how fast a cluster stores and searches, and what it finds.
+/// Measure a cluster's throughput, latency and recall.
 #[derive(Debug, Parser)]
 #[command(version)]
 struct Cli {
@@ -38,15 +37,15 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Store vectors or pictures in a collection, which is created if it is missing
+    /// Store vectors or images in a collection, creating it if necessary
     Ingest(ingest::IngestArgs),
-    /// Search what `ingest` has stored with the same flags, and compare the answers with exact search
+    /// Search the data that `ingest` stored with the same flags, and measure recall against an exact search
     Search(search::SearchArgs),
-    /// Write the vectors into files for other programs
+    /// Export the vectors as .fvecs files for other programs
     Write(WriteArgs),
 }
 
-/// The cluster, and the load on it.
+/// Options for the connection and the amount of load.
 #[derive(Debug, Clone, Args)]
 struct LoadArgs {
     /// URL of the coordinator.
@@ -57,24 +56,23 @@ struct LoadArgs {
         default_value = "http://127.0.0.1:7700"
     )]
     endpoint: String,
-    /// Certificate authorities to trust for an https endpoint, as a PEM file; those of the system if left out.
+    /// PEM file with the CA certificates to trust for an HTTPS endpoint. Defaults to the system's certificates.
     #[arg(long, value_name = "FILE", env = "OMMA_CA")]
     ca: Option<PathBuf>,
     /// API key or token.
     #[arg(long, value_name = "KEY", env = "OMMA_API_KEY", hide_env_values = true)]
     api_key: Option<String>,
-    /// Time limit of each request.
+    /// Timeout for each request.
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = humantime::parse_duration)]
     timeout: Duration,
     /// Name of the collection.
     #[arg(long, short, value_name = "NAME", default_value = "bench")]
     collection: String,
-    /// Number of clients. Each waits for an answer before its next request. With --rate: the most requests that run at
-    /// once.
+    /// Number of clients, each with one request in flight. With --rate, this limits the number of concurrent requests.
     #[arg(long, value_name = "N", default_value_t = 4)]
     clients: usize,
-    /// Start this many requests per second, even if earlier ones are still running. Latencies then count from the time
-    /// at which a request was due, so that they include the wait for a slow cluster.
+    /// Send requests at this fixed rate (open loop). Latency is then measured from each request's scheduled time, so it
+    /// includes queuing delay.
     #[arg(long, value_name = "PER_SECOND")]
     rate: Option<f64>,
     #[command(flatten)]
@@ -82,11 +80,11 @@ struct LoadArgs {
 }
 
 impl LoadArgs {
-    /// One connection for each client, but at most eight.
-    async fn connect(&self, settings: impl Fn(Builder) -> Builder) -> Result<Vec<Omma>> {
+    /// Opens one connection per client, up to eight.
+    async fn connect(&self, configure: impl Fn(Builder) -> Builder) -> Result<Vec<Omma>> {
         let mut connections = Vec::new();
         for _ in 0..self.clients.clamp(1, 8) {
-            let mut builder = settings(Omma::builder(&self.endpoint).timeout(self.timeout));
+            let mut builder = configure(Omma::builder(&self.endpoint).timeout(self.timeout));
             if let Some(ca) = &self.ca {
                 builder = builder.ca(ca);
             }
@@ -103,20 +101,20 @@ impl LoadArgs {
 struct WriteArgs {
     #[command(flatten)]
     data: DataArgs,
-    /// File for the vectors to store, of unit length, in the .fvecs format.
-    base: PathBuf,
-    /// File for the query vectors.
-    search_for: PathBuf,
+    /// Output file for the normalized base vectors.
+    base_file: PathBuf,
+    /// Output file for the query vectors.
+    query_file: PathBuf,
 }
 
 fn write(args: &WriteArgs) -> Result<ExitCode> {
-    let (stored, queries) = args.data.vectors()?;
-    stored.write(&args.base)?;
-    let queries = vectors::Rows::Held(queries);
-    queries.write(&args.search_for)?;
+    let (dataset, queries) = args.data.vectors()?;
+    dataset.write(&args.base_file)?;
+    let queries = vectors::Rows::InMemory(queries);
+    queries.write(&args.query_file)?;
     println!(
         "{}",
-        json!({ "vectors": stored.len(), "queries": queries.len(), "dimension": stored.dimension() })
+        json!({ "vectors": dataset.len(), "queries": queries.len(), "dimension": dataset.dimension() })
     );
     Ok(ExitCode::SUCCESS)
 }

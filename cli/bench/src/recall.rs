@@ -1,4 +1,4 @@
-//! The exact answers, and the recall of the cluster's answers.
+//! Measures recall against a ground truth from brute-force search.
 
 use std::collections::HashSet;
 
@@ -9,91 +9,93 @@ use serde_json::{Value, json};
 
 use crate::vectors::{Rows, Vectors};
 
-/// Rows that are compared with all queries before the next ones, so that they stay in the processor's cache.
-const BLOCK: usize = 8;
-/// Scores with a smaller difference are equal: the cluster may round differently.
-const EQUAL: f32 = 1e-5;
+/// The number of rows that are compared with all queries at a time, so that they stay in the CPU cache.
+const BLOCK_ROWS: usize = 8;
+/// Scores that differ by less than this are treated as equal, because the cluster may round differently.
+const SCORE_TOLERANCE: f32 = 1e-5;
 
-/// Compares answers with those of an exact search.
+/// Compares search results with the ground truth.
 #[derive(Debug)]
 pub(crate) struct Recall {
     k: usize,
-    stored: Rows,
-    /// The rows of `stored` that answers may have, ascending.
-    allowed: Vec<usize>,
+    dataset: Rows,
+    /// The rows of `dataset` that match the filter, in ascending order.
+    allowed_rows: Vec<usize>,
     queries: Vectors,
-    /// For each query: the score of the `k`-th best vector, or of the worst if there are fewer.
-    least: Vec<f32>,
-    /// Recall of each answer so far.
-    seen: Mutex<Vec<f64>>,
+    /// The score of each query's `k`-th nearest neighbor, or of its last one if there are fewer than `k`.
+    kth_scores: Vec<f32>,
+    /// The recall of each search so far.
+    recalls: Mutex<Vec<f64>>,
 }
 
 impl Recall {
-    /// Compares all queries with the `allowed` rows of the stored vectors, which ascend, on all cores; blocks.
-    pub(crate) fn new(stored: Rows, allowed: Vec<usize>, queries: Vectors, k: usize) -> Self {
+    /// Computes the ground truth over `allowed_rows`, which must be sorted. Blocks, and uses all cores.
+    pub(crate) fn new(dataset: Rows, allowed_rows: Vec<usize>, queries: Vectors, k: usize) -> Self {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let parts: Vec<Vec<Vec<(u32, f32)>>> = std::thread::scope(|scope| {
-            let stored = &stored;
+            let dataset = &dataset;
             let queries = &queries;
-            let part = |rows| scope.spawn(move || best_rows(stored, rows, queries, k));
-            let running: Vec<_> = allowed.chunks(allowed.len().div_ceil(cores).max(1)).map(part).collect();
-            running.into_iter().flat_map(|thread| thread.join()).collect()
+            let spawn_worker = |rows| scope.spawn(move || best_rows(dataset, rows, queries, k));
+            let threads: Vec<_> = allowed_rows
+                .chunks(allowed_rows.len().div_ceil(cores).max(1))
+                .map(spawn_worker)
+                .collect();
+            threads.into_iter().flat_map(|thread| thread.join()).collect()
         });
-        let least = |query: usize| {
+        let kth_score = |query: usize| {
             let mut best = TopK::new(k);
-            parts
-                .iter()
-                .flat_map(|part| &part[query])
-                .for_each(|row| best.push(*row));
+            for candidate in parts.iter().flat_map(|part| &part[query]) {
+                best.push(*candidate);
+            }
             best.into_sorted().last().map_or(f32::NEG_INFINITY, |(_, score)| *score)
         };
         Self {
             k,
-            least: (0..queries.len()).map(least).collect(),
-            stored,
-            allowed,
+            kth_scores: (0..queries.len()).map(kth_score).collect(),
+            dataset,
+            allowed_rows,
             queries,
-            seen: Mutex::default(),
+            recalls: Mutex::default(),
         }
     }
 
-    /// Takes the answer to a query. A hit that scores as high as the worst of the exact answer is correct.
+    /// Records the hits of one query. A hit is correct if it scores at least as high as the true `k`-th neighbor.
     pub(crate) fn add<'a>(&self, query: usize, ids: impl Iterator<Item = &'a str>) {
         let is_correct = |row: &usize| {
-            self.allowed.binary_search(row).is_ok()
-                && dot(self.queries.row(query), &self.stored.row(*row)) >= self.least[query] - EQUAL
+            self.allowed_rows.binary_search(row).is_ok()
+                && dot(self.queries.row(query), &self.dataset.row(*row)) >= self.kth_scores[query] - SCORE_TOLERANCE
         };
         let rows = ids.filter_map(|id| id.strip_prefix('v')?.parse().ok());
-        let found = rows.filter(is_correct).collect::<HashSet<usize>>().len();
-        let wanted = self.k.min(self.allowed.len());
-        self.seen.lock().push(found.min(wanted) as f64 / wanted.max(1) as f64);
+        let correct_count = rows.filter(is_correct).collect::<HashSet<usize>>().len();
+        let expected_count = self.k.min(self.allowed_rows.len());
+        self.recalls
+            .lock()
+            .push(correct_count.min(expected_count) as f64 / expected_count.max(1) as f64);
     }
 
     pub(crate) fn clear(&self) {
-        self.seen.lock().clear();
+        self.recalls.lock().clear();
     }
 
-    /// The recall of all answers; null if there were none.
+    /// Returns the mean and the worst recall as JSON, or null if nothing was recorded.
     pub(crate) fn report(&self) -> Value {
-        let seen = self.seen.lock();
-        let mean = seen.iter().sum::<f64>() / seen.len() as f64;
-        let worst = seen.iter().copied().min_by(f64::total_cmp);
-        worst.map_or(
-            Value::Null,
-            |worst| json!({ "k": self.k, "mean": mean, "worst": worst, "answers": seen.len() }),
-        )
+        let recalls = self.recalls.lock();
+        let mean = recalls.iter().sum::<f64>() / recalls.len() as f64;
+        let worst = recalls.iter().copied().min_by(f64::total_cmp);
+        let Some(worst) = worst else { return Value::Null };
+        json!({ "k": self.k, "mean": mean, "worst": worst, "searches": recalls.len() })
     }
 }
 
-/// For each query, the `k` best of `rows` with their scores.
-fn best_rows(stored: &Rows, rows: &[usize], queries: &Vectors, k: usize) -> Vec<Vec<(u32, f32)>> {
+/// Returns the top `k` of `rows` for each query, with their scores.
+fn best_rows(dataset: &Rows, rows: &[usize], queries: &Vectors, k: usize) -> Vec<Vec<(u32, f32)>> {
     let mut best: Vec<TopK<(u32, f32)>> = (0..queries.len()).map(|_| TopK::new(k)).collect();
-    for rows in rows.chunks(BLOCK) {
-        let block: Vec<_> = rows.iter().map(|row| (*row as u32, stored.row(*row))).collect();
+    for rows in rows.chunks(BLOCK_ROWS) {
+        let block: Vec<_> = rows.iter().map(|row| (*row as u32, dataset.row(*row))).collect();
         for (query, best) in best.iter_mut().enumerate() {
-            block
-                .iter()
-                .for_each(|(row, vector)| best.push((*row, dot(queries.row(query), vector))));
+            for (row, vector) in &block {
+                best.push((*row, dot(queries.row(query), vector)));
+            }
         }
     }
     best.into_iter().map(TopK::into_sorted).collect()
@@ -102,22 +104,22 @@ fn best_rows(stored: &Rows, rows: &[usize], queries: &Vectors, k: usize) -> Vec<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::generate::Recipe;
+    use crate::generate::GeneratorConfig;
 
     #[test]
-    fn recall_is_the_share_of_the_best() {
-        let recipe = Recipe {
+    fn recall_is_the_fraction_of_true_neighbors_found() {
+        let config = GeneratorConfig {
             dimension: 16,
             clusters: 7,
             spread: 0.5,
             rank: 0,
             seed: 1,
         };
-        let stored = recipe.stored(700);
-        let queries = recipe.queries(9);
-        let recall = Recall::new(Rows::Held(stored.clone()), (0..700).collect(), queries.clone(), 10);
+        let dataset = config.dataset(700);
+        let queries = config.queries(9);
+        let recall = Recall::new(Rows::InMemory(dataset.clone()), (0..700).collect(), queries.clone(), 10);
         for query in 0..9 {
-            let score = |row: &usize| dot(queries.row(query), stored.row(*row));
+            let score = |row: &usize| dot(queries.row(query), dataset.row(*row));
             let mut rows: Vec<usize> = (0..700).collect();
             rows.sort_by(|a, b| score(b).total_cmp(&score(a)));
             let ids: Vec<String> = rows.iter().map(|row| format!("v{row}")).collect();
@@ -125,7 +127,7 @@ mod tests {
                 recall.add(query, ids[range].iter().map(String::as_str));
             }
             recall.add(query, std::iter::repeat_n(ids[0].as_str(), 10));
-            assert_eq!(*recall.seen.lock(), [1.0, 0.7, 0.5, 0.0, 0.1], "query {query}");
+            assert_eq!(*recall.recalls.lock(), [1.0, 0.7, 0.5, 0.0, 0.1], "query {query}");
             recall.clear();
         }
         assert_eq!(recall.report(), Value::Null);
@@ -133,25 +135,25 @@ mod tests {
 
     #[test]
     fn ties_count_as_found_and_small_sets_can_be_complete() {
-        let stored = Vectors {
+        let dataset = Vectors {
             dimension: 2,
-            numbers: vec![1.0, 0.0, 1.0, 0.0, 0.0, 1.0],
+            values: vec![1.0, 0.0, 1.0, 0.0, 0.0, 1.0],
         };
         let query = Vectors {
             dimension: 2,
-            numbers: vec![1.0, 0.0],
+            values: vec![1.0, 0.0],
         };
-        let recall = Recall::new(Rows::Held(stored.clone()), vec![0, 1, 2], query.clone(), 1);
+        let recall = Recall::new(Rows::InMemory(dataset.clone()), vec![0, 1, 2], query.clone(), 1);
         recall.add(0, ["v1"].into_iter());
         recall.add(0, ["v2"].into_iter());
         assert_eq!(
             recall.report(),
-            json!({ "k": 1, "mean": 0.5, "worst": 0.0, "answers": 2 })
+            json!({ "k": 1, "mean": 0.5, "worst": 0.0, "searches": 2 })
         );
-        let recall = Recall::new(Rows::Held(stored.clone()), vec![0, 1, 2], query.clone(), 10);
+        let recall = Recall::new(Rows::InMemory(dataset.clone()), vec![0, 1, 2], query.clone(), 10);
         recall.add(0, ["v0", "v1", "v2", "v3", "unknown"].into_iter());
         assert_eq!(recall.report()["mean"], 1.0);
-        let filtered = Recall::new(Rows::Held(stored), vec![1, 2], query, 10);
+        let filtered = Recall::new(Rows::InMemory(dataset), vec![1, 2], query, 10);
         filtered.add(0, ["v0", "v1", "v2"].into_iter());
         filtered.add(0, ["v0", "v1"].into_iter());
         assert_eq!(filtered.report()["mean"], 0.75, "v0 does not satisfy the filter");

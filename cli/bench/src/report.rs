@@ -1,4 +1,4 @@
-//! Counts the results of requests, and makes the report.
+//! Collects request statistics, and prints the report.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -9,44 +9,43 @@ use hdrhistogram::Histogram;
 use omma_client::ClientError;
 use serde_json::{Value, json};
 
-use crate::servers::Cost;
+use crate::servers::ResourceUsage;
 
-/// Longer latencies count as this.
-const LONGEST: Duration = Duration::from_secs(3600);
+/// The upper bound of the latency histogram. Higher values are clamped to it.
+const MAX_LATENCY: Duration = Duration::from_secs(3600);
 
 #[derive(Debug)]
-pub(crate) struct Tally {
+pub(crate) struct Stats {
     /// Latencies of successful requests, in microseconds.
     pub(crate) latencies: Histogram<u64>,
-    /// Images that were stored, or queries that were answered.
+    /// The number of stored images or completed queries.
     pub(crate) images: u64,
     /// Number of errors by code, with the reason if there is one.
     pub(crate) errors: BTreeMap<String, u64>,
-    /// Longest delay between the time at which a request was due and its start.
-    pub(crate) latest_start: Duration,
-    /// From the start of the first request to the end of the last one.
-    pub(crate) took: Duration,
+    /// The longest delay between a request's scheduled time and its actual start.
+    pub(crate) max_start_delay: Duration,
+    /// The time from the start of the first request to the end of the last one.
+    pub(crate) elapsed: Duration,
 }
 
-impl Tally {
+impl Stats {
     pub(crate) fn new() -> Result<Self> {
-        let (latest_start, took) = Default::default();
-        let latencies = Histogram::new_with_max(LONGEST.as_micros() as u64, 3)?;
+        let latencies = Histogram::new_with_max(MAX_LATENCY.as_micros() as u64, 3)?;
         Ok(Self {
             latencies,
             images: 0,
             errors: BTreeMap::new(),
-            latest_start,
-            took,
+            max_start_delay: Duration::ZERO,
+            elapsed: Duration::ZERO,
         })
     }
 
-    pub(crate) fn succeeded(&mut self, images: u64, latency: Duration) {
+    pub(crate) fn record_success(&mut self, images: u64, latency: Duration) {
         self.images += images;
         self.latencies.saturating_record(latency.as_micros() as u64);
     }
 
-    pub(crate) fn failed(&mut self, error: &ClientError) {
+    pub(crate) fn record_failure(&mut self, error: &ClientError) {
         let code = match error.reason() {
             Some(reason) => format!("{:?} {}", error.code(), reason.name()),
             None => format!("{:?}", error.code()),
@@ -59,32 +58,36 @@ impl Tally {
     }
 }
 
-/// Prints the report: times in seconds, sizes in bytes, and what `more` has. The exit code says whether requests
-/// failed.
-pub(crate) fn print(tally: &Tally, costs: &[Cost], more: Value) -> ExitCode {
-    let seconds = tally.took.as_secs_f64();
-    let at = |quantile| tally.latencies.value_at_quantile(quantile) as f64 / 1e6;
-    let cpu: f64 = costs.iter().map(|cost| cost.cpu_seconds).sum();
-    let servers = costs.iter().map(
-        |cost| json!({ "name": cost.name, "cpu_seconds": cost.cpu_seconds, "resident_bytes": cost.resident_bytes }),
+/// Prints the report as JSON, including the entries of the object `extra`. Times are in seconds, and sizes in bytes.
+/// Returns a failure exit code if any request failed.
+pub(crate) fn print(stats: &Stats, usages: &[ResourceUsage], extra: Value) -> ExitCode {
+    let seconds = stats.elapsed.as_secs_f64();
+    let latency_at = |quantile| stats.latencies.value_at_quantile(quantile) as f64 / 1e6;
+    let cpu: f64 = usages.iter().map(|usage| usage.cpu_seconds).sum();
+    let servers = usages.iter().map(
+        |usage| json!({ "name": usage.name, "cpu_seconds": usage.cpu_seconds, "resident_bytes": usage.resident_bytes }),
     );
     let mut report = json!({
         "seconds": seconds,
-        "requests": tally.latencies.len(),
-        "images": tally.images,
-        "images_per_second": tally.images as f64 / seconds,
+        "requests": stats.latencies.len(),
+        "images": stats.images,
+        "images_per_second": stats.images as f64 / seconds,
         "latency": {
-            "p50": at(0.5), "p90": at(0.9), "p99": at(0.99), "p99_9": at(0.999), "max": at(1.0),
-            "mean": tally.latencies.mean() / 1e6,
+            "p50": latency_at(0.5),
+            "p90": latency_at(0.9),
+            "p99": latency_at(0.99),
+            "p99_9": latency_at(0.999),
+            "max": latency_at(1.0),
+            "mean": stats.latencies.mean() / 1e6,
         },
-        "latest_start": tally.latest_start.as_secs_f64(),
-        "errors": tally.errors,
+        "max_start_delay": stats.max_start_delay.as_secs_f64(),
+        "errors": stats.errors,
         "servers": servers.collect::<Vec<_>>(),
-        "server_cpu_milliseconds_each": (tally.images > 0).then(|| cpu * 1e3 / tally.images as f64),
+        "server_cpu_ms_per_item": (stats.images > 0).then(|| cpu * 1e3 / stats.images as f64),
     });
-    if let (Value::Object(report), Value::Object(mut more)) = (&mut report, more) {
-        report.append(&mut more);
+    if let (Value::Object(report), Value::Object(mut extra)) = (&mut report, extra) {
+        report.append(&mut extra);
     }
     println!("{report:#}");
-    ExitCode::from(u8::from(tally.error_count() > 0))
+    ExitCode::from(u8::from(stats.error_count() > 0))
 }

@@ -12,10 +12,10 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::LoadArgs;
-use crate::data::{DataArgs, HUNDREDTH, Stored, hundredth};
-use crate::drive::{Answered, Schedule, drive};
+use crate::data::{BUCKET_ATTRIBUTE, DataArgs, Dataset, bucket};
+use crate::drive::{Completion, Schedule, drive};
 use crate::recall::Recall;
-use crate::report::{self, Tally};
+use crate::report::{self, Stats};
 
 #[derive(Debug, Args)]
 pub(crate) struct SearchArgs {
@@ -29,28 +29,27 @@ pub(crate) struct SearchArgs {
     /// Queries per request.
     #[arg(long, value_name = "N", default_value_t = 1)]
     batch: usize,
-    /// How thoroughly to search, as a factor from 0.1 to 100.
-    #[arg(long, value_name = "TIMES")]
+    /// Search accuracy, as a factor from 0.1 to 100.
+    #[arg(long, value_name = "FACTOR")]
     accuracy: Option<f32>,
-    /// Search only this share of the vectors, 0.01 to 1, with a filter.
-    #[arg(long, value_name = "SHARE", conflicts_with = "pictures")]
-    share: Option<f64>,
-    /// Duration of the measurement; 10 s if neither this nor --requests is set.
+    /// Use a filter that matches this fraction of the vectors, from 0.01 to 1.
+    #[arg(long, value_name = "FRACTION", conflicts_with = "images")]
+    selectivity: Option<f64>,
+    /// Duration of the measurement. Defaults to 10 s unless --requests is set.
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
-    lasts: Option<Duration>,
+    duration: Option<Duration>,
     /// Number of requests.
     #[arg(long, value_name = "N")]
     requests: Option<u64>,
-    /// Duration of searches before the measurement.
+    /// Duration of the warm-up before the measurement.
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = humantime::parse_duration)]
     warm_up: Duration,
-    /// Skip the exact search, which runs before the measurement, and do not report recall. That of pictures is never
-    /// reported.
+    /// Do not compute the ground truth or report recall. Recall is never reported for --images.
     #[arg(long)]
     no_recall: bool,
 }
 
-struct Searches {
+struct Workload {
     connections: Vec<Omma>,
     collection: String,
     batch: usize,
@@ -59,12 +58,12 @@ struct Searches {
 }
 
 pub(crate) async fn run(args: SearchArgs) -> Result<ExitCode> {
-    let (queries, recall) = queries(&args)?;
-    // Without retries, so that refused requests count as errors.
+    let (queries, recall) = prepare_queries(&args)?;
+    // Disable retries, so that rejected requests count as errors.
     let connections = args.load.connect(|builder| builder.retries(0)).await?;
     let collection = args.load.collection.clone();
     let batch = args.batch;
-    let searches = Arc::new(Searches {
+    let workload = Arc::new(Workload {
         connections,
         collection,
         batch,
@@ -78,38 +77,40 @@ pub(crate) async fn run(args: SearchArgs) -> Result<ExitCode> {
             Schedule {
                 rate,
                 requests: None,
-                lasts: Some(args.warm_up),
+                duration: Some(args.warm_up),
             },
             clients,
-            searches.clone(),
+            workload.clone(),
         )
         .await?;
-        searches.recall.iter().for_each(Recall::clear);
+        if let Some(recall) = &workload.recall {
+            recall.clear();
+        }
     }
 
-    let default = args.requests.is_none().then_some(Duration::from_secs(10));
+    let default_duration = args.requests.is_none().then_some(Duration::from_secs(10));
     let schedule = Schedule {
         rate,
         requests: args.requests,
-        lasts: args.lasts.or(default),
+        duration: args.duration.or(default_duration),
     };
-    let before = args.load.servers.costs().await?;
-    let tally = search(schedule, clients, searches.clone()).await?;
-    let costs = args.load.servers.costs_since(&before).await?;
-    let recall = searches.recall.as_ref().map_or(Value::Null, Recall::report);
-    Ok(report::print(&tally, &costs, json!({ "recall": recall })))
+    let before = args.load.servers.usages().await?;
+    let stats = search(schedule, clients, workload.clone()).await?;
+    let usages = args.load.servers.usages_since(&before).await?;
+    let recall = workload.recall.as_ref().map_or(Value::Null, Recall::report);
+    Ok(report::print(&stats, &usages, json!({ "recall": recall })))
 }
 
-/// The queries, and what their answers are compared with.
-fn queries(args: &SearchArgs) -> Result<(Vec<Query>, Option<Recall>)> {
+/// Builds the queries, and their ground truth if recall is measured.
+fn prepare_queries(args: &SearchArgs) -> Result<(Vec<Query>, Option<Recall>)> {
     let with_accuracy = |query| Query {
         accuracy: args.accuracy,
         ..query
     };
-    let (stored, vectors) = match args.data.load()? {
-        (Stored::Vectors(stored), vectors) => (stored, vectors),
-        (Stored::Pictures(pictures), _) => {
-            let queries = pictures
+    let (dataset, vectors) = match args.data.load()? {
+        (Dataset::Vectors(dataset), vectors) => (dataset, vectors),
+        (Dataset::Images(images), _) => {
+            let queries = images
                 .into_iter()
                 .take(args.data.queries)
                 .map(|(_, bytes)| query::picture(bytes, args.k));
@@ -117,48 +118,48 @@ fn queries(args: &SearchArgs) -> Result<(Vec<Query>, Option<Recall>)> {
         }
     };
     let mut filter = None;
-    let mut allowed = (0..stored.len()).collect::<Vec<_>>();
-    if let Some(share) = args.share {
-        let parts = (share * 100.0).round() as i64;
-        allowed.retain(|row| hundredth(*row) < parts);
-        filter = Some(filter::parse(&format!("{HUNDREDTH} < {parts}"))?);
+    let mut allowed_rows = (0..dataset.len()).collect::<Vec<_>>();
+    if let Some(selectivity) = args.selectivity {
+        let bucket_count = (selectivity * 100.0).round() as i64;
+        allowed_rows.retain(|row| bucket(*row) < bucket_count);
+        filter = Some(filter::parse(&format!("{BUCKET_ATTRIBUTE} < {bucket_count}"))?);
     }
     let query = |i| Query {
         filter: filter.clone(),
         ..query::embedding(vectors.row(i).to_vec(), args.k)
     };
     let queries = (0..vectors.len()).map(query).map(with_accuracy).collect();
-    let recall = (!args.no_recall).then(|| Recall::new(stored, allowed, vectors, args.k as usize));
+    let recall = (!args.no_recall).then(|| Recall::new(dataset, allowed_rows, vectors, args.k as usize));
     Ok((queries, recall))
 }
 
-async fn search(schedule: Schedule, clients: usize, searches: Arc<Searches>) -> Result<Tally> {
+async fn search(schedule: Schedule, clients: usize, workload: Arc<Workload>) -> Result<Stats> {
     drive(schedule, clients, move |i, client| {
-        let searches = searches.clone();
-        async move { searches.send(i as usize, client).await }
+        let workload = workload.clone();
+        async move { workload.send(i as usize, client).await }
     })
     .await
 }
 
-impl Searches {
-    async fn send(&self, i: usize, client: usize) -> Result<Answered, ClientError> {
+impl Workload {
+    async fn send(&self, i: usize, client: usize) -> Result<Completion, ClientError> {
         let omma = &self.connections[client % self.connections.len()];
         let options = SearchOptions::default();
-        let which = (i * self.batch..(i + 1) * self.batch).map(|query| query % self.queries.len());
-        let queries: Vec<Query> = which.clone().map(|query| self.queries[query].clone()).collect();
-        let answers = match <[Query; 1]>::try_from(queries) {
-            Ok([only]) => vec![omma.search(&self.collection, only, &options).await?],
+        let query_indexes = (i * self.batch..(i + 1) * self.batch).map(|query| query % self.queries.len());
+        let queries: Vec<Query> = query_indexes.clone().map(|query| self.queries[query].clone()).collect();
+        let responses = match <[Query; 1]>::try_from(queries) {
+            Ok([query]) => vec![omma.search(&self.collection, query, &options).await?],
             Err(queries) => {
-                let answers = omma.batch_search(&self.collection, queries, &options).await?;
-                answers.into_iter().collect::<Result<Vec<_>, _>>()?
+                let responses = omma.batch_search(&self.collection, queries, &options).await?;
+                responses.into_iter().collect::<Result<Vec<_>, _>>()?
             }
         };
-        let answered = (answers.len() as u64, Instant::now());
+        let completion = (responses.len() as u64, Instant::now());
         if let Some(recall) = &self.recall {
-            for (query, answer) in which.zip(&answers) {
-                recall.add(query, answer.hits.iter().map(|hit| hit.id.as_str()));
+            for (query, response) in query_indexes.zip(&responses) {
+                recall.add(query, response.hits.iter().map(|hit| hit.id.as_str()));
             }
         }
-        Ok(answered)
+        Ok(completion)
     }
 }

@@ -8,40 +8,40 @@ use omma_common::metrics::process_usage;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// Longest wait for an admin port.
+/// The timeout for scraping an admin port.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Server processes to measure.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct ServerArgs {
-    /// Admin ports of servers, as HOST:PORT with commas between them. The report includes their CPU time and memory.
+    /// Comma-separated admin addresses of the servers whose CPU time and memory to report.
     #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',')]
     admin: Vec<String>,
-    /// Process ids of servers on this machine, with commas between them. Like --admin, but reads /proc.
+    /// Comma-separated process IDs of local servers. Like --admin, but reads /proc.
     #[arg(long, value_name = "PID,…", value_delimiter = ',')]
     pid: Vec<u32>,
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct Cost {
+pub(crate) struct ResourceUsage {
     pub(crate) name: String,
     pub(crate) cpu_seconds: f64,
-    /// Memory at the end.
+    /// The resident memory at the time of the measurement.
     pub(crate) resident_bytes: f64,
 }
 
 impl ServerArgs {
-    /// Resources that each process has used since its start.
-    pub(crate) async fn costs(&self) -> Result<Vec<Cost>> {
-        let mut costs = Vec::new();
+    /// Returns the resources that each process has used since it started.
+    pub(crate) async fn usages(&self) -> Result<Vec<ResourceUsage>> {
+        let mut usages = Vec::new();
         for address in &self.admin {
             let address = address.trim_start_matches("http://").trim_end_matches('/');
-            let text = tokio::time::timeout(TIMEOUT, metrics(address)).await;
+            let text = tokio::time::timeout(TIMEOUT, fetch_metrics(address)).await;
             let text = text
                 .map_err(Into::into)
                 .flatten()
                 .with_context(|| format!("no metrics at {address}"))?;
-            costs.push(Cost {
+            usages.push(ResourceUsage {
                 name: address.to_owned(),
                 cpu_seconds: sum(&text, "omma_process_cpu_seconds_total"),
                 resident_bytes: sum(&text, "omma_process_resident_memory_bytes"),
@@ -49,41 +49,41 @@ impl ServerArgs {
         }
         for &pid in &self.pid {
             let usage = process_usage(pid).with_context(|| format!("cannot measure process {pid}"))?;
-            costs.push(Cost {
+            usages.push(ResourceUsage {
                 name: format!("process {pid}"),
                 cpu_seconds: usage.cpu_seconds,
                 resident_bytes: usage.resident_bytes,
             });
         }
-        Ok(costs)
+        Ok(usages)
     }
 
-    /// Resources that each process has used since `before`.
-    pub(crate) async fn costs_since(&self, before: &[Cost]) -> Result<Vec<Cost>> {
-        let mut costs = self.costs().await?;
-        for (cost, before) in costs.iter_mut().zip(before) {
-            cost.cpu_seconds -= before.cpu_seconds;
+    /// Returns the resources that each process has used since `before`.
+    pub(crate) async fn usages_since(&self, before: &[ResourceUsage]) -> Result<Vec<ResourceUsage>> {
+        let mut usages = self.usages().await?;
+        for (usage, before) in usages.iter_mut().zip(before) {
+            usage.cpu_seconds -= before.cpu_seconds;
         }
-        Ok(costs)
+        Ok(usages)
     }
 }
 
-async fn metrics(address: &str) -> Result<String> {
+async fn fetch_metrics(address: &str) -> Result<String> {
     let mut stream = TcpStream::connect(address).await?;
     stream
         .write_all(format!("GET /metrics HTTP/1.0\r\nhost: {address}\r\n\r\n").as_bytes())
         .await?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await?;
     ensure!(
-        answer.split(' ').nth(1) == Some("200"),
-        "the answer is {:?}",
-        answer.lines().next()
+        response.split(' ').nth(1) == Some("200"),
+        "unexpected response: {:?}",
+        response.lines().next()
     );
-    Ok(answer)
+    Ok(response)
 }
 
-/// Sum of all samples of a metric. It may be missing until its first event.
+/// Sums all samples of a metric in the Prometheus text format. Returns 0 if the metric is missing.
 fn sum(text: &str, name: &str) -> f64 {
     let value = |line: &str| {
         let (series, value) = line.rsplit_once(' ')?;

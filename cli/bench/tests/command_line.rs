@@ -1,30 +1,36 @@
-//! The built program.
+//! Tests that run the `omma-bench` binary.
 
 use std::process::Command;
 
 #[test]
-fn generated_vectors_are_the_same_again_and_can_be_read_back() {
+fn generated_vectors_are_deterministic_and_can_be_read_back() {
     let folder = tempfile::tempdir().unwrap();
-    let write = |from: &[&str], name: &str| {
-        let files = ["a", "b"].map(|end| folder.path().join(format!("{name}-{end}.fvecs")).display().to_string());
-        let ended = Command::new(env!("CARGO_BIN_EXE_omma-bench"))
+    let write = |args: &[&str], name: &str| {
+        let files = ["a", "b"].map(|suffix| {
+            folder
+                .path()
+                .join(format!("{name}-{suffix}.fvecs"))
+                .display()
+                .to_string()
+        });
+        let status = Command::new(env!("CARGO_BIN_EXE_omma-bench"))
             .arg("write")
-            .args(from)
+            .args(args)
             .args(&files)
             .status()
             .unwrap();
-        assert!(ended.success());
+        assert!(status.success());
         files
     };
-    let generated = ["--count", "30", "--dimension", "8", "--queries", "5"];
-    let [stored, queries] = write(&generated, "one");
+    let generator_args = ["--count", "30", "--dimension", "8", "--queries", "5"];
+    let [stored, queries] = write(&generator_args, "one");
     let read = |file: &str| std::fs::read(file).unwrap();
     assert_eq!((read(&stored).len(), read(&queries).len()), (30 * 9 * 4, 5 * 9 * 4));
-    let again = write(&generated, "two");
-    assert!(read(&again[0]) == read(&stored) && read(&again[1]) == read(&queries));
-    let few = write(
+    let second_run = write(&generator_args, "two");
+    assert!(read(&second_run[0]) == read(&stored) && read(&second_run[1]) == read(&queries));
+    let truncated = write(
         &["--vectors", &stored, "--query-vectors", &queries, "--count", "20"],
         "three",
     );
-    assert_eq!(read(&few[0]).len(), 20 * 9 * 4);
+    assert_eq!(read(&truncated[0]).len(), 20 * 9 * 4);
 }

@@ -17,10 +17,10 @@ pub struct InCollection {
 /// # Errors
 /// Fails if the text is not a duration, or if the duration is zero or longer than a year.
 pub fn parse_timeout(text: &str) -> Result<Duration, String> {
-    let timeout = humantime::parse_duration(text).map_err(|e| format!("{e}; write 500ms, 30s, 2min"))?;
+    let timeout = humantime::parse_duration(text).map_err(|error| format!("{error}; use a duration such as 30s"))?;
     match timeout {
-        Duration::ZERO => Err("must be longer than nothing".into()),
-        _ if timeout.as_secs() > 366 * 24 * 3600 => Err("must be a year at most".into()),
+        Duration::ZERO => Err("must be greater than zero".into()),
+        _ if timeout.as_secs() > 366 * 24 * 3600 => Err("must be at most one year".into()),
         _ => Ok(timeout),
     }
 }

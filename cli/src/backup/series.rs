@@ -124,7 +124,7 @@ impl NewBackup {
             .files()
             .await?
             .into_iter()
-            .filter(|file| layout::is_written(&file.name))
+            .filter(|file| layout::is_backup_path(&file.name))
             .collect();
         Ok(Some(OldBackup {
             store,

@@ -189,7 +189,7 @@ mod tests {
             .collect();
         assert_eq!(
             names,
-            [("price", Some("a number")), ("color", Some("a text")), ("size", None)]
+            [("price", Some("a number")), ("color", Some("a string")), ("size", None)]
         );
     }
 
@@ -200,7 +200,7 @@ mod tests {
             ..Image::default()
         };
         let ten = integer(10);
-        let expected = "price is a text here, such as \"5,99\", which cannot be compared with a number.";
+        let expected = "price is a string here, such as \"5,99\", which cannot be compared with a number.";
         assert_eq!(
             describe_type_mismatch("price", &ten, &[image(string("5,99"))]),
             Some(expected.into())

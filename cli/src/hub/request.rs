@@ -48,7 +48,7 @@ pub(super) async fn get(client: &HttpClient, url: &str, offset: u64) -> Result<R
         .get(Url::parse(url).map_err(|error| protocol_error(url, error))?, &headers)
         .await;
     let response = response.map_err(|error| match error {
-        RequestError::Unreachable(_) | RequestError::GivenUp(_) => connection_error(url, error),
+        RequestError::Unreachable(_) | RequestError::TooManyFailures(_) => connection_error(url, error),
         RequestError::Plaintext(_) | RequestError::Unusable(_) => {
             CliError::Failed(format!("cannot read {}: {error}", without_password(url)))
         }

@@ -40,7 +40,7 @@ pub enum RequestError {
     Unreachable(String),
     /// The request was not sent, because too many connections to this server have failed.
     #[error("{0}")]
-    GivenUp(String),
+    TooManyFailures(String),
     /// The request would go to this address without TLS, which is not allowed.
     #[error("{0} is not on loopback, and this connection would be plaintext")]
     Plaintext(String),
@@ -217,7 +217,7 @@ impl HttpClient {
         if let Some(failures) = self.failures.lock().get(&url.origin())
             && failures.count >= MAX_CONNECT_FAILURES
         {
-            return Err(RequestError::GivenUp(failures.last_reason.clone()));
+            return Err(RequestError::TooManyFailures(failures.last_reason.clone()));
         }
 
         let error = match request.send().await {

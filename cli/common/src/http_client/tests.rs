@@ -126,7 +126,7 @@ async fn the_client_gives_up_on_an_unreachable_server() {
             .await
             .unwrap_err();
         assert_eq!(
-            matches!(error, RequestError::GivenUp(_)),
+            matches!(error, RequestError::TooManyFailures(_)),
             attempt >= MAX_CONNECT_FAILURES,
             "{error}"
         );

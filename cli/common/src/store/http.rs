@@ -10,7 +10,7 @@ use omma_common::tls::Plaintext;
 use tokio::sync::Semaphore;
 use url::Url;
 
-use super::odd_keys;
+use super::unsupported_keys;
 use crate::http_client::{HttpClient, Settings};
 
 /// Maximum number of concurrent requests across all clients. With more, a slow uplink would be split until all of them
@@ -106,13 +106,16 @@ impl HttpService for LimitedClient {
                 let reason = "its list is incomplete, and the server does not say how to continue it";
                 return Err(HttpError::new_boxed(HttpErrorKind::Unknown, reason.into()));
             }
-            Ok(HttpResponse::from_parts(parts, odd_keys::escape_page(&page).into()))
+            Ok(HttpResponse::from_parts(
+                parts,
+                unsupported_keys::escape_page(&page).into(),
+            ))
         };
 
         let timeout_error = |_| {
             HttpError::new_boxed(
                 HttpErrorKind::Timeout,
-                format!("no answer within {:?}", self.timeout).into(),
+                format!("no response within {:?}", self.timeout).into(),
             )
         };
         tokio::time::timeout(self.timeout, call).await.map_err(timeout_error)?

@@ -57,7 +57,7 @@ pub fn is_time_folder(name: &str) -> bool {
 }
 
 /// Returns whether `path`, relative to the backup's folder, is a name that backups use, including temporary files.
-pub fn is_written(path: &str) -> bool {
+pub fn is_backup_path(path: &str) -> bool {
     let file = match path.strip_prefix(COLLECTIONS).and_then(|rest| rest.split_once('/')) {
         Some((collection, file)) if check_collection_name(collection).is_ok() => file,
         _ => path,
@@ -107,7 +107,7 @@ mod tests {
                 format!("{folder}/{file}"),
                 format!("{folder}/{file}#2"),
             ] {
-                assert!(is_written(&path), "{path}");
+                assert!(is_backup_path(&path), "{path}");
             }
             for path in [
                 format!("{file}.old"),
@@ -115,7 +115,7 @@ mod tests {
                 format!("a/{file}"),
                 format!("{folder}/a/{file}"),
             ] {
-                assert!(!is_written(&path), "{path}");
+                assert!(!is_backup_path(&path), "{path}");
             }
         }
         for path in [
@@ -126,7 +126,7 @@ mod tests {
             "group-1-.part",
             "group-of-friends#1",
         ] {
-            assert!(!is_written(path), "{path}");
+            assert!(!is_backup_path(path), "{path}");
         }
         assert_eq!(["..", "a/b", ""].map(collection_folder), [None, None, None]);
     }

@@ -75,6 +75,7 @@ impl BackupLocation {
     }
 
     /// Returns the full name of a file at this location, for messages.
+    // RENAME: display_path
     pub fn of(&self, name: &str) -> String {
         match self {
             Self::Folder(folder) => folder.join(name).display().to_string(),

@@ -6,9 +6,9 @@ mod folder;
 mod http;
 pub mod layout;
 mod location;
-mod odd_keys;
 mod s3;
 mod store_error;
+mod unsupported_keys;
 
 use std::fs::{File, TryLockError};
 use std::ops::Range;
@@ -40,6 +40,7 @@ pub enum Purpose {
     /// `omma restore`.
     Reading,
     /// `omma index`.
+    // RENAME: Indexing
     Pictures,
 }
 
@@ -69,8 +70,9 @@ pub struct ObjectInfo {
 impl ObjectInfo {
     /// Returns whether the object cannot be requested, because a segment of its key is empty, `.` or `..`, or contains
     /// a control character.
+    // RENAME: has_unsupported_key
     pub fn has_odd_key(&self) -> bool {
-        !self.name.is_empty() && self.name.split('/').any(odd_keys::is_unsupported_segment)
+        !self.name.is_empty() && self.name.split('/').any(unsupported_keys::is_unsupported_segment)
     }
 }
 
@@ -84,8 +86,8 @@ impl Store {
         let unavailable = OnceLock::new();
         match &location {
             BackupLocation::Folder(path) => {
-                let opened = folder::open(path, purpose);
-                let objects = opened.map_err(|e| StoreError::cannot(&format!("use {location}"), e))?;
+                let backend = folder::open(path, purpose);
+                let objects = backend.map_err(|e| StoreError::cannot(&format!("use {location}"), e))?;
                 Ok(Self {
                     objects,
                     location,
@@ -94,15 +96,15 @@ impl Store {
                 })
             }
             BackupLocation::Bucket { name, prefix } => {
-                let opened = s3::open(name, prefix, std::env::vars())?;
+                let backend = s3::open(name, prefix, std::env::vars())?;
                 let mut store = Self {
-                    objects: opened.probe,
+                    objects: backend.probe,
                     location,
-                    bucket: Some(opened.details),
+                    bucket: Some(backend.details),
                     unavailable,
                 };
                 store.check_access(purpose).await?;
-                store.objects = opened.objects;
+                store.objects = backend.objects;
                 Ok(store)
             }
         }
@@ -139,12 +141,12 @@ impl Store {
         let Err(error) = self.objects.get_range(&path(MANIFEST), 0..1).await else {
             return Ok(());
         };
-        let explained = self.explain(&action, &error);
-        match (explained.kind, &error) {
-            (ErrorKind::NoBucket, _) => return Err(explained),
+        let store_error = self.explain(&action, &error);
+        match (store_error.kind, &error) {
+            (ErrorKind::NoBucket, _) => return Err(store_error),
             (_, Error::NotFound { .. }) => {}
             (ErrorKind::Other, _) => return Ok(()),
-            _ => return Err(explained),
+            _ => return Err(store_error),
         }
 
         // Some servers report a missing bucket as a missing object, except in response to a list request. If the
@@ -152,9 +154,9 @@ impl Store {
         let Some(Err(error)) = self.objects.list(None).next().await else {
             return Ok(());
         };
-        let explained = self.explain(&action, &error);
-        if explained.kind == ErrorKind::NoBucket {
-            Err(explained)
+        let store_error = self.explain(&action, &error);
+        if store_error.kind == ErrorKind::NoBucket {
+            Err(store_error)
         } else {
             Ok(())
         }
@@ -171,13 +173,13 @@ impl Store {
                 .timestamp_nanos_opt()
                 .and_then(|nanos| u64::try_from(nanos).ok());
             ObjectInfo {
-                name: odd_keys::unescape(meta.location.as_ref()),
+                name: unsupported_keys::unescape(meta.location.as_ref()),
                 bytes: meta.size,
                 modified: modified.unwrap_or_default(),
             }
         };
-        let listed = self.objects.list(None).map_ok(object).try_collect().await;
-        listed.map_err(|e| self.explain(&format!("list {}", self.location), &e))
+        let result = self.objects.list(None).map_ok(object).try_collect().await;
+        result.map_err(|e| self.explain(&format!("list {}", self.location), &e))
     }
 
     /// Reads a whole file. Returns `None` if it does not exist.
@@ -246,9 +248,9 @@ impl Store {
             Ok(meta) => return Ok(Some(meta.size)),
             Err(error) => error,
         };
-        let explained = self.explain(&self.describe_read(name), &error);
-        let is_missing = matches!(error, Error::NotFound { .. }) && explained.kind != ErrorKind::NoBucket;
-        if is_missing { Ok(None) } else { Err(explained) }
+        let store_error = self.explain(&self.describe_read(name), &error);
+        let is_missing = matches!(error, Error::NotFound { .. }) && store_error.kind != ErrorKind::NoBucket;
+        if is_missing { Ok(None) } else { Err(store_error) }
     }
 
     /// Creates or replaces a file.
@@ -337,8 +339,8 @@ impl Upload {
     /// # Errors
     /// Fails if an earlier part could not be uploaded.
     pub async fn write(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
-        let waited = self.writer.wait_for_capacity(PARTS_IN_FLIGHT + 1).await;
-        waited.map_err(|e| explain(&self.action, self.bucket.as_ref(), &e))?;
+        let result = self.writer.wait_for_capacity(PARTS_IN_FLIGHT + 1).await;
+        result.map_err(|e| explain(&self.action, self.bucket.as_ref(), &e))?;
         self.writer.write(bytes);
         Ok(())
     }
@@ -348,8 +350,8 @@ impl Upload {
     /// # Errors
     /// Fails if a part could not be uploaded or the server cannot complete the upload.
     pub async fn finish(self) -> Result<(), StoreError> {
-        let finished = self.writer.finish().await;
-        finished
+        let result = self.writer.finish().await;
+        result
             .map(drop)
             .map_err(|e| explain(&self.action, self.bucket.as_ref(), &e))
     }

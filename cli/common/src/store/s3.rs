@@ -60,6 +60,7 @@ fn endpoint(builder: &AmazonS3Builder) -> Option<String> {
 }
 
 /// Returns the custom S3 endpoint from the environment, without credentials, or `None` if none is set.
+// RENAME: custom_endpoint
 pub fn other_endpoint() -> Option<String> {
     let (builder, _) = configure(std::env::vars());
     let url = endpoint(&builder)?;

@@ -129,7 +129,7 @@ fn explain_response(action: &str, details: &BucketDetails, message: &str) -> Sto
 
     match (xml_element(message, "Code").unwrap_or_default(), http_status(message)) {
         ("NoSuchBucket", _) => {
-            let advice = "make it, or check its name, AWS_ENDPOINT_URL and AWS_REGION";
+            let advice = "create it, or check its name, AWS_ENDPOINT_URL and AWS_REGION";
             StoreError {
                 kind: ErrorKind::NoBucket,
                 text: format!("there is no bucket {bucket:?} at {endpoint}: {advice}"),
@@ -140,7 +140,7 @@ fn explain_response(action: &str, details: &BucketDetails, message: &str) -> Sto
              if they are temporary ones, AWS_SESSION_TOKEN"
         )),
         ("RequestTimeTooSkewed" | "RequestExpired", _) => StoreError::rejected(format!(
-            "{endpoint} refuses requests because this machine's clock is wrong: set it"
+            "{endpoint} rejects requests because this machine's clock is wrong: correct it"
         )),
         (code, status)
             if ["AuthorizationHeaderMalformed", "PermanentRedirect", "TemporaryRedirect"].contains(&code)
@@ -155,7 +155,7 @@ fn explain_response(action: &str, details: &BucketDetails, message: &str) -> Sto
             ))
         }
         (_, Some(407)) => StoreError::rejected(format!(
-            "cannot {action}{route}: the proxy wants another user name or password"
+            "cannot {action}{route}: the proxy rejected the user name or password"
         )),
         ("AccessDenied" | "AllAccessDisabled", _) | (_, Some(401 | 403)) => StoreError::rejected(format!(
             "cannot {action}{route}: access was denied; the credentials need s3:GetObject, s3:ListBucket and, for a \
