@@ -261,6 +261,7 @@ mod tests {
                 .to_string();
             assert!(error.contains("only applies to client commands"), "{line}: {error}");
         }
+
         let help = Cli::try_parse_from(["omma", "serve", "--help"])
             .unwrap_err()
             .to_string();

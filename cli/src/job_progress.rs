@@ -53,6 +53,7 @@ async fn wait(omma: &Omma, job_id: u64, bar: &ProgressBar) -> Result<Job, Client
             last_stall_reason = Some(text);
         }
     };
+
     loop {
         let job = omma.wait_for_job(job_id, &mut show).await?;
         let is_settled = job.state() != JobState::Waiting
@@ -216,9 +217,11 @@ fn describe_backfill(job: &Job, collection: &Collection, text_query_field: Optio
             job.job_id
         ));
     }
+
     if field.background && job.state() == JobState::Waiting {
         lines.push(format!("Job {} processes new images in the background.", job.job_id));
     }
+
     let other_models: Vec<_> = schema
         .added()
         .filter(|other| other.name != *model && other.is_vector() && other.has_model())
@@ -228,6 +231,7 @@ fn describe_backfill(job: &Job, collection: &Collection, text_query_field: Optio
             "It has no regions yet. Run `omma collection update {name} --regions on` to add them."
         ));
     }
+
     lines.push(match other_models.as_slice() {
         _ if field.is_text() => format!("The recognized text is now searchable, and available to filters as {model}."),
         _ if field.is_scalar() => format!("You can now filter and sort by {model}."),

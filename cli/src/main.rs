@@ -38,6 +38,7 @@ fn main() -> ExitCode {
         Err(error) => return exit::report(&exit::CliError::io("start the runtime")(error)),
     };
     let outcome = runtime.block_on(command_line::run(cli));
+
     // Do not let an abandoned blocking read keep the process alive.
     runtime.shutdown_background();
     match outcome {

@@ -27,6 +27,7 @@ pub(crate) async fn ensure_model(omma: &Omma, spec: &str, fallback_name: Option<
         let folder = path.canonicalize().map_err(CliError::reading(path))?;
         return upload_folder(omma, &cluster_models, &name_from_folder(&folder), folder, fallback_name).await;
     }
+
     // Repositories of different owners can share a name, so those that are not recommended are matched by their files.
     let name = models::recommended(spec).map_or(spec, |model| model.name);
     if let Some(model) = cluster_models.iter().find(|model| model.name == name) {
@@ -38,12 +39,14 @@ pub(crate) async fn ensure_model(omma: &Omma, spec: &str, fallback_name: Option<
         }
         return Ok(model.clone());
     }
+
     if is_built_in(spec) {
         return load(omma, spec, &[]).await;
     }
     if spec.starts_with(['.', '/']) || path.parent().is_some_and(Path::is_dir) {
         return Err(CliError::Usage(format!("there is no folder {spec}")));
     }
+
     upload_folder(
         omma,
         &cluster_models,
@@ -123,6 +126,7 @@ async fn upload_folder(
         restore_files(omma, &local).await?;
         return Ok(model.clone());
     }
+
     let find_by_name = |name: &str| cluster_models.iter().find(|model| model.name == name);
     let name = fallback_name.filter(|_| find_by_name(name).is_some()).unwrap_or(name);
     // The model that the nodes were started with lists no files, so only the cluster can detect a conflict with it.
@@ -130,10 +134,12 @@ async fn upload_folder(
         let message = format!("the cluster already has a different model named {name}: choose another name with --as");
         return Err(CliError::Failed(message));
     }
+
     note(format!(
         "Uploading {name} to the cluster ({}) …",
         DecimalBytes(local.size_bytes())
     ));
+
     let bar = progress::bytes(local.size_bytes());
     let result = omma.upload_model(&local, |bytes| bar.set_position(bytes)).await;
     bar.finish_and_clear();
@@ -166,6 +172,7 @@ async fn load(omma: &Omma, name: &str, files: &[ModelFile]) -> Result<Model, Cli
     });
     let model = loading.await;
     bar.finish_and_clear();
+
     let Err(error) = model else { return Ok(model?) };
     // If the cluster already has this vector space under another name, the error contains that name.
     let existing_name = error
@@ -228,16 +235,19 @@ mod tests {
         std::fs::create_dir_all(&folder)
             .and_then(|()| std::fs::create_dir(&blobs))
             .unwrap();
+
         let mut names = Vec::new();
         for entry in std::fs::read_dir(fixture).unwrap().flatten() {
             std::fs::copy(entry.path(), blobs.join(entry.file_name())).unwrap();
             symlink(blobs.join(entry.file_name()), folder.join(entry.file_name())).unwrap();
             names.push(entry.file_name().into_string().unwrap());
         }
+
         names.sort();
         for unrelated_file in ["notes.json", "old.safetensors", ".token"] {
             std::fs::write(folder.join(unrelated_file), "").unwrap();
         }
+
         assert_eq!(
             (list_model_files(&folder).unwrap(), name_from_folder(&folder).as_str()),
             (names, "tiny-clip")

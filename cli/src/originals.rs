@@ -51,6 +51,7 @@ pub(crate) async fn print_paths(omma: &Omma, collection: &str, ids: Vec<String>)
                 .await?,
         );
     }
+
     let mut paths = blocking("reading files", move || originals::paths(&collection_info, &images)).await??;
     // Skip paths that contain a newline, because the consumer would read them as two paths.
     paths.retain(|path| {

@@ -262,6 +262,7 @@ mod tests {
             (shard.shard.listen.as_str(), shard.shard.data_dir.as_path()),
             ("127.0.0.1:1", Path::new("d"))
         );
+
         let flags = coordinator_flags("127.0.0.1:0", &["a:1".into(), "b:2".into()], "warn");
         assert_eq!(shard.admin_listen, "off", "admin ports of local nodes must not collide");
         let coordinator: CoordinatorCommand = parse_flags("omma coordinator", flags);

@@ -30,6 +30,7 @@ pub(crate) async fn locate(explicit_path: Option<PathBuf>) -> Result<PathBuf, Cl
         }
         return Ok(path);
     }
+
     // On macOS, `current_exe` can return a symlink.
     if let Ok(program) = std::env::current_exe().and_then(std::fs::canonicalize)
         && let Some(path) = find_in_release(&program).or_else(|| find_in_python_environment(&program))

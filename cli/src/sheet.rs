@@ -97,6 +97,7 @@ fn render(sheet: &Sheet) -> String {
     } else {
         format!("<section><h2>Summary</h2>\n<ul>\n{observations}</ul></section>\n")
     };
+
     let title = escape(&sheet.title);
     let introduction = escape(&sheet.introduction);
     format!(
@@ -192,6 +193,7 @@ mod tests {
                 },
             ],
         };
+
         let text_row = Row {
             query: Query::Text(id.into()),
             hits: Vec::new(),

@@ -47,6 +47,7 @@ impl Table {
                     .unwrap_or(0)
             })
             .collect();
+
         let mut out = String::new();
         for row in [&headings].into_iter().chain(&self.rows) {
             let mut line = String::new();

@@ -143,6 +143,7 @@ impl Builder {
             .authority()
             .filter(|authority| !authority.host().is_empty())
             .ok_or_else(|| invalid(&"it names no host"))?;
+
         let dialer = match uri.scheme_str() {
             Some("https") => Dialer::client(&self.trust).map_err(|error| ClientError::invalid(error.to_string()))?,
             Some("http") => Dialer::plain(Plaintext::Anywhere),
@@ -289,6 +290,7 @@ mod tests {
             backlog.push(connection.unwrap());
             assert!(backlog.len() < 100, "the listen backlog never filled up");
         }
+
         let omma = Omma::builder(address.to_string())
             .timeout(Duration::from_millis(400))
             .connect_lazily()

@@ -198,6 +198,7 @@ impl fmt::Display for ClientError {
         {
             write!(f, "; {} {}", field.field, field.problem)?;
         }
+
         match self.0.reason {
             Some(reason) => write!(f, " [{}]", reason.name())?,
             None => write!(f, " [{:?}]", self.0.code)?,
@@ -300,6 +301,7 @@ mod tests {
                 .is_some_and(|advice| advice.starts_with("allow more time")),
             "{timeout}"
         );
+
         let broken = ClientError::from(Status::from_error(Box::new(std::io::Error::other("gone"))));
         assert_eq!(broken.origin(), Origin::Transport);
         assert!(
@@ -317,6 +319,7 @@ mod tests {
             refused.to_string().contains("nobody listens") && refused.to_string().contains("omma serve"),
             "{refused}"
         );
+
         let overloaded = timeout_after(
             ApiError::new(Reason::Overloaded, "the queue is full")
                 .to_status()
@@ -328,6 +331,7 @@ mod tests {
                 .ends_with("[DEADLINE_EXCEEDED]: slow down and try again"),
             "{overloaded}"
         );
+
         let not_leader = timeout_after(ApiError::new(Reason::NotLeader, "another leads").to_status().into());
         assert!(
             not_leader

@@ -160,6 +160,7 @@ impl Omma {
         };
         let send = |request| async move { self.images().batch_get_images(request).await };
         let mut images = Vec::new();
+
         loop {
             let response = self.call("BatchGetImages", request.clone(), send).await?;
             images.extend(response.images);

@@ -164,6 +164,7 @@ impl Omma {
         if job.state() != JobState::Done {
             job = self.wait_for_job(job.job_id, progress).await?;
         }
+
         let Job { job_id, done_count, .. } = job;
         match job.state() {
             JobState::Done => Ok(done_count),

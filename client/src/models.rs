@@ -50,6 +50,7 @@ impl ModelFolder {
                 digest: hasher.finalize().as_bytes().to_vec(),
             })
         };
+
         let mut files = paths
             .into_iter()
             .map(hash_file)
@@ -124,6 +125,7 @@ impl Omma {
                 .await
                 .map(|response| response.received_bytes)
         };
+
         let mut source = tokio::fs::File::open(path).await.map_err(read_error(path))?;
         let mut offset = upload(0, Vec::new()).await?;
         let mut chunk_bytes = MAX_CHUNK_BYTES;
@@ -182,6 +184,7 @@ impl Omma {
             progress(&response);
             sleep(POLL_INTERVAL).await;
         }
+
         Err(ClientError::deadline_exceeded(
             format!("the shard nodes have not loaded {name} within an hour"),
             None,

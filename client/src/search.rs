@@ -162,6 +162,7 @@ impl Omma {
         if response.results.len() != query_count {
             return Err(ClientError::malformed("result for each query"));
         }
+
         let mut outcomes = Vec::new();
         for (result, query) in response.results.into_iter().zip(queries) {
             outcomes.push(match ClientError::from_rpc(result.error.as_ref()) {

@@ -34,6 +34,7 @@ async fn images_can_be_upserted_searched_read_and_deleted() {
             .iter()
             .all(|outcome| matches!(outcome.result, Ok(WriteEffect::Created)))
     );
+
     let repeated_outcomes = omma.upsert_images("photos", new_images).await.unwrap();
     assert!(
         repeated_outcomes
@@ -53,6 +54,7 @@ async fn images_can_be_upserted_searched_read_and_deleted() {
         response.hits.iter().map(|hit| hit.id.as_str()).collect::<Vec<_>>(),
         ["a", "b"]
     );
+
     let neighbors = omma
         .search("photos", query::stored("a", 1), &SearchOptions::default())
         .await
@@ -66,6 +68,7 @@ async fn images_can_be_upserted_searched_read_and_deleted() {
     let image = omma.get_image("photos", "a", &options).await.unwrap();
     assert_eq!(image.content_digest.len(), 32);
     assert_eq!(image.embeddings["fake"].values.len(), DIMENSION);
+
     let missing = omma.get_image("photos", "none", &options).await.unwrap_err();
     assert_eq!(missing.reason(), Some(Reason::ImageNotFound));
     let images = omma
@@ -97,6 +100,7 @@ async fn all_pages_are_listed() {
         };
         omma.create_collection(name, Some(space)).await.unwrap();
     }
+
     let collections = omma.list_collections().await.unwrap();
     assert_eq!(
         collections
@@ -105,6 +109,7 @@ async fn all_pages_are_listed() {
             .collect::<Vec<_>>(),
         names
     );
+
     let error = omma.create_collection("a", None).await.unwrap_err();
     assert_eq!(error.reason(), Some(Reason::CollectionExists));
     omma.delete_collection("a").await.unwrap();
@@ -142,6 +147,7 @@ async fn an_image_with_a_temporary_error_is_retried_with_its_request_id() {
     })
     .await;
     omma.create_collection("c", None).await.unwrap();
+
     let images = |ids: [&str; 2]| ids.map(|id| image_from_embedding(id, vec![1.0; DIMENSION])).to_vec();
     let outcomes = omma.upsert_images("c", images(["a", "b"])).await.unwrap();
     assert!(
@@ -186,6 +192,7 @@ async fn batch_queries_fail_independently() {
     omma.upsert_images("c", vec![image_from_embedding("e", vec![1.0; DIMENSION])])
         .await
         .unwrap();
+
     let queries = vec![
         query::embedding(vec![2.0; DIMENSION], 1),
         query::embedding(vec![0.0; DIMENSION], 1),
@@ -213,6 +220,7 @@ async fn a_session_remembers_writes() {
         .await
         .unwrap();
     assert_eq!(session.tokens().len(), 1);
+
     let options = ReadOptions {
         consistency: Consistency::Session,
         ..ReadOptions::default()
@@ -228,6 +236,7 @@ async fn model_upload_resumes_and_detects_a_changed_file() {
     let weights: Vec<u8> = (0..1_000_000u32).map(|n| (n % 251) as u8).collect();
     std::fs::write(folder.path().join("weights"), &weights).unwrap();
     std::fs::write(folder.path().join("config"), "{}").unwrap();
+
     let model = ModelFolder::read(folder.path(), ["weights".into(), "config".into()]).unwrap();
     let digest = blake3::hash(&weights).as_bytes().to_vec();
     assert_eq!(model.files()[1].digest, digest);
@@ -237,6 +246,7 @@ async fn model_upload_resumes_and_detects_a_changed_file() {
         .lock()
         .model_files
         .insert(digest.clone(), weights[..300_000].to_vec());
+
     let mut progress = Vec::new();
     omma.upload_model(&model, |bytes| progress.push(bytes)).await.unwrap();
     assert!(server.state.lock().model_files[&digest] == weights);

@@ -48,6 +48,7 @@ async fn every_image_has_one_outcome() {
     source[7] = image_from_content("image 7", b"broken".to_vec());
     let (outcomes, error) = ingest(&omma, source, IngestOptions::default()).await;
     assert_eq!((outcomes.len(), error), (300, None));
+
     let positions: BTreeSet<u64> = outcomes.iter().map(|outcome| outcome.position).collect();
     assert_eq!(positions, (0..300).collect());
     for outcome in outcomes {
@@ -57,6 +58,7 @@ async fn every_image_has_one_outcome() {
             _ => assert_eq!(outcome.result.unwrap(), WriteEffect::Created),
         }
     }
+
     assert_eq!(server.state.lock().store.count(), 299);
     assert_eq!(
         server.state.lock().streams_finished,
@@ -78,6 +80,7 @@ async fn a_broken_stream_loses_nothing_and_keeps_request_ids() {
     };
     let (outcomes, error) = ingest(&omma, images(100), options).await;
     assert_eq!((outcomes.len(), error), (100, None));
+
     // An image whose response was lost still reports `Created`, because its retry has the same request ID.
     assert!(
         outcomes
@@ -91,6 +94,7 @@ async fn a_broken_stream_loses_nothing_and_keeps_request_ids() {
     for (image, request) in &state.arrivals {
         ids.entry(image).or_default().insert(request);
     }
+
     assert!(state.arrivals.len() > 100, "something was sent twice");
     assert!(
         ids.values().all(|requests| requests.len() == 1),

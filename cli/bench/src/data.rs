@@ -89,7 +89,9 @@ impl DataArgs {
     /// Returns the base vectors and the query vectors.
     pub(crate) fn vectors(&self) -> Result<(Rows, Vectors)> {
         ensure!(self.images.is_none(), "this command takes vectors, not images");
-        if let (Some(base_path), Some(query_path)) = (&self.vectors, &self.query_vectors) {
+        if let Some(base_path) = &self.vectors
+            && let Some(query_path) = &self.query_vectors
+        {
             let base = Vectors::read(base_path, self.count.unwrap_or(usize::MAX))?;
             return Ok((Rows::InMemory(base), Vectors::read(query_path, self.queries)?));
         }

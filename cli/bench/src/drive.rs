@@ -83,6 +83,7 @@ where
             }
         });
     }
+
     tasks.join_all().await;
     let stats = std::mem::replace(&mut *stats.lock(), Stats::new()?);
     Ok(Stats {
@@ -133,6 +134,7 @@ mod tests {
         };
         let stats = drive(schedule, 1, request).await.unwrap();
         assert_eq!(stats.images, 100);
+
         // Requests 20 to 69 waited from 500 ms down to 0: half of all, with a median of 250 ms.
         assert!(
             stats.latencies.value_at_quantile(0.9) >= 350_000,

@@ -206,6 +206,7 @@ mod tests {
                 .filter(|j| *j != i)
                 .max_by(|a, b| score(i, *a).total_cmp(&score(i, *b)))
         };
+
         let cross_cluster_count = (0..200)
             .filter(|i| nearest(*i).is_some_and(|j| j % 100 != i % 100))
             .count();
@@ -221,6 +222,7 @@ mod tests {
         for i in 0..100 {
             assert!((dot(dataset.row(i), dataset.row(i)) - 1.0).abs() < 1e-5);
         }
+
         let mean = |distance: usize| {
             (0..50)
                 .map(|i| dot(dataset.row(i), dataset.row(i + distance)))

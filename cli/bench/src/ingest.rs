@@ -48,6 +48,7 @@ pub(crate) async fn run(args: IngestArgs) -> Result<ExitCode> {
         load.rate.is_none() || batch.is_some(),
         "--rate counts requests: set the images per request with --batch"
     );
+
     let connections = load.connect(|builder| builder).await?;
     let omma = connections[0].clone();
     ensure_collection(&omma, &load.collection, &dataset).await?;
@@ -62,6 +63,7 @@ pub(crate) async fn run(args: IngestArgs) -> Result<ExitCode> {
     if let Some(timeout) = args.settle {
         settle(&omma, timeout).await?;
     }
+
     let settled_seconds = args.settle.map(|_| start.elapsed().as_secs_f64());
     let usages = load.servers.usages_since(&before).await?;
     Ok(report::print(
@@ -165,6 +167,7 @@ async fn ingest_in_streams(
             }
         });
     }
+
     streams.join_all().await;
     let stats = std::mem::replace(&mut *stats.lock(), Stats::new()?);
     Ok(Stats {

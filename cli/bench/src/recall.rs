@@ -42,6 +42,7 @@ impl Recall {
                 .collect();
             threads.into_iter().flat_map(|thread| thread.join()).collect()
         });
+
         let kth_score = |query: usize| {
             let mut best = TopK::new(k);
             for candidate in parts.iter().flat_map(|part| &part[query]) {
@@ -150,6 +151,7 @@ mod tests {
             recall.report(),
             json!({ "k": 1, "mean": 0.5, "worst": 0.0, "searches": 2 })
         );
+
         let recall = Recall::new(Rows::InMemory(dataset.clone()), vec![0, 1, 2], query.clone(), 10);
         recall.add(0, ["v0", "v1", "v2", "v3", "unknown"].into_iter());
         assert_eq!(recall.report()["mean"], 1.0);

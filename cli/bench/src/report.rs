@@ -85,7 +85,9 @@ pub(crate) fn print(stats: &Stats, usages: &[ResourceUsage], extra: Value) -> Ex
         "servers": servers.collect::<Vec<_>>(),
         "server_cpu_ms_per_item": (stats.images > 0).then(|| cpu * 1e3 / stats.images as f64),
     });
-    if let (Value::Object(report), Value::Object(mut extra)) = (&mut report, extra) {
+    if let Value::Object(report) = &mut report
+        && let Value::Object(mut extra) = extra
+    {
         report.append(&mut extra);
     }
     println!("{report:#}");

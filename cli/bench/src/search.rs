@@ -70,6 +70,7 @@ pub(crate) async fn run(args: SearchArgs) -> Result<ExitCode> {
         queries,
         recall,
     });
+
     let rate = args.load.rate;
     let clients = args.load.clients;
     if !args.warm_up.is_zero() {
@@ -117,6 +118,7 @@ fn prepare_queries(args: &SearchArgs) -> Result<(Vec<Query>, Option<Recall>)> {
             return Ok((queries.map(with_accuracy).collect(), None));
         }
     };
+
     let mut filter = None;
     let mut allowed_rows = (0..dataset.len()).collect::<Vec<_>>();
     if let Some(selectivity) = args.selectivity {
@@ -124,6 +126,7 @@ fn prepare_queries(args: &SearchArgs) -> Result<(Vec<Query>, Option<Recall>)> {
         allowed_rows.retain(|row| bucket(*row) < bucket_count);
         filter = Some(filter::parse(&format!("{BUCKET_ATTRIBUTE} < {bucket_count}"))?);
     }
+
     let query = |i| Query {
         filter: filter.clone(),
         ..query::embedding(vectors.row(i).to_vec(), args.k)

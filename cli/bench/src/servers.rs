@@ -47,6 +47,7 @@ impl ServerArgs {
                 resident_bytes: sum(&text, "omma_process_resident_memory_bytes"),
             });
         }
+
         for &pid in &self.pid {
             let usage = process_usage(pid).with_context(|| format!("cannot measure process {pid}"))?;
             usages.push(ResourceUsage {

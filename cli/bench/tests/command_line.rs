@@ -22,10 +22,12 @@ fn generated_vectors_are_deterministic_and_can_be_read_back() {
         assert!(status.success());
         files
     };
+
     let generator_args = ["--count", "30", "--dimension", "8", "--queries", "5"];
     let [stored, queries] = write(&generator_args, "one");
     let read = |file: &str| std::fs::read(file).unwrap();
     assert_eq!((read(&stored).len(), read(&queries).len()), (30 * 9 * 4, 5 * 9 * 4));
+
     let second_run = write(&generator_args, "two");
     assert!(read(&second_run[0]) == read(&stored) && read(&second_run[1]) == read(&queries));
     let truncated = write(

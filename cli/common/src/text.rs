@@ -48,7 +48,12 @@ pub fn proto_duration(duration: Option<&prost_types::Duration>) -> Duration {
 /// Makes untrusted text, such as a file name, safe for a terminal. Control characters other than newline, and invisible
 /// or bidirectional formatting characters, become U+FFFD.
 pub fn printable(text: &str) -> String {
-    let is_format_control = |c| matches!(c, '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}');
+    let is_format_control = |c| {
+        matches!(
+            c,
+            '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}'
+        )
+    };
     text.chars()
         .map(|c| {
             if (c.is_control() && c != '\n') || is_format_control(c) {

@@ -83,6 +83,7 @@ pub(super) async fn back_up_collection(
     let collection = collection_or_empty(metadata.as_ref()).clone();
     let bar = progress::bar(group_backups.iter().map(|group| group.image_count).sum(), "backup");
     bar.set_message(collection.name.clone());
+
     let copier = &GroupCopier {
         omma,
         store,
@@ -116,6 +117,7 @@ pub(super) async fn back_up_collection(
     for group in &groups {
         digest.merge(&group.digest);
     }
+
     let root_manifest = Manifest {
         format: FORMAT,
         metadata: metadata.unwrap_or_default(),
@@ -123,6 +125,7 @@ pub(super) async fn back_up_collection(
         digest: digest.to_hex(),
         groups,
     };
+
     // --keep trusts any backup that has a manifest, so check that no part was deleted or overwritten in the meantime.
     for part in root_manifest.parts() {
         part::check_size(store, part).await?;
@@ -157,6 +160,7 @@ pub(super) async fn back_up_all(
             Err(error) => return Err(error),
         }
     }
+
     let collections = manifests
         .iter()
         .map(|manifest| (manifest.collection().name.clone(), manifest.digest.clone()))
@@ -166,6 +170,7 @@ pub(super) async fn back_up_all(
         collections,
         aliases,
     };
+
     // If an alias's collection was deleted, the alias may now point to a new one, and the backup would contain neither.
     if let Some((alias, name)) = root_manifest
         .aliases
@@ -216,6 +221,7 @@ async fn back_up_into_subfolder(
         ));
         return Ok(existing.clone());
     }
+
     let snapshots = begin(omma, &collection.name).await?;
     check_same_collection(&snapshots, cluster_id, collection)?;
     if existing.is_some() {

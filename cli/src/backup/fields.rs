@@ -104,10 +104,11 @@ async fn upload_field_model(omma: &Omma, field: &Field, cluster_models: &[Model]
         }
         None => "this machine has not fetched it",
     };
+
     let source = if recommended(name).is_some() { name } else { "FOLDER" };
     Err(CliError::Failed(format!(
-        "the backup needs the model {name} with the vector space {space}. The cluster lacks it, and {reason}. Nothing saved_field \
-         restored. Run `omma model add {source}` first, or restore with --without-models"
+        "the backup needs the model {name} with the vector space {space}. The cluster lacks it, and {reason}. Nothing \
+         was restored. Run `omma model add {source}` first, or restore with --without-models"
     )))
 }
 

@@ -130,11 +130,13 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     struct Versioned {
         format: u32,
     }
+
     let text = std::str::from_utf8(bytes).map_err(|_| "is damaged: it is not text")?;
     let (checksum, json) = text.split_once('\n').ok_or("is damaged: it has no checksum")?;
     if checksum.trim_start_matches("blake3 ") != blake3::hash(json.as_bytes()).to_hex().as_str() {
         return Err("is damaged: its checksum is wrong".into());
     }
+
     let describe_error = |error| format!("is damaged: {error}");
     match serde_json::from_str::<Versioned>(json).map_err(describe_error)?.format {
         FORMAT => serde_json::from_str(json).map_err(describe_error),
@@ -204,6 +206,7 @@ mod tests {
             read_root(&store).await.unwrap(),
             Some(RootManifest::Collection(winner.clone().into()))
         );
+
         finish(&store, winner)
             .await
             .expect("retrying after a lost response must succeed");

@@ -59,6 +59,7 @@ pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliEr
         Purpose::Writing,
     )
     .await?;
+
     // With --keep, each run writes to a new folder, so no lock is needed.
     let _lock = if args.keep.is_none() { destination.lock()? } else { None };
     if manifest::read_root(&destination).await?.is_some() {
@@ -68,6 +69,7 @@ pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliEr
         );
         return Err(CliError::Failed(text));
     }
+
     // A manifest here would block all later backups of the series.
     if args.keep.is_none()
         && series::newest_finished(&destination)
@@ -80,6 +82,7 @@ pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliEr
         );
         return Err(CliError::Failed(text));
     }
+
     let omma = context.connect().await?;
     let snapshots = match &args.collection {
         Some(name) => Some(create::begin(&omma, name).await?),
@@ -91,6 +94,7 @@ pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliEr
         None => Origin::cluster(omma.status().await?.cluster_id),
     };
     series::check_origin(&destination, &origin).await?;
+
     let series_backup = match args.keep {
         Some(keep) => Some(series::NewBackup::begin(&destination, &origin, keep).await?),
         None => None,
@@ -103,6 +107,7 @@ pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliEr
         None => back_up_all(&omma, store, &origin.cluster_id).await?,
     };
     json["location"] = store.location.to_string().into();
+
     // The backup is reported even if older ones cannot be deleted.
     let cleanup_result = match &series_backup {
         Some(series_backup) => series_backup.delete_older(&destination).await,

@@ -176,6 +176,7 @@ mod tests {
         for n in 0..9 {
             writer.add(&image(n).encode_to_vec()).await.unwrap();
         }
+
         let part = writer.finish().await.unwrap();
         let content = load(&store, &part).await.unwrap();
         let decoded: Vec<_> = decode_images("p".into(), &part, content.clone())
@@ -197,6 +198,7 @@ mod tests {
                 "byte {offset}"
             );
         }
+
         std::fs::write(dir.path().join("p"), &content[..content.len() - 1]).unwrap();
         assert!(load(&store, &part).await.is_err());
         let wrong_count = Part {

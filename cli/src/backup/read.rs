@@ -95,6 +95,7 @@ impl GroupCopier<'_> {
                 "the collection's fields have changed: run the backup again".into(),
             ));
         }
+
         let snapshot = snapshots
             .group_backups
             .into_iter()
@@ -148,11 +149,14 @@ impl GroupCopier<'_> {
                 break;
             }
         }
+
         if images != image_count {
             return Err(CliError::Failed(format!(
-                "group {group_id} has {image_count} images at index {applied_index}, but {images} were read: this is a bug"
+                "group {group_id} has {image_count} images at index {applied_index}, but {images} were read: \
+                 this is a bug"
             )));
         }
+
         let group = GroupManifest {
             format: FORMAT,
             cluster_id: self.cluster_id.to_owned(),

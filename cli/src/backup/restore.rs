@@ -106,6 +106,7 @@ async fn restore_collection(
     let metadata = fields::resolve_models(omma, &manifest.metadata, flags.without_models).await?;
     let target = omma.restore_collection(name, metadata).await?;
     fields::warn_about_missing_models(manifest.collection(), &target);
+
     let expired_count = send::restore_images(omma, store, manifest, &target).await?;
     let jobs = fields::backfill(omma, name).await?;
     let restored = format!("{} restored into {name:?}", count(manifest.images, "image", "images"));
@@ -117,6 +118,7 @@ async fn restore_collection(
     for (field, job) in &jobs {
         text += &format!("\n{field} is missing for some of them, so job {job} backfills it. See `omma jobs`.");
     }
+
     let images = manifest.images;
     let job_ids: Vec<_> = jobs.iter().map(|(_, job)| job).collect();
     let json = json!({
@@ -140,11 +142,13 @@ async fn restore_all(
         let (_, manifest) = open_collection_backup(store, name, digest).await?;
         check_target(omma, name, &manifest, flags.resume).await?;
     }
+
     check_aliases(omma, &cluster_manifest.aliases).await?;
     for (name, digest) in &cluster_manifest.collections {
         let (_, manifest) = open_collection_backup(store, name, digest).await?;
         fields::resolve_models(omma, &manifest.metadata, flags.without_models).await?;
     }
+
     let mut collections = Vec::new();
     let mut lines = Vec::new();
     for (name, digest) in &cluster_manifest.collections {
@@ -153,11 +157,13 @@ async fn restore_all(
         collections.push(json);
         lines.push(text);
     }
+
     // Hours may have passed since the first check.
     check_aliases(omma, &cluster_manifest.aliases).await?;
     for (alias, collection) in &cluster_manifest.aliases {
         omma.set_alias(alias, collection).await?;
     }
+
     lines.push(format!(
         "{} and {} restored.",
         count(collections.len() as u64, "collection", "collections"),
@@ -228,6 +234,7 @@ fn check_existing(name: &str, existing: &Collection, manifest: &Manifest, resume
             existing.name
         ));
     }
+
     let differences = schema::differences(existing, manifest.collection());
     if !differences.is_empty() {
         return Err(format!(
@@ -235,6 +242,7 @@ fn check_existing(name: &str, existing: &Collection, manifest: &Manifest, resume
             differences.join(", ")
         ));
     }
+
     let images = count(existing.image_count(), "image", "images");
     if existing.image_count() > manifest.images {
         return Err(format!(
@@ -273,6 +281,7 @@ mod tests {
             digest: String::new(),
             groups: Vec::new(),
         };
+
         let check = |image_count, resume| {
             check_existing(
                 "photos",
@@ -293,6 +302,7 @@ mod tests {
                 "{image_count}"
             );
         }
+
         assert!(check(1_001, true).unwrap_err().contains("more than the backup"));
         for resume in [false, true] {
             assert!(
@@ -331,6 +341,7 @@ mod tests {
                 ..Collection::default()
             }
         };
+
         let metadata = BackupMetadata {
             collection: Some(with_field("own", "s", 2)),
             subscriptions: Vec::new(),
@@ -346,6 +357,7 @@ mod tests {
             check_existing("photos", &with_field("own", "s", 2), &manifest, true),
             Ok(())
         );
+
         for other in [
             with_field("other", "s", 2),
             with_field("own", "t", 2),

@@ -57,6 +57,7 @@ pub(super) async fn restore_images(
     for part in manifest.parts() {
         totals = sender.restore_part(part, totals).await?;
     }
+
     sender.bar.finish_and_clear();
     if totals.digest.to_hex() != manifest.digest {
         let path = store.location.of(MANIFEST);
@@ -64,6 +65,7 @@ pub(super) async fn restore_images(
             "the images of the backup do not match the digest in {path}"
         )));
     }
+
     let stored_count = omma.count_images(&target.name, None, Vec::new(), 0).await?.image_count;
     // The cluster's clock decides what has expired, so any image with an expiry time may be missing.
     match manifest.images.checked_sub(stored_count) {

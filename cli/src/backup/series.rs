@@ -75,6 +75,7 @@ impl NewBackup {
                 "the server is too old for --keep: upgrade it, or omit the flag".into(),
             ));
         }
+
         let folder = layout::time_folder(SystemTime::now());
         let record = OriginRecord {
             format: FORMAT,
@@ -119,6 +120,7 @@ impl NewBackup {
         if manifest::read(&store, ORIGIN).await? != Some(expected) {
             return Ok(None);
         }
+
         let is_finished = manifest::read_root(&store).await?.is_some();
         let files = store
             .files()

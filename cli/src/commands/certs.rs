@@ -61,6 +61,7 @@ pub(crate) fn run(context: &Context, args: CertsArgs) -> Result<(), CliError> {
         write_atomically(&args.folder.join(format!("{name}.key")), &identity.key, KEY_FILE_MODE)?;
         write_atomically(&args.folder.join(format!("{name}.pem")), &identity.cert, CERT_FILE_MODE)?;
     }
+
     let folder = args.folder.display().to_string();
     let text = || {
         format!(
@@ -137,6 +138,7 @@ mod tests {
             days: 1,
         };
         run(&context, args()).unwrap();
+
         let ca = std::fs::read_to_string(path("ca.pem")).unwrap();
         let first = std::fs::read_to_string(path("shard.pem")).unwrap();
         run(&context, args()).unwrap();
@@ -153,6 +155,7 @@ mod tests {
             peer_dialer(Some(&files), Plaintext::Loopback, &[]).unwrap();
             peer_port(Some(&files), Plaintext::Loopback, ([0, 0, 0, 0], 1).into()).unwrap();
         }
+
         #[cfg(unix)]
         {
             use std::os::unix::fs::PermissionsExt;

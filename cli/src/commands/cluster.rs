@@ -166,6 +166,7 @@ async fn drain_progress(omma: &Omma, node_id: u64) -> Result<Option<String>, Cli
             return Err(CliError::Failed(text));
         }
     }
+
     let (moves, paused) = omma.moves().await?;
     let moves = moves
         .iter()
@@ -194,6 +195,7 @@ async fn reshard_progress(omma: &Omma, groups: u32) -> Result<Option<String>, Cl
             "another command has set the number of shard groups to {other}"
         )));
     }
+
     let slots: Vec<u32> = status
         .groups
         .iter()
@@ -205,6 +207,7 @@ async fn reshard_progress(omma: &Omma, groups: u32) -> Result<Option<String>, Cl
     if slots.len() == groups as usize && is_balanced && moves.is_empty() {
         return Ok(None);
     }
+
     let moves = moves.iter().map(|slot_move| {
         let groups = format!("group {} to {}", slot_move.from_group_id, slot_move.to_group_id);
         describe_move(
@@ -215,6 +218,7 @@ async fn reshard_progress(omma: &Omma, groups: u32) -> Result<Option<String>, Cl
             slot_move.remaining.as_ref(),
         )
     });
+
     let summary = format!(
         "{} of {groups}",
         count(slots.len() as u64, "shard group", "shard groups")
@@ -251,6 +255,7 @@ fn slot_table(moves: &[SlotMove]) -> String {
     if moves.is_empty() {
         return "No slots are moving.".to_owned();
     }
+
     let mut table = Table::new(&[
         "from group",
         "to",
@@ -293,6 +298,7 @@ fn replica_table(moves: &[Move], paused: bool, status: &GetClusterStatusResponse
             format_time(replica_move.remaining.as_ref()),
         ]);
     }
+
     let state = if paused {
         "Moves are paused. Run `omma cluster resume` to continue.\n"
     } else {

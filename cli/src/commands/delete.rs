@@ -50,6 +50,7 @@ pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<(), CliEr
         let deleted_count = u64::from(omma.delete_images(collection, args.ids).await?);
         (deleted_count, requested_count.saturating_sub(deleted_count))
     };
+
     let missing_note = if missing_count > 0 {
         format!("; {missing_count} did not exist")
     } else {

@@ -36,6 +36,7 @@ pub(crate) async fn run(context: &Context, args: EmbedArgs) -> Result<(), CliErr
         let content = tokio::fs::read(path).await.map_err(CliError::reading(path))?;
         input.image = scale_to_fit(content.into(), &Limits::default());
     }
+
     let (field, mut outcomes) = context
         .connect()
         .await?
@@ -48,6 +49,7 @@ pub(crate) async fn run(context: &Context, args: EmbedArgs) -> Result<(), CliErr
     if !result.unknown_words.is_empty() {
         crate::output::note(format!("Unknown words, ignored: {}.", result.unknown_words.join(", ")));
     }
+
     let render_json = || json!({ "embedding": embedding, "field": field, "unknown_words": result.unknown_words });
     context
         .output

@@ -46,12 +46,15 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
     let images = omma
         .batch_get_images(&args.scope.collection, args.ids.clone(), &options)
         .await?;
-    if let (Some(file), Some(image)) = (&args.thumbnail, images.first()) {
+    if let Some(file) = &args.thumbnail
+        && let Some(image) = images.first()
+    {
         if image.thumbnail.is_empty() {
             return Err(CliError::Failed(format!("the image {:?} has no thumbnail", image.id)));
         }
         std::fs::write(file, &image.thumbnail).map_err(CliError::writing(file))?;
     }
+
     let missing: Vec<&String> = args
         .ids
         .iter()
@@ -72,6 +75,7 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
             "omma: {id:?} is missing a field that cannot be computed from a thumbnail: index its file again"
         ));
     }
+
     for id in &missing {
         note(format!("omma: there is no image {id:?} in {}", args.scope.collection));
     }

@@ -80,6 +80,7 @@ async fn list_skipped(context: &Context, omma: &Omma, job_id: u64) -> Result<(),
         page = omma.list_skipped_images(job_id, &page.next_page_token).await?;
         images.extend(page.images);
     }
+
     let render_text = || {
         let mut table = Table::new(&["id", "reason"]);
         for image in &images {
@@ -107,6 +108,7 @@ fn table(jobs: &[Job]) -> String {
         ">rate",
         ">time left",
     ]);
+
     let mut notes = String::new();
     for job in jobs {
         let Job {

@@ -52,6 +52,7 @@ pub(crate) fn run(context: &Context, command: KeysCommand) -> Result<(), CliErro
             api_key.key, api_key.line
         )
     };
+
     context
         .output
         .result(|| json!({ "key": api_key.key, "line": api_key.line }), text)

@@ -68,6 +68,7 @@ pub(crate) async fn run(context: &Context, args: LearnArgs) -> Result<(), CliErr
         dry_run: args.dry_run,
         request_id: String::new(),
     };
+
     let omma = context.connect().await?;
     let response = omma.learn_projection(request).await?;
     context.output.message(report(&response))?;
@@ -108,12 +109,14 @@ fn report(response: &LearnProjectionResponse) -> String {
             count(response.unknown_count.into(), "unknown ID", "unknown IDs")
         );
     }
+
     if response.single_count > 0 {
         out += &format!(
             "Skipped {} with only one image.\n",
             count(response.single_count.into(), "class", "classes")
         );
     }
+
     let mut table = Table::new(&[
         "",
         ">known classes: precision@1",
@@ -133,6 +136,7 @@ fn report(response: &LearnProjectionResponse) -> String {
                 .chain(cells(evaluation.new_classes)),
         );
     }
+
     let choice = match response.method() {
         LearningMethod::Whitening | LearningMethod::Lda => {
             format!("The best method is {}.", method_name(response.method()))

@@ -93,6 +93,7 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
         by_create_time,
         shuffled,
     };
+
     let options = ListOptions {
         filter: args.filter,
         id_prefix: args.prefix,
@@ -126,6 +127,7 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
         let filter = options.filter.iter().flat_map(required_attributes);
         print_attribute_hint(&omma, collection, order.chain(filter).collect()).await?;
     }
+
     if args.paths {
         print_paths(&omma, collection, images.into_iter().map(|image| image.id).collect()).await?;
     } else {
@@ -161,6 +163,7 @@ pub(crate) async fn count(context: &Context, args: CountArgs) -> Result<(), CliE
         )
         .await?;
     }
+
     for facet in counts.attributes.iter().filter(|facet| facet.truncated) {
         let attribute = &facet.attribute;
         let value_count = facet.values.len();
@@ -173,6 +176,7 @@ pub(crate) async fn count(context: &Context, args: CountArgs) -> Result<(), CliE
             "omma: {attribute} has more values than the {value_count} most frequent ones shown{hint}"
         ));
     }
+
     context.output.result(
         || json!(counts),
         || {
@@ -202,6 +206,7 @@ fn value_table(counts: &AttributeCounts, period: Period) -> String {
     if period != Period::Unspecified {
         rows.sort();
     }
+
     for row in rows {
         table.row(row);
     }

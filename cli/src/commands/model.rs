@@ -163,6 +163,7 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
             .await
             .map(|record| (folder, record));
     }
+
     if !folder.exists() {
         let revision = args
             .revision
@@ -171,6 +172,7 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
         let record = hub()?.fetch(revision.unwrap_or("main"), &folder).await?;
         return Ok((folder, record));
     }
+
     let commit = match &args.revision {
         Some(revision) => Some(hub()?.commit(revision).await?),
         None => None,
@@ -182,6 +184,7 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
         ))
     })?;
     note(format!("Checking the files of {name} …"));
+
     let check = move || match omma_encoder::check_fetched_model(&folder) {
         Ok(()) => Ok((folder, record)),
         Err(error) => Err(CliError::Failed(error.message)),
@@ -208,6 +211,7 @@ async fn get(context: &Context, args: GetArgs) -> Result<(), CliError> {
             render_text,
         );
     }
+
     let (folder, record) = fetch(&args).await?;
     let Record {
         repository, revision, ..
@@ -223,6 +227,7 @@ async fn get(context: &Context, args: GetArgs) -> Result<(), CliError> {
             "license": license,
         })
     };
+
     let render_text = || {
         let path = folder.display().to_string();
         let value = if args.to.is_some() { &path } else { name };
@@ -261,6 +266,7 @@ async fn list(context: &Context) -> Result<(), CliError> {
             .map(|(models, _)| models);
         json!({ "models": RECOMMENDED.iter().map(model).collect::<Vec<_>>(), "cluster": cluster_models })
     };
+
     let render_text = || {
         let mut table = Table::new(&[
             "name",

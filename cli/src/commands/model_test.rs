@@ -45,6 +45,7 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
     if let Some(model) = &args.model {
         super::model::fetch_if_recommended(model).await?;
     }
+
     let model = args.model.map(ModelSource::named).unwrap_or_default();
     let driver = describe_driver(Path::new(DRIVER_FOLDER));
     let precision = args.model_precision;
@@ -57,6 +58,7 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
         runtime_library,
         ..EncoderConfig::default()
     };
+
     let to_cli_error = |error: ApiError| {
         let advice = advice(&error.message).filter(|_| error.message.contains("cannot run on"));
         CliError::Failed(format!(
@@ -77,11 +79,14 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
         .default_model()
         .gpu_failure()
         .map_or_else(|| info.gpu.clone(), Err);
-    if let (Err(error), Device::Cuda(_)) = (&gpu, args.device) {
+    if let Err(error) = &gpu
+        && let Device::Cuda(_) = args.device
+    {
         return Err(CliError::Failed(format!(
             "the GPU failed during the benchmark: {error}"
         )));
     }
+
     let json = || {
         let test = info.gpu.as_ref().ok();
         json!({
@@ -96,6 +101,7 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
             "images_per_second": rate,
         })
     };
+
     let render_text = || {
         let driver_text = driver.as_deref().unwrap_or("no NVIDIA driver");
         let header = format!(
@@ -198,6 +204,7 @@ async fn measure_throughput(encoder: &Encoder, image: Bytes) -> Result<f64, ApiE
             false,
         )
     };
+
     // Warm up: the first image starts a decoder process.
     encode().await?;
     let cores = std::thread::available_parallelism().map_or(1, usize::from);

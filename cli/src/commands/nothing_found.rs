@@ -28,6 +28,7 @@ async fn explain(omma: &Omma, collection: &str, query: &Query, options: &SearchO
             "The collection {collection} is empty. Use `omma index` to add images."
         ));
     }
+
     let search = async |k: u32, filter: Option<Filter>| {
         let query = Query {
             k,
@@ -53,6 +54,7 @@ async fn explain(omma: &Omma, collection: &str, query: &Query, options: &SearchO
             "No image is similar enough: the best, {id}, has a {metric} of {actual:.4}, less than {minimum}."
         ));
     }
+
     let Some(filter) = &query.filter else {
         let is_text_query = matches!(query.target, Some(Target::Text(_)));
         return Ok(if is_text_query {
@@ -144,6 +146,7 @@ fn describe_missing_attribute(attribute: &str, sample: &[Image]) -> String {
     if attribute == LOCATION_ATTRIBUTE {
         return "No image has a location. Run `omma collection update --keep-gps` to store locations.".to_owned();
     }
+
     let keys = sample
         .iter()
         .flat_map(|image| image.attributes.keys().chain(image.file_attributes.keys()));
@@ -162,7 +165,7 @@ fn describe_missing_attribute(attribute: &str, sample: &[Image]) -> String {
 /// Explains a comparison that can never match, because the attribute has a different type in all of `images`.
 fn describe_type_mismatch(attribute: &str, value: &AttributeValue, images: &[Image]) -> Option<String> {
     let expected_type = class(value)?;
-    let mut stored = images
+    let mut values = images
         .iter()
         .filter_map(|image| image.attributes.get(attribute).or(image.file_attributes.get(attribute)));
     let example = values.clone().next()?;
@@ -209,6 +212,7 @@ mod tests {
             describe_type_mismatch("price", &ten, &[image(string("5,99")), image(float(5.99))]),
             None
         );
+
         let expected = "No image has an attribute prize. Available attributes: price.";
         assert_eq!(
             describe_missing_attribute("prize", &[image(ten.clone()), image(ten)]),

@@ -206,6 +206,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
     if args.copies {
         return duplicates::search_duplicates(context, &args.scope.collection, targets).await;
     }
+
     let mut query = Query {
         collapse_duplicates: args.distinct,
         include_hidden: args.hidden,
@@ -224,6 +225,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         }),
         ..build_query(targets.clone(), args.crop, args.k)?
     };
+
     let omma = context.connect().await?;
     let options = SearchOptions {
         consistency: args.consistency,
@@ -245,6 +247,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         query.targets = smaller_query.targets;
         response = omma.search_page(collection, query.clone(), &options, token).await;
     }
+
     let response = response?;
     if args.paths {
         return print_paths(&omma, collection, response.hits.into_iter().map(|hit| hit.id).collect()).await;
@@ -266,6 +269,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
             render_text(collection, &response, format!("{reason}\n"))
         });
     }
+
     if let Some(GroupBy { attribute, .. }) = &query.group_by
         && !response
             .hits
@@ -274,6 +278,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
     {
         nothing_found::print_attribute_hint(&omma, collection, vec![(attribute.as_str(), None)]).await?;
     }
+
     context.output.result(
         || json!(response),
         || render_text(collection, &response, hit_table(&response.hits)),
@@ -307,13 +312,11 @@ async fn read_targets(args: TargetArgs) -> Result<Vec<(Target, f32)>, CliError> 
     let positive_files = args.image.iter().map(|path| (path, 1.0));
     let negative_files = args.negative.iter().map(|path| (path, negative_weight));
     for (path, weight) in positive_files.chain(negative_files) {
-        let bytes = tokio::fs::read(path).await.map_err(CliError::parsed_query(path))?;
+        let bytes = tokio::fs::read(path).await.map_err(CliError::reading(path))?;
         targets.push((Target::Image(bytes.into()), weight));
     }
     for path in &args.embedding {
-        let text = tokio::fs::read_to_string(path)
-            .await
-            .map_err(CliError::parsed_query(path))?;
+        let text = tokio::fs::read_to_string(path).await.map_err(CliError::reading(path))?;
         targets.push((
             Target::Embedding(Embedding {
                 values: parse_embedding(&text, path)?,
@@ -321,6 +324,7 @@ async fn read_targets(args: TargetArgs) -> Result<Vec<(Target, f32)>, CliError> 
             1.0,
         ));
     }
+
     targets.extend(args.text.into_iter().map(|text| (Target::Text(text), 1.0)));
     targets.extend(args.id.into_iter().map(|id| (Target::ImageId(id), 1.0)));
     targets.extend(
@@ -400,6 +404,7 @@ fn render_text(collection: &str, response: &SearchResponse, body: String) -> Str
             response.unknown_words.join(", ")
         ));
     }
+
     out.extend(response.parsed_query.as_ref().map(super::parsed_query::explain));
     out.extend(super::missing_counts::warnings(&response.missing_counts).map(|warning| format!("\n{warning}\n")));
     if let Some(timings) = &response.timings {
@@ -434,6 +439,7 @@ pub(crate) fn format_timings(timings: &SearchTimings) -> String {
             format!("{prefix}{steps}{suffix}")
         }
     };
+
     let encode_steps = [
         step("decode", &timings.decode),
         step("wait", &timings.encode_queue),

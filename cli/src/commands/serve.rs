@@ -159,6 +159,7 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
     )
     .await?;
     std::fs::create_dir_all(&args.data).map_err(CliError::writing(&args.data))?;
+
     let encoder = tokio::select! {
         encoder = args.encoder.fetch_missing() => encoder?,
         () = stdin_eof(), if args.exit_on_stdin_eof => return Ok(()),
@@ -167,6 +168,7 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
     let mut coordinator_args = coordinator_flags(&args.listen, nodes, &logging.log);
     coordinator_args.extend(args.security.coordinator_flags());
     coordinator_args.extend(to_long_flags(&args.coordinator_flag));
+
     let mut shard_args = shard_flags(
         &args.data,
         &args.shard_listen,
@@ -177,6 +179,7 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
     );
     shard_args.extend(args.security.shard_flags());
     shard_args.extend(to_long_flags(&args.shard_flag));
+
     let tls = &args.security.peer_tls;
     let dialer = peer_dialer(tls.files().as_ref(), tls.plaintext(), nodes)
         .map_err(|error| CliError::Usage(error.to_string()))?;
@@ -210,6 +213,7 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
         );
         shard_result.and(coordinator_result)
     };
+
     let signals = async {
         tokio::select! {
             () = Shutdown::on_signals().begun() => {}
@@ -230,6 +234,7 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
         );
         announce(context.output, &text, &dialer, &args.shard_listen, &shard_probes).await;
     };
+
     // The background tasks never complete, so the command runs until the servers have stopped.
     let background_tasks = async { tokio::join!(signals, announcement, std::future::pending::<()>()) };
     tokio::select! {

@@ -43,6 +43,7 @@ async fn collection_table(omma: &Omma) -> String {
         ""
     };
     collections.truncate(MAX_COLLECTIONS);
+
     // Only `get_collection` returns image counts.
     let requests = collections
         .into_iter()
@@ -123,6 +124,7 @@ fn node_table(status: &GetClusterStatusResponse) -> String {
     if status.nodes.iter().any(|node| !node.zone.is_empty()) {
         columns.push("zone");
     }
+
     let mut table = Table::new(&columns);
     let default = status.nodes.iter().find_map(default_model).map(|model| &model.name);
     for node in &status.nodes {
@@ -157,6 +159,7 @@ fn node_table(status: &GetClusterStatusResponse) -> String {
             node.zone.clone(),
         ]);
     }
+
     for node in &status.encoder_nodes {
         let model = node
             .models
@@ -211,11 +214,13 @@ fn model_table(status: &GetClusterStatusResponse) -> String {
     {
         return String::new();
     }
+
     let mut instances: Vec<_> = nodes
         .iter()
         .flat_map(|(node, models)| models.iter().map(move |model| (model, node)))
         .collect();
     instances.sort_by_key(|(model, _)| &model.name);
+
     let mut table = Table::new(&["model", "node", "device", ">images/s", ">encoded", "state"]);
     for (model, node) in instances {
         let state = match model.error.as_str() {
@@ -326,6 +331,7 @@ mod tests {
             node_id: 2,
             ..Default::default()
         };
+
         let group = GroupStatus {
             group_id: 1,
             leader_node_id: 1,
@@ -338,6 +344,7 @@ mod tests {
             replicas: vec![ReplicaStatus::default()],
             ..Default::default()
         };
+
         let space = |id: &str| {
             Some(VectorSpace {
                 id: id.into(),
@@ -367,6 +374,7 @@ mod tests {
             ..Default::default()
         };
         let text = render_text(&status);
+
         for part in [
             "DIVERGED",
             "NO LEADER",

@@ -211,6 +211,7 @@ async fn follow(omma: &Omma, args: FollowArgs) -> Result<(), CliError> {
     };
     let mut pages = pin!(omma.follow_events(request.clone()));
     let mut cursor = request.cursor.clone();
+
     loop {
         let page = if no_wait {
             omma.list_events(ListEventsRequest {

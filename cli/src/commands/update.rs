@@ -16,7 +16,8 @@ use crate::output::note;
 use crate::text::{count, printable};
 
 #[derive(Debug, Args)]
-#[command(group = ArgGroup::new("images").required(true), group = ArgGroup::new("change").required(true).multiple(true))]
+#[command(group = ArgGroup::new("images").required(true))]
+#[command(group = ArgGroup::new("change").required(true).multiple(true))]
 pub(crate) struct UpdateArgs {
     /// IDs of the images.
     #[arg(group = "images", num_args = 1..=omma_common::limits::MAX_IDS)]
@@ -97,6 +98,7 @@ async fn update_by_ids(context: &Context, omma: &Omma, args: UpdateArgs) -> Resu
             }
         }
     }
+
     let unchanged_note = if unchanged_count > 0 {
         format!("; {unchanged_count} unchanged")
     } else {
@@ -124,10 +126,12 @@ async fn update_by_filter(context: &Context, omma: &Omma, args: UpdateArgs) -> R
     };
     let response = omma.update_matching_images(request).await?;
     missing_counts::print_warnings(&response.missing_counts);
+
     let mut job = response.job.unwrap_or_default();
     if job.state() != JobState::Done {
         job = job_progress::follow(omma, job.job_id).await?;
     }
+
     let message = job_progress::outcome(omma, &job).await?;
     if job.done_count == 0
         && let Some(filter) = args.filter
@@ -135,6 +139,7 @@ async fn update_by_filter(context: &Context, omma: &Omma, args: UpdateArgs) -> R
         // Ignore errors: this is only a hint, and a key with write permission may lack read permission.
         let _ = print_attribute_hint(omma, &args.scope.collection, required_attributes(&filter)).await;
     }
+
     context
         .output
         .result(|| json!({ "updated_count": job.done_count }), || message)

@@ -49,6 +49,7 @@ impl Cluster {
                 data.with_extension("log"),
             ));
         }
+
         let mut flags = coordinator_flags(&public[0], peers, DEFAULT_FILTER);
         flags.extend(["--http", &public[1]].map(OsString::from));
         let log = folder.join("coordinator.log");
@@ -62,6 +63,7 @@ impl Cluster {
         for server in &mut servers {
             server.start()?;
         }
+
         let endpoint = format!("http://{}", public[0]);
         let omma = Omma::builder(&endpoint).timeout(timeout).connect_lazily()?;
         Ok(Self {
@@ -190,6 +192,7 @@ mod tests {
             sync_state: SyncState::InSync.into(),
             ..Default::default()
         };
+
         let node = |node_id| NodeStatus {
             node_id,
             reachable: true,

@@ -33,10 +33,12 @@ pub(super) async fn find(
             .await?;
         pairs.push([id, stored_files[index].id.clone()]);
     }
+
     let job = omma
         .wait_for_job(omma.find_duplicates(collection).await?.job_id, |_| {})
         .await?;
     outcome(omma, &job).await?;
+
     let groups = list_groups(omma, collection, DuplicateKind::Unspecified).await?;
     let contains = |group: &DuplicateGroup, id: &String| group.images.iter().any(|image| image.id == *id);
     let match_count = pairs
@@ -47,6 +49,7 @@ pub(super) async fn find(
         "`omma duplicates` grouped {match_count} of {} altered copies with their originals.",
         pairs.len()
     );
+
     let table = group_table(&groups[..groups.len().min(MAX_PRINTED_GROUPS)]);
     output.message(format!("\n{summary} The web UI shows them under Duplicates.\n{table}"))?;
     Ok((groups, summary))

@@ -19,6 +19,7 @@ pub(super) async fn draw(omma: &Omma, collection: &str, output: Output) -> Resul
         )
         .await?;
     omma.wait_for_job(response.job_id, |_| {}).await?;
+
     let names = response
         .collection
         .and_then(|mut collection| collection.fields.pop())

@@ -104,6 +104,7 @@ async fn run_steps(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDi
         count(files.len() as u64, "image", "images"),
         images.description
     ))?;
+
     let encoder = args.encoder.fetch_missing().await?;
     let mut cluster = Cluster::start(&data, &encoder, context.global.timeout)?;
     let (status, startup_time) = cluster
@@ -128,6 +129,7 @@ async fn run_steps(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDi
     let ingest_summary = describe_ingest(&tally);
     output.message(&ingest_summary)?;
     stored_files.retain(|file| !tally.failures.iter().any(|failure| failure.id == file.id));
+
     let query_file = stored_files
         .first()
         .ok_or_else(|| CliError::Failed("none of the images could be stored".into()))?;
@@ -173,6 +175,7 @@ async fn run_steps(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDi
             "contact_sheet": sheet.display().to_string(),
         })
     };
+
     let advice = if has_text_encoder { "" } else { TEXT_SEARCH_HINT };
     output.result(summary, || format!("\nContact sheet: {}{advice}", sheet.display()))?;
     Ok((cluster, temp_dir))

@@ -105,6 +105,7 @@ pub(super) async fn simulate_outage(
     let name = process.name.clone();
     output.message(format!("\nStarting {name} again …"))?;
     process.start()?;
+
     let (status, catch_up_time) = cluster
         .wait_until("all replicas are in sync", CATCH_UP_TIMEOUT, all_in_sync)
         .await?;
@@ -120,6 +121,7 @@ pub(super) async fn simulate_outage(
         duration(catch_up_time),
         count(images, "image", "images")
     );
+
     let durability_summary = match missing.len() {
         0 => "Every image that was acknowledged during the outage is there.".into(),
         n => format!(
@@ -128,6 +130,7 @@ pub(super) async fn simulate_outage(
         ),
     };
     output.message(format!("{restart_summary}\n{durability_summary}"))?;
+
     let json = json!({
         "killed": { "address": victim.address, "node_id": victim.node_id.to_string(), "led_groups": victim.led_groups },
         "seconds_until_all_groups_had_leaders": measurements.election_time.as_secs_f64(),
@@ -141,6 +144,7 @@ pub(super) async fn simulate_outage(
         "acknowledged_but_missing": missing,
         "seconds_until_replicas_were_in_sync": catch_up_time.as_secs_f64(),
     });
+
     let mut observations = vec![format!(
         "{name} was killed with SIGKILL while it led {}.",
         format_groups(&victim.led_groups)
@@ -197,6 +201,7 @@ async fn kill_and_measure(
         tokio::time::sleep(OBSERVATION_TIME).await;
         Ok::<_, CliError>(election_time)
     };
+
     let outage = async {
         let result = tokio::try_join!(kill, async {
             Ok::<_, CliError>(write(&writer, collection, files, start_signal).await)
@@ -207,6 +212,7 @@ async fn kill_and_measure(
     let search = |consistency| probe(&searcher, collection, &vector, consistency, &stop_signal);
     let (result, any, linearizable) = tokio::join!(outage, search(Consistency::Any), search(Consistency::Linearizable));
     let (election_time, writes) = result?;
+
     Ok(Measurements {
         election_time,
         any,
@@ -314,6 +320,7 @@ mod tests {
             leader_node_id,
             ..Default::default()
         };
+
         let status = GetClusterStatusResponse {
             nodes: vec![node(1, true), node(2, true), node(3, false)],
             groups: vec![

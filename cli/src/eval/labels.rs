@@ -57,6 +57,7 @@ pub(super) async fn from_attribute(omma: &Omma, collection: &str, attribute: &st
             "no image has a string, an integer or a boolean in {attribute:?}"
         )));
     }
+
     if skipped_count > 0 {
         let images = count(skipped_count, "image", "images");
         note(format!(

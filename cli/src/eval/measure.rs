@@ -39,6 +39,7 @@ pub(super) fn score_ranking<'a>(
             precision_sum += f64::from(correct_count) / f64::from(rank as u32);
         }
     }
+
     Some(Quality {
         precision: correct_in_top_k as f64 / k as f64,
         recall: correct_in_top_k as f64 / relevant_count as f64,
@@ -128,6 +129,7 @@ mod tests {
                 average_precision: 1.0,
             },
         );
+
         let (queries, overall) = metrics.overall();
         assert!(queries == 3 && close(overall.precision, 0.5), "{overall:?}");
         assert_eq!(

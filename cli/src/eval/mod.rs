@@ -105,6 +105,7 @@ pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliErro
         warn_about_labels(&labels, variant, &outcome, outcomes.last());
         outcomes.push(outcome);
     }
+
     let sheet = match args.worst {
         0 => None,
         _ => Some(worst::write(&variants[0], &outcomes[0], &labels, &args.sheet).await?),
@@ -138,6 +139,7 @@ async fn build_variants(context: &Context, args: &EvalArgs) -> Result<Vec<Varian
     for warning in warnings {
         note(format!("omma: {warning}"));
     }
+
     let to_variant = |Combination { name, fields }| {
         let name = if has_comparison {
             format!("{}: {name}", baseline.name)
@@ -150,6 +152,7 @@ async fn build_variants(context: &Context, args: &EvalArgs) -> Result<Vec<Varian
             ..baseline.clone()
         }
     };
+
     let mut variants = if combinations.len() > 1 {
         combinations.into_iter().map(to_variant).collect()
     } else {
@@ -179,6 +182,7 @@ async fn connect_variant(
     if let Some(accuracy) = accuracy {
         name.push_str(&format!(" with accuracy {accuracy}"));
     }
+
     Ok(Variant {
         omma: context.connect().await?,
         collection: collection.to_owned(),
@@ -202,6 +206,7 @@ fn warn_about_labels(labels: &Labels, variant: &Variant, outcome: &Outcome, prev
             labels.len()
         ));
     }
+
     if outcome.singleton_count > 0
         && previous.is_none_or(|previous| previous.singleton_count != outcome.singleton_count)
     {

@@ -53,6 +53,7 @@ pub(super) fn choose(
             field_names.join(", ")
         ));
     }
+
     let (default, others): (Vec<_>, Vec<_>) = Schema::from(collection)
         .added()
         .filter(|field| field.is_vector())
@@ -72,6 +73,7 @@ pub(super) fn choose(
             combinations.push(combination.clone());
         }
     }
+
     let warning = |field: FieldView| {
         let is_chosen = combinations
             .iter()
@@ -91,6 +93,7 @@ pub(super) fn choose(
             )
         })
     };
+
     let warnings = Schema::from(collection)
         .added()
         .filter(|field| field.is_vector())
@@ -142,6 +145,7 @@ mod tests {
             image_count: Some(9),
             ..Collection::default()
         };
+
         let choose = |include_all, requested: &[&str]| {
             let requested: Vec<_> = requested.iter().map(|text| Combination::parse(text).unwrap()).collect();
             let (combinations, warnings) = choose(&collection, include_all, &requested)?;
@@ -158,6 +162,7 @@ mod tests {
             choose(true, &["old"]).unwrap(),
             ["new", "old", "next has only 4 of 9 images, so it is skipped"]
         );
+
         let both = choose(false, &["old,next:2"]).unwrap();
         assert_eq!(
             both,

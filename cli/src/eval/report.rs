@@ -24,6 +24,7 @@ pub(super) fn render_json(variant: &Variant, outcome: &Outcome) -> Value {
         .by_class()
         .map(|(class, metrics)| (class.to_owned(), quality(metrics)))
         .collect();
+
     let worst = |result: &QueryResult| {
         let average_precision = result.quality.average_precision;
         json!({ "id": result.id, "class": result.class, "average_precision": average_precision })
@@ -88,6 +89,7 @@ pub(super) fn render_table(variants: &[Variant], outcomes: &[Outcome], k: usize)
             ]);
         }
     }
+
     let warning = outcomes
         .iter()
         .any(|outcome| !outcome.learned_fields.is_empty())

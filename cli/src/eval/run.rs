@@ -87,6 +87,7 @@ impl Variant {
         for class in labels.values() {
             *class_sizes.entry(class.as_str()).or_default() += 1;
         }
+
         let mut query_images: Vec<(&String, &String)> = labels.iter().collect();
         query_images.sort_unstable();
         let query_images = sample_evenly(query_images, max_queries);
@@ -116,6 +117,7 @@ impl Variant {
             .try_collect()
             .await?;
         bar.finish_and_clear();
+
         let learned_fields = models::learned_fields(&self.omma.get_collection(&self.collection).await?, &self.fields);
         let mut outcome = Outcome {
             image_count: labels.len(),
@@ -153,6 +155,7 @@ impl Variant {
                 hits,
             });
         }
+
         results.sort_by(|a, b| {
             a.quality
                 .average_precision

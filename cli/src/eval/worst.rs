@@ -23,6 +23,7 @@ pub(super) async fn write(
     for result in &outcome.worst {
         rows.push(build_row(variant, result, labels).await?);
     }
+
     let introduction = format!(
         "The worst {} of {} queries in {}. Left: a stored image. Right: its nearest images and their scores, with \
          those of the same class highlighted.",
@@ -68,6 +69,7 @@ async fn build_row(variant: &Variant, result: &QueryResult, labels: &Labels) -> 
             is_relevant: labels.get(id) == Some(&result.class),
         }
     };
+
     Ok(Row {
         title: result.class.clone(),
         note: format!("average precision {:.3}", result.quality.average_precision),

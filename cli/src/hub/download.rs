@@ -36,6 +36,7 @@ pub(super) async fn download(
             return Ok(());
         }
     }
+
     let partial_path = to.with_added_extension(format!("{}.part", file.short_digest()));
     let mut backoff = INITIAL_BACKOFF;
     for attempt in 1.. {
@@ -99,6 +100,7 @@ async fn resume(
         result?;
         out.get_ref().sync_all().await.map_err(write_error())?;
     }
+
     if bytes_written < file.size {
         return Err(connection_error(
             url,

@@ -130,6 +130,7 @@ pub(super) async fn files(
         };
         HubFile::new(&path, size, &oid).ok_or_else(invalid)
     };
+
     tree.into_iter()
         .filter(|entry| entry.kind == "file")
         .map(file)

@@ -73,6 +73,7 @@ impl<'a> Repository<'a> {
         let staging_folder = folder.with_added_extension("unfinished");
         let _lock = lock(&staging_folder)?;
         self.download_files(&staging_folder, &commit, &files).await?;
+
         let files = files
             .iter()
             .map(|file| (file.path.clone(), file.prefixed_digest()))
@@ -127,6 +128,7 @@ impl<'a> Repository<'a> {
                 .map(|path| selection::find(listing, path).cloned().map_err(to_cli_error))
                 .collect();
         }
+
         let config = self
             .read(
                 commit,
@@ -166,6 +168,7 @@ impl<'a> Repository<'a> {
                 thousands((bytes / 1_000_000).max(1))
             )),
         }
+
         let progress = progress::bytes(total_size(files.iter()));
         for file in files {
             let to = folder.join(&file.path);

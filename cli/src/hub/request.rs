@@ -44,6 +44,7 @@ pub(super) async fn get(client: &HttpClient, url: &str, offset: u64) -> Result<R
                 .map_err(|error| protocol_error(url, error))?,
         );
     }
+
     let response = client
         .get(Url::parse(url).map_err(|error| protocol_error(url, error))?, &headers)
         .await;
@@ -58,12 +59,14 @@ pub(super) async fn get(client: &HttpClient, url: &str, offset: u64) -> Result<R
     if status.is_success() {
         return Ok(response);
     }
+
     let is_transient = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
     let error = if is_transient {
         CliError::Unavailable
     } else {
         CliError::Failed
     };
+
     // The Hub also returns 401 for a repository that does not exist.
     let advice = match status {
         StatusCode::UNAUTHORIZED | StatusCode::NOT_FOUND => {

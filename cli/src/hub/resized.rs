@@ -25,6 +25,7 @@ pub(crate) async fn create_resized(
             .await
             .map_err(CliError::writing(&to))?;
     }
+
     let from = original.join(PREPROCESSOR_CONFIG);
     let to = staging_folder.join(PREPROCESSOR_CONFIG);
     let parsed = std::fs::read(&from).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));

@@ -129,6 +129,7 @@ async fn unsupported_model_is_rejected_before_its_weights_are_fetched() {
             .iter()
             .map(|(path, _)| (modified_model(&[path], &[]), format!("it has no {path}"))),
     );
+
     for (files, reason) in cases {
         let hub = FakeHub::start(files, Faults::default());
         let home = tempdir().unwrap();
@@ -174,6 +175,7 @@ async fn second_run_resumes_after_the_lock_is_released() {
     std::fs::write(staging_folder.join(part), &weights()[..299_999]).unwrap();
     std::fs::write(staging_folder.join("tokenizer.json"), "tokens").unwrap();
     std::fs::write(staging_folder.join("of-another-commit.safetensors"), "old").unwrap();
+
     let error = fetch(&hub.url, "main", &home).await.unwrap_err();
     assert!(error.to_string().starts_with("another process is fetching"), "{error}");
     // Unlock explicitly, because a child process of another test may have inherited the file descriptor.

@@ -87,12 +87,14 @@ mod tests {
         assert_eq!(classify(ErrorKind::TimedOut), TransportFailure::Unreachable);
         assert_eq!(classify(ErrorKind::NetworkUnreachable), TransportFailure::Unreachable);
         assert_eq!(classify(ErrorKind::ConnectionReset), TransportFailure::Broken);
+
         let eof = || io::Error::from(ErrorKind::UnexpectedEof);
         let refused = || io::Error::from(ErrorKind::ConnectionRefused);
         assert_eq!(
             TransportFailure::from_error(&Wrapped(DialError::Tls { source: eof() }.into())),
             TransportFailure::Tls
         );
+
         let name = DialError::Name {
             host: "x".into(),
             source: refused(),

@@ -104,6 +104,7 @@ impl Driver {
         for request in self.window.resend() {
             send(request);
         }
+
         self.last_activity = Instant::now();
         let mut client = self.omma.images();
         #[cfg_attr(not(feature = "trace"), allow(unused_mut))]
@@ -135,6 +136,7 @@ impl Driver {
                 () = tokio::time::sleep_until(deadline), if !self.window.is_empty() => return Err(self.timeout_error()),
             }
         }
+
         // Close the stream gracefully. Otherwise, the server would count the RPC as failed.
         drop(requests);
         let _ = tokio::time::timeout(CLOSE_TIMEOUT, responses.message()).await;
@@ -148,6 +150,7 @@ impl Driver {
         self.failures = 0;
         self.backoff = reconnect_backoff();
         self.window.pin_collection(response.collection_uid);
+
         let Some(pending) = self.window.get_mut(response.sequence) else {
             return;
         };
@@ -160,6 +163,7 @@ impl Driver {
             Some(result) => UpsertOutcome::from_result(result).result,
             None => Err(ClientError::malformed("result for an image")),
         };
+
         let age = now.saturating_duration_since(pending.first_sent_at);
         if let Err(error) = &outcome
             && (self.options.retry_when_full || !matches!(error.reason(), Some(Reason::DiskFull | Reason::MemoryFull)))
@@ -169,6 +173,7 @@ impl Driver {
             pending.retry_at = Some(now + wait);
             return;
         }
+
         self.omma.record_session_token(response.session_token.as_ref());
         if let Some(pending) = self.window.remove(response.sequence) {
             self.deliver(pending, outcome, dropped_fields).await;

@@ -81,6 +81,7 @@ impl Window {
         let sequence = self.next_sequence;
         self.next_sequence += 1;
         self.bytes += bytes;
+
         let collection = collection.to_owned();
         let collection_uid = self.collection_uid;
         let request = IngestImagesRequest {

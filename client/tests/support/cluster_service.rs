@@ -31,6 +31,7 @@ impl ClusterService for Shared {
             _ => NodeState::Active,
         };
         state.draining = draining.map(|(id, _)| (id, true));
+
         let replica = |node_id: u64| ReplicaStatus {
             node_id,
             reachable: true,
@@ -45,6 +46,7 @@ impl ClusterService for Shared {
             digest: vec![7; 32],
             ..Default::default()
         };
+
         let group = |group_id: u32| GroupStatus {
             group_id,
             leader_node_id: 11,
@@ -68,6 +70,7 @@ impl ClusterService for Shared {
             state: node_state(node_id).into(),
             ..Default::default()
         };
+
         Ok(Response::new(GetClusterStatusResponse {
             encoder_nodes: Vec::new(),
             cluster_id: "fake".into(),
@@ -145,6 +148,7 @@ impl ClusterService for Shared {
             remaining: Some(prost_types::Duration { seconds: 29, nanos: 0 }),
             ..Default::default()
         };
+
         // Two pages with one move each, while a node drains.
         let (moves, next_page_token) = match (state.draining, request.into_inner().page_token.as_str()) {
             (None, _) => (vec![], String::new()),

@@ -25,6 +25,7 @@ impl ModelService for Shared {
         if request.data.len() > MAX_CHUNK_BYTES {
             return Err(ApiError::new(Reason::MessageTooLarge, "the message is too large").into());
         }
+
         state.uploaded_bytes += request.data.len();
         let file = state.model_files.entry(request.digest.clone()).or_default();
         if request.offset == file.len() as u64 {
@@ -33,6 +34,7 @@ impl ModelService for Shared {
         if file.len() as u64 == request.size_bytes && blake3::hash(file).as_bytes()[..] != request.digest {
             file.clear();
         }
+
         Ok(Response::new(UploadModelFileResponse {
             received_bytes: file.len() as u64,
         }))

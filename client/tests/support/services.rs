@@ -131,6 +131,7 @@ impl CollectionService for Shared {
         } else {
             String::new()
         };
+
         Ok(Response::new(ListCollectionsResponse {
             collections: page,
             next_page_token,
@@ -235,6 +236,7 @@ impl SearchService for Shared {
                 error: Some(error.to_rpc_status()),
             },
         };
+
         Ok(Response::new(BatchSearchResponse {
             results: request.queries.iter().map(run_query).collect(),
         }))
@@ -253,6 +255,7 @@ impl ImageService for Shared {
         let mut state = self.lock();
         maybe_unavailable(&mut state)?;
         state.store.get(&request.collection)?;
+
         let mut results: Vec<_> = request
             .images
             .into_iter()
@@ -265,6 +268,7 @@ impl ImageService for Shared {
             last.effect = 0;
             last.error = Some(ApiError::new(Reason::OutcomeUnknown, "the leader died").to_rpc_status());
         }
+
         Ok(Response::new(UpsertImagesResponse {
             results,
             session_token: token(&state),
@@ -292,6 +296,7 @@ impl ImageService for Shared {
             };
             (break_after, faults.silent)
         };
+
         let (responses, receiver) = mpsc::channel(4);
         let shared = self.clone();
         tokio::spawn(async move {
@@ -336,6 +341,7 @@ impl ImageService for Shared {
         for image in std::mem::take(&mut state.faults.meanwhile) {
             upsert_one(&mut state, &request.collection, image, "");
         }
+
         let results = request
             .updates
             .into_iter()
@@ -398,6 +404,7 @@ impl ImageService for Shared {
         for image in std::mem::take(&mut state.faults.meanwhile) {
             upsert_one(&mut state, &request.collection, image, "");
         }
+
         let etag = |id: &str| {
             state
                 .store
@@ -414,6 +421,7 @@ impl ImageService for Shared {
         };
         let ids: Vec<_> = request.ids.iter().filter(is_unchanged).cloned().collect();
         let deleted_count = state.store.delete(&request.collection, &ids)?;
+
         Ok(Response::new(DeleteImagesResponse {
             deleted_count,
             session_token: token(&state),
@@ -428,6 +436,7 @@ fn ingest_one(shared: &Shared, collection: &str, request: IngestImagesRequest) -
     for image in std::mem::take(&mut state.faults.meanwhile) {
         upsert_one(&mut state, collection, image, "");
     }
+
     state.arrivals.push((image.id.clone(), request.request_id.clone()));
     let attempts = *state
         .tries
@@ -444,6 +453,7 @@ fn ingest_one(shared: &Shared, collection: &str, request: IngestImagesRequest) -
     } else {
         upsert_one(&mut state, collection, image, &request.request_id)
     };
+
     IngestImagesResponse {
         sequence: request.sequence,
         result: Some(result),

@@ -80,6 +80,7 @@ impl Store {
                 format!("the collection {name:?} exists"),
             ));
         }
+
         self.next_uid += 1;
         let vector_space = Some(vector_space.unwrap_or_else(space));
         let field = Field {
@@ -92,6 +93,7 @@ impl Store {
             state: FieldState::Ready.into(),
             ..Field::default()
         };
+
         let collection = Collection {
             name: name.into(),
             uid: self.next_uid,
@@ -119,6 +121,7 @@ impl Store {
         for (id, image) in images {
             hasher.update(format!("{id}\n{:?}{:?}", image.digest, image.attributes).as_bytes());
         }
+
         let digest = hasher.finalize().as_bytes().to_vec();
         let mut collection = Collection {
             image_count: Some(images.len() as u64),
@@ -164,10 +167,12 @@ impl Store {
             .get_mut(collection)
             .ok_or_else(|| collection_not_found(collection))?;
         omma_common::ids::check_image_id(&image.id).map_err(|error| ApiError::field("image.id", error))?;
+
         let key = format!("{request_id}/{}", image.id);
         if let Some(&effect) = self.effects.get(&key).filter(|_| !request_id.is_empty()) {
             return Ok(effect);
         }
+
         let (embedding, digest) = match image.data {
             Some(new_image::Data::Content(bytes)) => (embed(&bytes)?, content_digest(&bytes)),
             Some(new_image::Data::Embedding(embedding)) => {
@@ -178,6 +183,7 @@ impl Store {
             }
             None => return Err(ApiError::field("image.content", "must be set")),
         };
+
         let mut stored = StoredImage {
             embedding,
             attributes: image.attributes,
@@ -185,6 +191,7 @@ impl Store {
             digest,
         };
         stored.merge_file_attributes(image.file_attributes);
+
         let effect = match images.get(&image.id) {
             None => WriteEffect::Created,
             Some(old)
@@ -197,10 +204,12 @@ impl Store {
             }
             Some(_) => WriteEffect::Updated,
         };
+
         let etag = images.get(&image.id).map(StoredImage::etag).unwrap_or_default();
         if (image.if_absent || !image.if_match.is_empty()) && image.if_match != etag {
             return Err(ApiError::new(Reason::ImageChanged, "the image has changed"));
         }
+
         images.insert(image.id, stored);
         self.effects.insert(key, effect);
         self.applied += 1;
@@ -222,6 +231,7 @@ impl Store {
         if update.remove_others {
             stored.attributes = update.set;
         }
+
         stored.merge_file_attributes(update.file_attributes);
         self.applied += 1;
         Ok(if stored.etag() == update.if_match {
@@ -247,6 +257,7 @@ impl Store {
                 },
             );
         }
+
         Ok(Some(Image {
             id: id.into(),
             attributes: image.attributes.clone(),
@@ -276,6 +287,7 @@ impl Store {
         let images = ids
             .filter_map(|id| self.image(&request.collection, id, false).ok().flatten())
             .collect();
+
         Ok(ListImagesResponse {
             images,
             ..Default::default()
@@ -319,6 +331,7 @@ impl Store {
                 ));
             }
         };
+
         let k = if query.k == 0 { 10 } else { query.k };
         let mut top = TopK::new(k as usize);
         let matches_filter = |stored: &StoredImage| match query.filter.as_ref().map(|filter| &filter.condition) {
@@ -337,6 +350,7 @@ impl Store {
                 top.push((id.clone(), score));
             }
         }
+
         let hit = |(id, score): (String, f32)| Hit {
             attributes: images[&id].attributes.clone(),
             id,

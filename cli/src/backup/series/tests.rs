@@ -85,6 +85,7 @@ async fn rotation_counts_finished_backups_and_keeps_running_ones() {
     for folder in [&older, &abandoned, &running] {
         abandon(folder);
     }
+
     fs::write(running.join("collections/a/group-1-00001.part#1"), "more").unwrap();
     fs::write(damaged.join(MANIFEST), "x").unwrap();
     let newest = destination.back_up(&our_origin(), 2).await;
@@ -111,11 +112,13 @@ async fn rotation_keeps_unrelated_files_and_backups() {
     for name in ["before-the-upgrade", "2001-01-01T000000.000000Z"] {
         fs::rename(destination.back_up(&our_origin(), 9).await, root.join(name)).unwrap();
     }
+
     let linked = destination.back_up(&our_origin(), 9).await;
     fs::rename(&linked, elsewhere.path().join("moved")).unwrap();
     std::os::unix::fs::symlink(elsewhere.path().join("moved"), linked).unwrap();
     let future = root.join("2999-01-01T000000.000000Z");
     fs::rename(destination.back_up(&our_origin(), 9).await, &future).unwrap();
+
     let record = OriginRecord {
         format: FORMAT,
         folder: "2999-01-01T000000.000000Z".into(),
@@ -133,6 +136,7 @@ async fn rotation_keeps_unrelated_files_and_backups() {
         fs::write(old.join(foreign), "x").unwrap();
         expected.push(old.join(foreign));
     }
+
     expected.extend(files(&destination.back_up(&our_origin(), 1).await));
     let mut remaining = [files(root), files(elsewhere.path())].concat();
     remaining.sort();

@@ -32,6 +32,7 @@ pub(super) fn describe_backfill_time(status: &GetClusterStatusResponse, model: &
     };
     let images = count(images, "image", "images");
     let time = format_rounded(seconds);
+
     Some(format!(
         "{images} will take about {time} on idle nodes, starting with the newest.{advice}"
     ))
@@ -66,6 +67,7 @@ mod tests {
                 ..Default::default()
             }]
         };
+
         let nodes = vec![
             NodeStatus {
                 models: models_on("cpu", 2.0),

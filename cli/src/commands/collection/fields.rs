@@ -116,12 +116,14 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
         };
         return add_computed_field(context, omma, &collection.name, field, args.no_wait).await;
     }
+
     let published_space = model.vector_space.clone().unwrap_or_default();
     let space = if args.as_published {
         published_space
     } else {
         whole_space(&published_space)
     };
+
     // If the field already exists, resume its backfill, even if --background is not repeated.
     let existing_field = Schema::from(&collection)
         .added()
@@ -130,11 +132,13 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
     let missing_count = collection
         .image_count()
         .saturating_sub(existing_field.map_or(0, |field| field.image_count()));
+
     // A key that only administers this collection cannot read the cluster status. In that case there is no estimate.
     let status = omma.status().await.unwrap_or_default();
     if let Some(message) = estimate::describe_backfill_time(&status, &model.name, missing_count) {
         note(message);
     }
+
     let name = args.name.unwrap_or_default();
     let vector_space = args.as_published.then_some(space);
     let field = Field {
@@ -168,6 +172,7 @@ pub(super) async fn add_computed_field(
             || format!("{start_message}. Run `omma jobs wait {job_id}` to follow its progress."),
         );
     }
+
     note(format!("{start_message}. Searches and writes remain available."));
     let job = follow(omma, job_id).await?;
     let text = outcome(omma, &job).await?;
@@ -191,6 +196,7 @@ fn check_can_add_model(collection: &Collection, args: &AddModelArgs) -> Result<(
     if args.background && collection.without_thumbnails {
         return Err(format!("--background needs thumbnails, but {name} does not store them"));
     }
+
     let vector_field_count = Schema::from(collection)
         .added()
         .filter(|field| field.has_embeddings())
@@ -214,6 +220,7 @@ pub(super) async fn add_field(context: &Context, omma: &Omma, args: AddFieldArgs
         vector_space,
         ..
     } = args;
+
     let Some(dimension) = dimension else {
         let field = Field {
             source: source.unwrap_or_else(|| name.clone()),
@@ -234,6 +241,7 @@ pub(super) async fn add_field(context: &Context, omma: &Omma, args: AddFieldArgs
         id: vector_space.unwrap_or_else(|| name.clone()),
         dimension,
     });
+
     let response = omma
         .add_field(
             &collection,
@@ -244,6 +252,7 @@ pub(super) async fn add_field(context: &Context, omma: &Omma, args: AddFieldArgs
             },
         )
         .await?;
+
     context.output.result(
         || json!(response),
         || describe(&response.collection.clone().unwrap_or_default(), 0),

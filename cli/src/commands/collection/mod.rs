@@ -230,6 +230,7 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
             )));
         }
     }
+
     let mut fields = Vec::new();
     for spec in &args.models {
         fields.push(Field {
@@ -240,6 +241,7 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
     if args.regions != Regions::Off {
         fields.push(args.regions.field());
     }
+
     let options = CollectionOptions {
         vector_space: args
             .vector_space

@@ -53,6 +53,7 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
             .map(|id| query::stored(id, args.k))
             .collect(),
     };
+
     let mut fields = Vec::new();
     if let Some(name) = args.model {
         fields.push(WeightedField {
@@ -60,6 +61,7 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
             ..WeightedField::default()
         });
     }
+
     let bar = progress::bar(queries.len() as u64, "recall");
     let mut recalls = Vec::new();
     let mut last_error = None;
@@ -83,12 +85,14 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
         }
         bar.inc(1);
     }
+
     bar.finish_and_clear();
     if recalls.is_empty() {
         return Err(CliError::Failed(last_error.unwrap_or_else(|| {
             "cannot measure recall, because no search returned any hits".into()
         })));
     }
+
     let n = recalls.len() as f64;
     let target = target.unwrap_or(DEFAULT_TARGET_RECALL);
     let mean = recalls.iter().sum::<f64>() / n;
@@ -96,8 +100,21 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
     let k = args.k;
     let searches = count(recalls.len() as u64, "search", "searches");
     context.output.result(
-        || json!({ "recall": mean, "standard_error": error, "k": k, "queries": recalls.len(), "target_recall": target }),
-        || format!("The recall@{k} of {searches} is {mean:.3}, with a standard error of {error:.3}. The target is {target}."),
+        || {
+            json!({
+                "recall": mean,
+                "standard_error": error,
+                "k": k,
+                "queries": recalls.len(),
+                "target_recall": target,
+            })
+        },
+        || {
+            format!(
+                "The recall@{k} of {searches} is {mean:.3}, with a standard error of {error:.3}. \
+                 The target is {target}."
+            )
+        },
     )
 }
 

@@ -51,6 +51,7 @@ pub(super) async fn set(
         }
         return context.output.result(|| json!(collection), || describe(&collection, 0));
     }
+
     let existing_field = Schema::from(&collection)
         .default_field()
         .and_then(|default| default.base().regions_field());

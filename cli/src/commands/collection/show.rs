@@ -24,6 +24,7 @@ pub(super) fn describe(collection: &Collection, expired_count: u64) -> String {
     } else {
         format!(" of the tenant {}", collection.tenant)
     };
+
     let text_attributes = match collection.text_attributes.join(", ") {
         names if names.is_empty() => names,
         names => format!("\nKeyword search also covers: {names}."),
@@ -59,6 +60,7 @@ fn describe_recall(collection: &Collection) -> String {
         .map(format_recall)
         .collect::<Vec<_>>()
         .join(", ");
+
     let target = collection.target_recall.unwrap_or(DEFAULT_TARGET_RECALL);
     match collection.target_recall {
         None if collection.recalls.values().all(|recall| *recall == 1.0) => String::new(),
@@ -84,6 +86,7 @@ fn render_fields(collections: &[Collection], show_collection: bool) -> String {
         ">images",
         ">memory",
     ];
+
     let first_column = usize::from(!show_collection);
     let end_column = if has_counts { columns.len() } else { columns.len() - 2 };
     let visible_columns = first_column..end_column;

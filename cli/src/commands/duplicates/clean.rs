@@ -106,6 +106,7 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: CleanArgs) -> Resu
             || describe_plan(&files, &plan.skipped, &args, usize::MAX),
         );
     }
+
     context
         .output
         .message(describe_plan(&files, &plan.skipped, &args, MAX_LISTED))?;
@@ -293,6 +294,7 @@ async fn undo(context: &Context, omma: &Omma, collection: &Collection) -> Result
     for failure in &outcome.failures {
         note(format!("{}: {}", failure.id, failure.reason));
     }
+
     if let Some(journal) = &outcome.journal {
         note(format!(
             "Fix this and undo again. To give up on these files, delete {}",

@@ -47,6 +47,7 @@ pub(in crate::commands) async fn search_duplicates(
     for copy in copies {
         table.row([copy.id.clone(), format!("{:.4}", copy.score), describe_relation(copy)]);
     }
+
     let render_text = || {
         if copies.is_empty() && response.incomplete {
             format!("Found no copy of it in {collection}.")
@@ -76,6 +77,7 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
             }
         })
     };
+
     let mut images = Vec::<DuplicatesOfImage>::new();
     let mut token = Some(String::new());
     let mut checked_count = 0;
@@ -91,13 +93,16 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
         bar.set_position(checked_count);
         token = Some(page.next_page_token).filter(|token| !token.is_empty());
     }
+
     bar.finish_and_clear();
     if skipped_count > 0 {
         note(format!(
-            "Copies may be missing: {} could not be compared with all similar images of {reference}. {INCOMPLETE_CAUSES}",
+            "Copies may be missing: {} could not be compared with all similar images of {reference}. \
+             {INCOMPLETE_CAUSES}",
             count(skipped_count, "image", "images")
         ));
     }
+
     let match_count = images.len();
     let limit = args.limit(context);
     images.truncate(limit);
@@ -116,6 +121,7 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
             pairs().map(row),
         );
     }
+
     let render_text = || {
         let mut table = Table::new(&["id", "copy", "relation"]);
         for (id, copy) in pairs() {
@@ -137,6 +143,13 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
             thousands(match_count as u64)
         )
     };
-    let render_json = || json!({ "images": images, "checked_count": checked_count, "skipped_count": skipped_count, "more": match_count > limit });
+    let render_json = || {
+        json!({
+            "images": images,
+            "checked_count": checked_count,
+            "skipped_count": skipped_count,
+            "more": match_count > limit,
+        })
+    };
     context.output.result(render_json, render_text)
 }

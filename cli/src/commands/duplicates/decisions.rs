@@ -119,6 +119,7 @@ pub(super) async fn set_hidden(
             );
         }
     }
+
     ids.sort_unstable();
     ids.dedup();
     for ids in ids.chunks(MAX_IDS) {
@@ -134,6 +135,7 @@ pub(super) async fn set_hidden(
         })
         .await?;
     }
+
     let template = if should_hide {
         "Hid {} from searches. No files were changed. Run `omma duplicates unhide` to undo this."
     } else {
@@ -155,6 +157,7 @@ fn is_selected(image: &DuplicateImage, group: &DuplicateGroup, kind: Option<Kind
         .as_ref()
         .or_else(|| kept_relations.find(|relation| is_copy(relation.kind())));
     let matches_kind = kind.is_none() || relation.is_some_and(|relation| relation.kind() == to_proto_kind(kind));
+
     matches_kind
         && match image.decision() {
             Decision::Hidden => !should_hide,

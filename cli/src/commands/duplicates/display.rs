@@ -22,6 +22,7 @@ pub(super) fn describe(relation: &Relation) -> String {
         (DuplicateKind::PartOf, Some(percent)) => format!("part of it, {percent} %"),
         (kind, _) => enum_label(kind),
     };
+
     let differences: Vec<_> = relation.differences().map(enum_label).collect();
     if differences.is_empty() {
         kind

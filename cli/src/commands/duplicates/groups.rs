@@ -75,6 +75,7 @@ pub(super) async fn for_each_group(
         page_size: 200,
         ..Default::default()
     };
+
     loop {
         let page = omma.list_duplicates_with(request.clone()).await?;
         for group in page.groups {
@@ -119,6 +120,7 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs) -> Res
         listing.add(group, limit)
     })
     .await?;
+
     let Listing {
         groups,
         counts,
@@ -135,6 +137,7 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs) -> Res
                 .flat_map(|group| group.images.iter().map(|image| csv_row(group, image))),
         );
     }
+
     let render_json = || {
         json!({
             "groups": groups,
@@ -171,6 +174,7 @@ fn csv_row(group: &DuplicateGroup, image: &DuplicateImage) -> [String; 16] {
     let keep = image.keep.to_string();
     let preferred_id = image.preferred_id.clone();
     let extras = image.extras.join(" ");
+
     [
         group,
         id,
@@ -230,6 +234,7 @@ fn render_text(listing: &Listing) -> String {
     if listing.has_more {
         lines.push("There are more groups. Use -n 0 or --csv to list all.".to_owned());
     }
+
     lines.push(format!("Duplicates by kind: {totals}."));
     if listing.redundant_files > 0 {
         lines.push(format!(
@@ -239,6 +244,7 @@ fn render_text(listing: &Listing) -> String {
             size(listing.redundant_bytes)
         ));
     }
+
     if listing.review_count > 0 {
         lines.push(format!(
             "{} review. The web UI shows them side by side.",
@@ -260,6 +266,7 @@ fn table_row(image: &DuplicateImage) -> [String; 5] {
     } else {
         format!("{width}x{height}")
     };
+
     let relation = match image.identical_to.as_str() {
         "" => image.relation.as_ref().map(describe).unwrap_or_default(),
         other_id => format!("identical to {other_id}"),

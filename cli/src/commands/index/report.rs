@@ -33,6 +33,7 @@ fn render_json(collection: &str, tally: &Tally) -> Value {
         .iter()
         .map(|failure| json!({ "id": failure.id, "reason": failure.reason }))
         .collect();
+
     let unreadable: Vec<_> = tally
         .unreadable
         .iter()
@@ -43,6 +44,7 @@ fn render_json(collection: &str, tally: &Tally) -> Value {
         .iter()
         .map(|(field, images)| (field, images.count))
         .collect();
+
     let (videos, frames) = count_containers(tally, ContainerKind::Video);
     let (archives, members) = count_containers(tally, ContainerKind::Archive);
     let (_, extra_pages) = count_containers(tally, ContainerKind::Pages);
@@ -262,6 +264,7 @@ fn describe_failures(failures: &[Failure]) -> Vec<String> {
         }
         groups[index].1.add(id);
     }
+
     let line = |(reason, files): &(&str, Examples)| match files.count {
         1 => format!("failed: {}: {reason}", files.example),
         n => format!("failed: {} images, such as {}: {reason}", thousands(n), files.example),
@@ -306,6 +309,7 @@ fn summary(collection: &str, tally: &Tally) -> String {
         (present_count, total) if present_count == total => format!("All {images} are in {collection}"),
         _ => format!("{} of {images} are in {collection}", thousands(present_count)),
     };
+
     let parts = [
         (tally.created, "new"),
         (tally.replaced.count, "replaced"),
@@ -327,6 +331,7 @@ fn summary(collection: &str, tally: &Tally) -> String {
     } else {
         format!(": {}", parts.join(", "))
     };
+
     let throughput = match tally.stored() {
         0 => String::new(),
         stored => {
@@ -338,6 +343,7 @@ fn summary(collection: &str, tally: &Tally) -> String {
             )
         }
     };
+
     let hint = if tally.interrupted || tally.fatal_error.is_some() {
         " Run the command again to resume."
     } else {
@@ -395,6 +401,7 @@ mod tests {
             summarize(tally(0, 0), 0, false),
             "There are no images to add to photos."
         );
+
         let stopped = summarize(tally(3, 0), 4, true);
         assert!(
             stopped.starts_with("Interrupted: 3 of 4") && stopped.ends_with("Run the command again to resume."),
