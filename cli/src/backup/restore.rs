@@ -252,7 +252,7 @@ fn check_existing(name: &str, existing: &Collection, manifest: &Manifest, resume
     if existing.image_count() > 0 && !resume {
         return Err(format!(
             "the collection {name:?} exists and has {images}. If an interrupted restore of this backup created it, \
-             continue with_field --resume, which undoes restore_all changes since"
+             continue with --resume, which undoes all changes since"
         ));
     }
     Ok(())
