@@ -48,7 +48,12 @@ pub fn proto_duration(duration: Option<&prost_types::Duration>) -> Duration {
 /// Makes untrusted text, such as a file name, safe for a terminal. Control characters other than newline, and invisible
 /// or bidirectional formatting characters, become U+FFFD.
 pub fn printable(text: &str) -> String {
-    let is_format_control = |c| matches!(c, '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}');
+    let is_format_control = |c| {
+        matches!(
+            c,
+            '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}'
+        )
+    };
     text.chars()
         .map(|c| {
             if (c.is_control() && c != '\n') || is_format_control(c) {
@@ -66,12 +71,13 @@ pub fn hex(bytes: &[u8]) -> String {
 }
 
 /// Describes the type of `value` for messages. Types that are comparable with each other share a description.
+// RENAME: describe_type
 pub fn class(value: &AttributeValue) -> Option<&'static str> {
     Some(match value.kind.as_ref()? {
-        Kind::StringValue(_) | Kind::StringListValue(_) => "a text",
+        Kind::StringValue(_) | Kind::StringListValue(_) => "a string",
         Kind::IntegerValue(_) | Kind::FloatValue(_) => "a number",
-        Kind::BoolValue(_) => "a bool",
-        Kind::TimestampValue(_) => "a time",
+        Kind::BoolValue(_) => "a boolean",
+        Kind::TimestampValue(_) => "a timestamp",
     })
 }
 
