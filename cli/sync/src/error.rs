@@ -1,4 +1,4 @@
-//! Why a run fails.
+//! The error type of this crate.
 
 use std::fmt::Display;
 use std::path::Path;
@@ -7,54 +7,54 @@ use omma_cli_common::store::StoreError;
 use omma_client::{ClientError, Origin};
 use tonic::Code;
 
-/// Why a run failed. The texts are whole sentences.
+/// An error that ends a run. Its message can be shown to the user without further context.
 #[derive(Debug, thiserror::Error)]
 pub enum SyncError {
-    /// The options, or the files that they name, cannot be used.
+    /// The options are invalid, or refer to files that cannot be used.
     #[error("{0}")]
     Usage(String),
-    /// An error of the cluster, or of the connection to it.
+    /// A request to the cluster failed.
     #[error("{0}")]
     Client(#[from] ClientError),
-    /// An error of the bucket.
+    /// A request to the object store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// Any other error.
     #[error("{0}")]
     Failed(String),
-    /// So many pictures or attributes are not in the collection. The tallies have named them.
+    /// This number of images or attributes could not be stored. The [`Tally`](crate::Tally) lists them.
     #[error("{0} failed")]
     Incomplete(usize),
     /// The run was stopped.
     #[error("interrupted")]
     Interrupted,
-    /// The error that the observer has returned.
+    /// The observer returned an error.
     #[error(transparent)]
     Observer(#[from] Box<dyn std::error::Error + Send + Sync>),
 }
 
 impl SyncError {
-    /// `what` completes the sentence "cannot …".
-    pub(crate) fn io(what: impl Display) -> impl FnOnce(std::io::Error) -> Self {
-        move |error| Self::Failed(format!("cannot {what}: {error}"))
+    /// Returns a function that converts an I/O error to "cannot {action}: {error}".
+    pub(crate) fn io(action: impl Display) -> impl FnOnce(std::io::Error) -> Self {
+        move |error| Self::Failed(format!("cannot {action}: {error}"))
     }
 
-    pub(crate) fn reading(path: &Path) -> impl FnOnce(std::io::Error) -> Self {
+    pub(crate) fn read_error(path: &Path) -> impl FnOnce(std::io::Error) -> Self {
         Self::io(format!("read {}", path.display()))
     }
 }
 
-/// Whether the cluster cannot be reached or did not answer in time, so that a later attempt may succeed.
+/// Returns whether the cluster was unreachable or timed out, in which case a retry may succeed.
 pub fn is_unavailable(error: &ClientError) -> bool {
     error.origin() == Origin::Transport || matches!(error.code(), Code::Unavailable | Code::DeadlineExceeded)
 }
 
-/// Does blocking work on a thread of its own. `what` begins the sentence "… was interrupted".
+/// Runs `work` on the blocking thread pool. If it panics, the error is "{action} was interrupted".
 pub(crate) async fn blocking<T: Send + 'static>(
-    what: &str,
+    action: &str,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, SyncError> {
     tokio::task::spawn_blocking(work)
         .await
-        .map_err(|_| SyncError::Failed(format!("{what} was interrupted")))
+        .map_err(|_| SyncError::Failed(format!("{action} was interrupted")))
 }

@@ -1,4 +1,4 @@
-//! Makes the ids of images from the paths of their files.
+//! Derives image IDs from file paths.
 
 use std::path::Path;
 
@@ -7,61 +7,69 @@ use omma_common::limits::MAX_ID_BYTES;
 
 use crate::kind::is_archive;
 
-/// Longest prefix of ids. It leaves enough bytes for a readable part of the path.
+/// The maximum length of an ID prefix. It leaves room for a readable part of the path.
 const MAX_PREFIX_BYTES: usize = 128;
 
-/// Stands between the id of a video and the second of a frame, as in URLs (media fragments).
-const TIME: &str = "#t=";
-/// Bytes that the id of a video leaves for the time of a frame.
-const TIME_BYTES: usize = 16;
-/// Stands between the id of a file and the number of a further page, as in URLs of PDFs.
-const PAGE: &str = "#page=";
-/// Bytes that the id of an archive leaves for the path of a member.
-const MEMBER_BYTES: usize = 64;
+/// Separates a video's ID from the time of a frame, as in media fragment URLs.
+const TIME_SEPARATOR: &str = "#t=";
+/// The number of bytes that a video's ID reserves for the time of a frame.
+const RESERVED_TIME_BYTES: usize = 16;
+/// Separates a file's ID from a page number, as in PDF URLs.
+const PAGE_SEPARATOR: &str = "#page=";
+/// The number of bytes that an archive's ID reserves for the path of a member.
+const RESERVED_MEMBER_BYTES: usize = 64;
 
-/// The id of a file: `prefix` and the path, with '/' between its parts. If the path is too long or has characters that
-/// an id may not have, a digest and the end of the path replace it: `~0123456789abcdef/…/the end.jpg`.
-pub(crate) fn id_of(prefix: &str, relative: &Path) -> String {
-    id_of_text(prefix, &with_slashes(relative), relative, MAX_ID_BYTES)
+/// Returns `prefix` followed by the path, with '/' as the separator. A path that is too long or contains invalid
+/// characters is replaced by its digest and its last part: `~0123456789abcdef/…/cat.jpg`.
+pub(crate) fn path_id(prefix: &str, relative: &Path) -> String {
+    make_id(prefix, &with_slashes(relative), relative, MAX_ID_BYTES)
 }
 
-/// The id of a picture. One that is named like a part of another file gets a digest, so that it never takes its place.
-pub(crate) fn id_of_picture(prefix: &str, relative: &Path) -> String {
-    let id = id_of(prefix, relative);
-    let unlike = || {
-        id_with_digest(
-            prefix,
-            &with_slashes(relative).replace('#', "_"),
-            relative,
-            MAX_ID_BYTES,
-        )
-    };
-    if container_of(&id).is_none() { id } else { unlike() }
+/// Returns the ID of an image file. A name that looks like the ID of a frame, page or archive member gets a digest, so
+/// that the two cannot collide.
+pub(crate) fn image_id(prefix: &str, relative: &Path) -> String {
+    let id = path_id(prefix, relative);
+    if container_id(&id).is_none() {
+        return id;
+    }
+
+    let escaped = with_slashes(relative).replace('#', "_");
+    id_with_digest(prefix, &escaped, relative, MAX_ID_BYTES)
 }
 
-/// The id of a video. Those of its frames have the time in addition.
-pub(crate) fn id_of_video(prefix: &str, relative: &Path) -> String {
-    id_of_text(prefix, &with_slashes(relative), relative, MAX_ID_BYTES - TIME_BYTES)
+/// Returns the ID of a video, which is short enough to append the time of a frame.
+pub(crate) fn video_id(prefix: &str, relative: &Path) -> String {
+    make_id(
+        prefix,
+        &with_slashes(relative),
+        relative,
+        MAX_ID_BYTES - RESERVED_TIME_BYTES,
+    )
 }
 
-/// The id of an archive. Those of its members have their paths in addition.
-pub(crate) fn id_of_archive(prefix: &str, relative: &Path) -> String {
-    id_of_text(prefix, &with_slashes(relative), relative, MAX_ID_BYTES - MEMBER_BYTES)
+/// Returns the ID of an archive, which is short enough to append the path of a member.
+pub(crate) fn archive_id(prefix: &str, relative: &Path) -> String {
+    make_id(
+        prefix,
+        &with_slashes(relative),
+        relative,
+        MAX_ID_BYTES - RESERVED_MEMBER_BYTES,
+    )
 }
 
-/// The id of a member of an archive: `photos.zip#2024/cat.jpg`.
-pub(crate) fn id_of_member(archive: &str, member: &str) -> String {
-    id_of_text(&format!("{archive}#"), member, Path::new(member), MAX_ID_BYTES)
+/// Returns the ID of an archive member, such as `photos.zip#2024/cat.jpg`.
+pub(crate) fn member_id(archive: &str, member: &str) -> String {
+    make_id(&format!("{archive}#"), member, Path::new(member), MAX_ID_BYTES)
 }
 
-/// The id of a page from the second on: `scan.tif#page=2`. The first one has the id of the file.
-pub(crate) fn id_of_page(file: &str, page: u32) -> String {
-    format!("{file}{PAGE}{page}")
+/// Returns the ID of a page after the first, such as `scan.tif#page=2`. The first page uses the file's ID.
+pub(crate) fn page_id(file: &str, page: u32) -> String {
+    format!("{file}{PAGE_SEPARATOR}{page}")
 }
 
-/// The id of a picture with a URL: `prefix` and the URL.
-pub(crate) fn id_of_url(prefix: &str, url: &str) -> String {
-    id_of_text(prefix, url, Path::new(url), MAX_ID_BYTES)
+/// Returns the ID of a downloaded image: `prefix` followed by the URL.
+pub(crate) fn url_id(prefix: &str, url: &str) -> String {
+    make_id(prefix, url, Path::new(url), MAX_ID_BYTES)
 }
 
 fn with_slashes(relative: &Path) -> String {
@@ -72,74 +80,79 @@ fn with_slashes(relative: &Path) -> String {
     parts.join("/")
 }
 
-fn id_of_text(prefix: &str, path: &str, relative: &Path, most: usize) -> String {
+fn make_id(prefix: &str, path: &str, relative: &Path, max_bytes: usize) -> String {
     let id = format!("{prefix}{path}");
-    if relative.to_str().is_some() && id.len() <= most && check_image_id(&id).is_ok() {
+    if relative.to_str().is_some() && id.len() <= max_bytes && check_image_id(&id).is_ok() {
         return id;
     }
-    id_with_digest(prefix, path, relative, most)
+    id_with_digest(prefix, path, relative, max_bytes)
 }
 
-fn id_with_digest(prefix: &str, path: &str, relative: &Path, most: usize) -> String {
+fn id_with_digest(prefix: &str, path: &str, relative: &Path, max_bytes: usize) -> String {
     let digest = blake3::hash(relative.as_os_str().as_encoded_bytes()).to_hex();
     let start = format!("{}{}/", digest_prefix(prefix), &digest[..16]);
-    let clean: String = path
+    let sanitized: String = path
         .chars()
         .map(|c| if c.is_control() { '\u{fffd}' } else { c })
         .collect();
-    let cut = clean.len().saturating_sub(most.saturating_sub(start.len()));
-    format!("{start}{}", &clean[clean.ceil_char_boundary(cut)..])
+    let excess_bytes = sanitized.len().saturating_sub(max_bytes.saturating_sub(start.len()));
+    format!("{start}{}", &sanitized[sanitized.ceil_char_boundary(excess_bytes)..])
 }
 
-/// The id of a frame: `video.mp4#t=12.0`.
-pub(crate) fn id_of_frame(video: &str, second: f64) -> String {
-    format!("{video}{TIME}{second:.1}")
+/// Returns the ID of a video frame, such as `video.mp4#t=12.0`.
+pub(crate) fn frame_id(video: &str, second: f64) -> String {
+    format!("{video}{TIME_SEPARATOR}{second:.1}")
 }
 
-/// The video and the second of a frame's id; `None` for other images.
-pub(crate) fn frame_of(id: &str) -> Option<(&str, f64)> {
-    let (video, second) = id.rsplit_once(TIME)?;
+/// Splits a frame's ID into the video's ID and the time in seconds. Returns `None` for other IDs.
+pub(crate) fn parse_frame_id(id: &str) -> Option<(&str, f64)> {
+    let (video, second) = id.rsplit_once(TIME_SEPARATOR)?;
     let (whole, tenths) = second.split_once('.')?;
     let is_time =
         tenths.len() == 1 && !whole.is_empty() && whole.bytes().chain(tenths.bytes()).all(|b| b.is_ascii_digit());
-    Some((video, second.parse().ok().filter(|_| is_time)?))
+    if !is_time {
+        return None;
+    }
+    Some((video, second.parse().ok()?))
 }
 
-/// The id of the file of which an image is a part: a member, a frame or a further page. `None` for other images.
-pub(crate) fn container_of(id: &str) -> Option<&str> {
+/// Returns the ID of the file that contains an archive member, video frame or page. Returns `None` for other IDs.
+pub(crate) fn container_id(id: &str) -> Option<&str> {
     let archive = id
         .match_indices('#')
-        .map(|(at, _)| &id[..at])
+        .map(|(index, _)| &id[..index])
         .find(|start| is_archive(Path::new(start)));
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    let paged = || {
-        id.rsplit_once(PAGE)
+    let multipage_file = || {
+        id.rsplit_once(PAGE_SEPARATOR)
             .filter(|(_, page)| is_number(page))
             .map(|(file, _)| file)
     };
-    archive.or_else(|| frame_of(id).map(|(video, _)| video)).or_else(paged)
+    archive
+        .or_else(|| parse_frame_id(id).map(|(video, _)| video))
+        .or_else(multipage_file)
 }
 
-/// The page of its file that an image is, from 0. `None` for a frame or a member.
-pub(crate) fn page_of(id: &str) -> Option<u32> {
-    container_of(id).map_or(Some(0), |file| {
-        id[file.len()..].strip_prefix(PAGE)?.parse::<u32>().ok()?.checked_sub(1)
-    })
+/// Returns the zero-based page number in an ID, or `None` for a video frame or an archive member.
+pub(crate) fn page_index(id: &str) -> Option<u32> {
+    let Some(file) = container_id(id) else { return Some(0) };
+    let page: u32 = id[file.len()..].strip_prefix(PAGE_SEPARATOR)?.parse().ok()?;
+    page.checked_sub(1)
 }
 
-/// The id of an image's file.
-pub(crate) fn file_of(id: &str) -> &str {
-    container_of(id).unwrap_or(id)
+/// Returns the ID of the file that an image was read from.
+pub(crate) fn file_id(id: &str) -> &str {
+    container_id(id).unwrap_or(id)
 }
 
 pub(crate) fn digest_prefix(prefix: &str) -> String {
     format!("{prefix}~")
 }
 
-/// Parses the flag `--prefix`. An empty one says that there is none.
+/// Parses the value of `--prefix`, which may be empty.
 pub(crate) fn parse_prefix(text: &str) -> Result<String, String> {
     if !text.is_empty() {
-        check_image_id(text).map_err(|problem| problem.to_string())?;
+        check_image_id(text).map_err(|error| error.to_string())?;
     }
     match text.len() {
         n if n > MAX_PREFIX_BYTES => Err(format!("is {n} bytes long; at most {MAX_PREFIX_BYTES} are allowed")),
@@ -152,69 +165,72 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_are_paths_where_that_is_possible() {
-        assert_eq!(id_of("", Path::new("2024/cat 1.jpg")), "2024/cat 1.jpg");
-        assert_eq!(id_of("camera-b/", Path::new("a.jpg")), "camera-b/a.jpg");
-        assert_eq!(id_of("", Path::new(&"x".repeat(256))).len(), 256);
+    fn valid_paths_are_used_as_ids() {
+        assert_eq!(path_id("", Path::new("2024/cat 1.jpg")), "2024/cat 1.jpg");
+        assert_eq!(path_id("camera-b/", Path::new("a.jpg")), "camera-b/a.jpg");
+        assert_eq!(path_id("", Path::new(&"x".repeat(256))).len(), 256);
     }
 
     #[test]
-    fn other_paths_get_ids_of_their_own_that_can_be_read() {
+    fn long_or_invalid_paths_get_unique_readable_ids() {
         let long = |end: &str| format!("{}/{end}", "写真の長い名前のフォルダーです/".repeat(7));
-        let [a, b] = ["船.jpg", "家.jpg"].map(|end| id_of("p/", Path::new(&long(end))));
+        let [a, b] = ["船.jpg", "家.jpg"].map(|end| path_id("p/", Path::new(&long(end))));
         assert!(a.starts_with("p/~") && a.ends_with("フォルダーです/船.jpg"), "{a}");
         assert!(check_image_id(&a).is_ok() && a != b && a.len() > 250, "{a} {}", a.len());
-        // The same end in another folder, and the same path again.
+        // The ID depends on the whole path, and is deterministic.
         let elsewhere = format!("x{}", long("船.jpg"));
-        assert_ne!(id_of("p/", Path::new(&elsewhere)), a);
-        assert_eq!(id_of("p/", Path::new(&long("船.jpg"))), a);
+        assert_ne!(path_id("p/", Path::new(&elsewhere)), a);
+        assert_eq!(path_id("p/", Path::new(&long("船.jpg"))), a);
 
-        let odd = id_of("", Path::new("a\nb.jpg"));
+        let with_newline = path_id("", Path::new("a\nb.jpg"));
         assert!(
-            odd.starts_with('~') && odd.ends_with("/a\u{fffd}b.jpg") && check_image_id(&odd).is_ok(),
-            "{odd}"
+            with_newline.starts_with('~')
+                && with_newline.ends_with("/a\u{fffd}b.jpg")
+                && check_image_id(&with_newline).is_ok(),
+            "{with_newline}"
         );
         #[cfg(unix)]
         {
             use std::os::unix::ffi::OsStrExt;
-            let [a, b] = [b"\xe4.jpg", b"\xf6.jpg"].map(|name| id_of("", Path::new(std::ffi::OsStr::from_bytes(name))));
+            let [a, b] =
+                [b"\xe4.jpg", b"\xf6.jpg"].map(|name| path_id("", Path::new(std::ffi::OsStr::from_bytes(name))));
             assert!(a != b && a.ends_with("\u{fffd}.jpg"), "{a} {b}");
         }
     }
 
     #[test]
     fn frames_belong_to_videos() {
-        let video = id_of_video("p/", Path::new("a/holiday.mp4"));
-        let frame = id_of_frame(&video, 12.0);
+        let video = video_id("p/", Path::new("a/holiday.mp4"));
+        let frame = frame_id(&video, 12.0);
         assert_eq!(
-            (frame.as_str(), frame_of(&frame)),
+            (frame.as_str(), parse_frame_id(&frame)),
             ("p/a/holiday.mp4#t=12.0", Some((video.as_str(), 12.0)))
         );
         assert_eq!(
-            (file_of("a#1.jpg"), file_of("a#t=b.jpg"), file_of(&frame)),
+            (file_id("a#1.jpg"), file_id("a#t=b.jpg"), file_id(&frame)),
             ("a#1.jpg", "a#t=b.jpg", video.as_str())
         );
         for id in ["a#t=12.0.jpg", "a#t=12", "a#t=1e5", "a#t=-1.0", "a#t=.0", "a#t=inf"] {
-            assert_eq!((frame_of(id), id_of_picture("", Path::new(id)).as_str()), (None, id));
+            assert_eq!((parse_frame_id(id), image_id("", Path::new(id)).as_str()), (None, id));
         }
-        assert!(id_of_picture("", Path::new("a.mp4#t=12.0")).starts_with('~'));
-        let long = id_of_video("", Path::new(&"x".repeat(250)));
-        assert!(long.starts_with('~') && check_image_id(&id_of_frame(&long, 1_000_000.5)).is_ok());
-        assert_eq!(id_of_url("", "https://a.b/c//d.jpg"), "https://a.b/c//d.jpg");
+        assert!(image_id("", Path::new("a.mp4#t=12.0")).starts_with('~'));
+        let long = video_id("", Path::new(&"x".repeat(250)));
+        assert!(long.starts_with('~') && check_image_id(&frame_id(&long, 1_000_000.5)).is_ok());
+        assert_eq!(url_id("", "https://a.b/c//d.jpg"), "https://a.b/c//d.jpg");
     }
 
     #[test]
     fn members_and_pages_belong_to_their_files() {
-        let archive = id_of_archive("p/", Path::new(&format!("{}.tar.GZ", "x".repeat(300))));
+        let archive = archive_id("p/", Path::new(&format!("{}.tar.GZ", "x".repeat(300))));
         for member in ["a/b.jpg", "b.zip#c.jpg", "a#page=2", &"y".repeat(300)] {
-            let id = id_of_member(&archive, member);
-            assert!(file_of(&id) == archive && check_image_id(&id).is_ok(), "{id}");
+            let id = member_id(&archive, member);
+            assert!(file_id(&id) == archive && check_image_id(&id).is_ok(), "{id}");
         }
         assert_eq!(
-            [file_of(&id_of_page("a.tif", 2)), file_of("a#page=x.tif")],
+            [file_id(&page_id("a.tif", 2)), file_id("a#page=x.tif")],
             ["a.tif", "a#page=x.tif"]
         );
-        assert_eq!(container_of(&id_of_picture("", Path::new("a.zip#b.jpg"))), None);
+        assert_eq!(container_id(&image_id("", Path::new("a.zip#b.jpg"))), None);
     }
 
     #[test]

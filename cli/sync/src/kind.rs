@@ -1,4 +1,4 @@
-//! Classifies files: pictures that Omma can decode, pictures that it cannot decode yet, and others.
+//! Classifies files by extension and content.
 
 use std::io::Read;
 use std::path::Path;
@@ -7,37 +7,37 @@ use omma_decode::{SNIFFED_BYTES, Sniffed, sniff};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// Omma decodes it, unless it is damaged.
-    Picture,
-    /// A picture in this format, which Omma cannot decode.
-    Unreadable(&'static str),
-    /// A video; ffmpeg may decode it.
+    /// An image in a supported format.
+    Image,
+    /// An image in the named format, which Omma cannot decode.
+    Unsupported(&'static str),
+    /// A video, which requires ffmpeg.
     Video,
-    /// ZIP or tar.
+    /// A ZIP or tar archive.
     Archive,
     Other,
 }
 
-/// Kinds of files by their extensions. A file is only opened if its extension is not here or is [`Kind::Unreadable`]:
-/// opening files is slow on a NAS.
+/// Known file extensions. Opening files is slow on a NAS, so a file's content is only inspected if its extension is
+/// unknown or maps to [`Kind::Unsupported`].
 const EXTENSIONS: &[(Kind, &[&str])] = &[
     (
-        Kind::Picture,
+        Kind::Image,
         &[
             "jpg", "jpeg", "jpe", "jfif", "png", "gif", "webp", "bmp", "tif", "tiff", "heic", "heif", "hif",
         ],
     ),
-    (Kind::Picture, &["avif", "avifs", "jxl", "dcm", "dicom", "pdf", "svg"]),
+    (Kind::Image, &["avif", "avifs", "jxl", "dcm", "dicom", "pdf", "svg"]),
     (Kind::Archive, &["zip", "cbz", "tar", "tgz", "tar.gz"]),
-    // Raw formats of cameras. Each such file also contains the photo as a JPEG.
+    // Camera raw formats, which embed the photo as a JPEG.
     (
-        Kind::Picture,
+        Kind::Image,
         &[
             "3fr", "arw", "bay", "cr2", "cr3", "crw", "dcr", "dcs", "dng", "erf", "fff", "gpr", "iiq", "k25", "kdc",
             "mef", "mos", "mrw", "nef", "nrw", "orf", "pef", "ptx", "raf", "rw2", "rwl", "sr2", "srf", "srw", "x3f",
         ],
     ),
-    // MPEG transport streams (.ts) are recognised by their bytes, too: programs in TypeScript have the same extension.
+    // MPEG transport streams (.ts) are detected by content instead, because TypeScript uses the same extension.
     (
         Kind::Video,
         &[
@@ -45,7 +45,7 @@ const EXTENSIONS: &[(Kind, &[&str])] = &[
             "m2ts", "3gp", "3g2", "ogv", "mxf", "divx",
         ],
     ),
-    // Files that lie beside pictures, often one for each.
+    // Files that are common in photo folders, often one for each image.
     (
         Kind::Other,
         &[
@@ -54,108 +54,105 @@ const EXTENSIONS: &[(Kind, &[&str])] = &[
             "flac", "ogg", "aac", "srt", "gpx", "pp3", "dop", "cos", "lrcat", "exe", "dll", "py", "rs",
         ],
     ),
-    // Downloads that are not complete.
+    // Incomplete downloads.
     (
         Kind::Other,
         &["part", "partial", "filepart", "crdownload", "download", "tmp"],
     ),
-    (Kind::Unreadable("JPEG 2000"), &["jp2", "j2k", "jpf", "jpx"]),
-    (Kind::Unreadable("Photoshop"), &["psd", "psb"]),
-    (Kind::Unreadable("GIMP"), &["xcf"]),
-    (Kind::Unreadable("compressed SVG"), &["svgz"]),
-    (Kind::Unreadable("TGA"), &["tga"]),
-    (Kind::Unreadable("OpenEXR"), &["exr"]),
-    (Kind::Unreadable("icon"), &["ico"]),
+    (Kind::Unsupported("JPEG 2000"), &["jp2", "j2k", "jpf", "jpx"]),
+    (Kind::Unsupported("Photoshop"), &["psd", "psb"]),
+    (Kind::Unsupported("GIMP"), &["xcf"]),
+    (Kind::Unsupported("compressed SVG"), &["svgz"]),
+    (Kind::Unsupported("TGA"), &["tga"]),
+    (Kind::Unsupported("OpenEXR"), &["exr"]),
+    (Kind::Unsupported("icon"), &["ico"]),
 ];
 
-/// In lower case.
+/// Returns the extension in lowercase. "tar.gz" counts as one extension.
 pub(crate) fn extension(name: &Path) -> String {
-    let last = |name: &Path| {
+    let last_extension = |name: &Path| {
         name.extension()
             .and_then(|e| e.to_str())
             .map(str::to_ascii_lowercase)
             .unwrap_or_default()
     };
-    match last(name) {
-        gz if gz == "gz" && last(&name.with_extension("")) == "tar" => "tar.gz".to_owned(),
+    match last_extension(name) {
+        gz if gz == "gz" && last_extension(&name.with_extension("")) == "tar" => "tar.gz".to_owned(),
         other => other,
     }
 }
 
 pub(crate) fn is_archive(name: &Path) -> bool {
-    of_extension(&extension(name)) == Some(Kind::Archive)
+    classify_extension(&extension(name)) == Some(Kind::Archive)
 }
 
-/// Whether it is an archive that is not read.
-pub(crate) fn is_other_archive(name: &Path) -> bool {
+/// Returns whether the file is an archive in an unsupported format.
+pub(crate) fn is_unsupported_archive(name: &Path) -> bool {
     ["7z", "bz2", "cbr", "rar", "xz", "zst"].contains(&extension(name).as_str())
 }
 
-/// Whether a picture of this name may be a TIFF, a PDF or a DICOM file. Most of the latter have no extension.
+/// Returns whether the file may be a TIFF, PDF or DICOM file. Most DICOM files have no extension.
 pub(crate) fn may_have_pages(name: &Path) -> bool {
     let extension = extension(name);
-    ["tif", "tiff", "pdf", "dcm", "dicom"].contains(&extension.as_str()) || of_extension(&extension).is_none()
+    ["tif", "tiff", "pdf", "dcm", "dicom"].contains(&extension.as_str()) || classify_extension(&extension).is_none()
 }
 
-fn of_extension(extension: &str) -> Option<Kind> {
+fn classify_extension(extension: &str) -> Option<Kind> {
     EXTENSIONS
         .iter()
         .find(|(_, extensions)| extensions.contains(&extension))
         .map(|(kind, _)| *kind)
 }
 
-/// Classifies a file by its name alone. One without an extension may be a picture.
-pub(crate) fn of_name(name: &Path) -> Kind {
+/// Classifies a file by its name alone. A file without an extension is assumed to be an image.
+pub(crate) fn classify_name(name: &Path) -> Kind {
     let extension = extension(name);
-    of_extension(&extension).unwrap_or(if extension.is_empty() {
-        Kind::Picture
-    } else {
-        Kind::Other
-    })
+    classify_extension(&extension).unwrap_or(if extension.is_empty() { Kind::Image } else { Kind::Other })
 }
 
-/// Classifies a file by its extension if that is a common one, else by its first bytes, too. `path` has links resolved.
-pub(super) fn of_file(name: &Path, path: &Path) -> std::io::Result<Kind> {
-    of_content(name, || std::fs::File::open(path), &mut Vec::new())
+/// Classifies a file by its extension, or by its first bytes if the extension is inconclusive. `path` is the file's
+/// canonical path.
+pub(super) fn classify_file(name: &Path, path: &Path) -> std::io::Result<Kind> {
+    classify_reader(name, || std::fs::File::open(path), &mut Vec::new())
 }
 
-/// As [`of_file`]. Leaves what it has read in `start`.
-pub(super) fn of_content<R: Read>(
+/// Classifies a file like [`classify_file`], but reads from `open`. Appends the bytes that it consumes to `header`.
+pub(super) fn classify_reader<R: Read>(
     name: &Path,
     open: impl FnOnce() -> std::io::Result<R>,
-    start: &mut Vec<u8>,
+    header: &mut Vec<u8>,
 ) -> std::io::Result<Kind> {
     let extension = extension(name);
-    match of_extension(&extension) {
-        Some(kind @ (Kind::Picture | Kind::Video | Kind::Archive | Kind::Other)) => Ok(kind),
+    match classify_extension(&extension) {
+        Some(kind @ (Kind::Image | Kind::Video | Kind::Archive | Kind::Other)) => Ok(kind),
         _ => {
-            open()?.take(SNIFFED_BYTES as u64).read_to_end(start)?;
-            // The index of a medical disc is a DICOM file without a picture.
+            open()?.take(SNIFFED_BYTES as u64).read_to_end(header)?;
+            // DICOMDIR, the index of a medical disc, is a DICOM file without an image.
             Ok(if name.ends_with("DICOMDIR") {
                 Kind::Other
             } else {
-                of(&extension, start)
+                classify(&extension, header)
             })
         }
     }
 }
 
-/// `start`: the first [`SNIFFED_BYTES`], or fewer if the file is shorter. `extension` is in lower case.
-fn of(extension: &str, start: &[u8]) -> Kind {
-    if extension == "ts" && start.first() == Some(&0x47) && start.get(2).is_some_and(|byte| *byte < 0x20) {
+/// Classifies a file by its lowercase `extension` and its `header` of up to [`SNIFFED_BYTES`].
+fn classify(extension: &str, header: &[u8]) -> Kind {
+    if extension == "ts" && header.first() == Some(&0x47) && header.get(2).is_some_and(|byte| *byte < 0x20) {
         return Kind::Video;
     }
-    match (of_bytes(start), of_extension(extension)) {
-        (Kind::Other, Some(named @ Kind::Unreadable(_))) => named,
+    match (classify_bytes(header), classify_extension(extension)) {
+        (Kind::Other, Some(kind @ Kind::Unsupported(_))) => kind,
         (kind, _) => kind,
     }
 }
 
 /// Classifies a file by its first bytes alone.
-pub(super) fn of_bytes(start: &[u8]) -> Kind {
-    match sniff(start) {
-        Some(Sniffed::Supported) => Kind::Picture,
-        Some(Sniffed::Unsupported(format)) => Kind::Unreadable(format),
+pub(super) fn classify_bytes(header: &[u8]) -> Kind {
+    match sniff(header) {
+        Some(Sniffed::Supported) => Kind::Image,
+        Some(Sniffed::Unsupported(format)) => Kind::Unsupported(format),
         None => Kind::Other,
     }
 }
@@ -165,33 +162,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_say_more_than_names() {
+    fn content_takes_precedence_over_extension() {
         let jpeg = b"\xFF\xD8\xFF\xE1\0\0Exif";
-        for (extension, start, kind) in [
-            ("", jpeg.as_slice(), Kind::Picture),
-            ("heic", jpeg, Kind::Picture),
-            ("psd", b"", Kind::Unreadable("Photoshop")),
-            ("", b"\0\0\0\x18ftypheic\0\0\0\0", Kind::Picture),
-            ("jpg", b"8BPS\0\x01", Kind::Unreadable("Photoshop")),
+        for (extension, header, kind) in [
+            ("", jpeg.as_slice(), Kind::Image),
+            ("heic", jpeg, Kind::Image),
+            ("psd", b"", Kind::Unsupported("Photoshop")),
+            ("", b"\0\0\0\x18ftypheic\0\0\0\0", Kind::Image),
+            ("jpg", b"8BPS\0\x01", Kind::Unsupported("Photoshop")),
             ("mp4", b"\0\0\0\x20ftypisom\0\0\0\0", Kind::Other),
-            ("", b"MM\0*\0\0\0\x08", Kind::Picture),
-            ("", b"\0\0\0\x18ftypcrx \0\0\0\0", Kind::Picture),
+            ("", b"MM\0*\0\0\0\x08", Kind::Image),
+            ("", b"\0\0\0\x18ftypcrx \0\0\0\0", Kind::Image),
             ("ts", b"\x47\x40\0\x10\0\0", Kind::Video),
             ("ts", b"Good.morning()", Kind::Other),
-            ("svgz", b"\x1F\x8B", Kind::Unreadable("compressed SVG")),
+            ("svgz", b"\x1F\x8B", Kind::Unsupported("compressed SVG")),
             ("txt", b"BMW and others", Kind::Other),
-            ("", b"BM\x46\0\0\0\0\0\0\0\x36", Kind::Picture),
+            ("", b"BM\x46\0\0\0\0\0\0\0\x36", Kind::Image),
             ("txt", b"text", Kind::Other),
             ("", b"", Kind::Other),
         ] {
-            assert_eq!(of(extension, start), kind, "{extension:?} {start:?}");
+            assert_eq!(classify(extension, header), kind, "{extension:?} {header:?}");
         }
-        assert_eq!(of_extension("json"), Some(Kind::Other), "it need not be opened");
+        assert_eq!(classify_extension("json"), Some(Kind::Other), "it need not be opened");
         let names =
-            ["a/b.JPG", "a/b.MOV", "a.b/0123abc", "a.jpg.part", "a.Tar.gz"].map(|name| of_name(Path::new(name)));
+            ["a/b.JPG", "a/b.MOV", "a.b/0123abc", "a.jpg.part", "a.Tar.gz"].map(|name| classify_name(Path::new(name)));
         assert_eq!(
             names,
-            [Kind::Picture, Kind::Video, Kind::Picture, Kind::Other, Kind::Archive]
+            [Kind::Image, Kind::Video, Kind::Image, Kind::Other, Kind::Archive]
         );
     }
 }

@@ -1,10 +1,18 @@
-//! Keeps a collection in step with a folder, a bucket or a list of URLs: the work of `omma index`.
+//! Synchronizes a collection with a folder, a bucket or a list of URLs. This crate implements `omma index`.
 //!
-//! [`run`] is the entry point. It prints nothing, but tells an [`Observer`] what happens. The other functions lend single
-//! steps to other commands.
+//! [`run`] is the entry point. It prints nothing, and reports its progress to an [`Observer`]. Each run (`job`) lists the
+//! files (`sources`), compares them with the local `record` of earlier runs to detect `changes`, and uploads new files
+//! (`send`) with their `attributes`. `watch` repeats these steps. [`clean`] moves redundant duplicates to the trash.
 //!
-//! A run (`job`) lists the `sources`, compares them with the `record` of earlier runs to find `changes`, and has `send`
-//! store what is new, with its `attributes`. `watch` repeats that. [`free`] moves the files of spare copies away.
+//! Other commands reuse individual steps:
+//!
+//! ```no_run
+//! use std::path::Path;
+//!
+//! for file in omma_sync::list_pictures(Path::new("photos")) {
+//!     println!("{}: {}", file.id, file.path.display());
+//! }
+//! ```
 
 #![forbid(unsafe_code)]
 
@@ -39,17 +47,21 @@ pub use options::Options;
 pub use send::store_pictures;
 pub use sources::container::ContainerKind;
 pub use sources::failure::{Failure, Unreadable};
-pub use sources::left_out::{Examples, LeftOut, LeftOutReason};
-pub use sources::picture::{Limits, scale_to_fit};
-pub use sources::picture_file::{PictureFile, list_pictures};
+pub use sources::listing::{PictureFile, list_pictures};
+pub use sources::prepare::{Limits, scale_to_fit};
+pub use sources::skipped::{Examples, LeftOut, LeftOutReason};
 pub use sources::stamp::Stamp;
 pub use tally::{ContainerOutcome, MissingImages, ReviewReason, Tally};
 use watch::{FolderHistory, watch};
 
-/// Indexes what `options` name, once or (with `watch`) until it is stopped. Creates the collection if it is missing.
+/// Indexes the source in `options`, once or (with `watch`) until stopped. Creates the collection if it does not exist.
 ///
-/// `stop` is called when the sending begins; from then on its signal ends the run in order. Before that, drop the future.
-/// Files that fail do not end the run: the tally names them, and the result is [`SyncError::Incomplete`].
+/// `stop` is called when the upload begins, and the signal that it returns stops the run gracefully. To cancel the run
+/// before that, drop the future.
+///
+/// # Errors
+/// Fails if the options are invalid, or if the source or the cluster is unavailable. Files that fail do not abort the
+/// run: they are listed in the [`Tally`], and the result is [`SyncError::Incomplete`].
 pub async fn run(
     options: &Options,
     client: Builder,
@@ -59,22 +71,27 @@ pub async fn run(
     let (mut job, mut listing, trust) = Job::open(options, client, observer).await?;
     let stop = stop();
     let mut inputs = listing.inputs();
-    let mut seen = FolderHistory::default();
+    let mut history = FolderHistory::default();
     if options.watch.is_some() {
-        seen.begin(&mut listing, &mut inputs);
+        history.begin(&mut listing, &mut inputs);
     }
-    let (tally, cleaned) = job.index(listing, inputs, trust, &stop).await;
+
+    let (tally, prune_result) = job.index(listing, inputs, trust, &stop).await;
     job.report(&tally)?;
-    seen.try_again(&tally);
+    history.schedule_retries(&tally);
+
     let failed = tally.failed();
-    let is_in_vain = tally.is_in_vain();
-    let result = match (tally.fatal_error, cleaned) {
+    let has_no_images = tally.is_in_vain();
+    let result = match (tally.fatal_error, prune_result) {
         (Some(error), _) => Err(error.into()),
-        (None, Ok(())) if is_in_vain => Err(SyncError::Incomplete(failed)),
-        (None, cleaned) => cleaned.and_then(|()| job.result(failed)),
+        (None, Ok(())) if has_no_images => Err(SyncError::Incomplete(failed)),
+        (None, prune_result) => prune_result.and_then(|()| job.result(failed)),
     };
+
     match (options.watch, result) {
-        (Some(every), Ok(()) | Err(SyncError::Incomplete(_))) => watch(&mut job, every, seen, stop, failed).await,
+        (Some(interval), Ok(()) | Err(SyncError::Incomplete(_))) => {
+            watch(&mut job, interval, history, stop, failed).await
+        }
         (_, result) => result,
     }
 }

@@ -1,20 +1,21 @@
-//! How the collection is asked which images it has.
+//! Limits and helpers for looking up stored images.
 
 use std::collections::HashMap;
 
 use omma_client::proto::Image;
 
-/// Most pictures per lookup. Each may have 64 KiB of attributes, and all must fit into one message.
-pub(crate) const LOOKUP_IMAGES: usize = 250;
-/// Lookups that run while more files are read.
-pub(crate) const LOOKUPS: usize = 4;
+/// The maximum number of images per lookup. Each may have 64 KiB of attributes, and all must fit into one message.
+pub(crate) const MAX_LOOKUP_IMAGES: usize = 250;
+/// The maximum number of lookups in flight while more files are read.
+pub(crate) const MAX_CONCURRENT_LOOKUPS: usize = 4;
 
-/// Stored images by id.
+/// Indexes images by their IDs.
 pub(crate) fn by_id(stored: Vec<Image>) -> HashMap<String, Image> {
     stored.into_iter().map(|image| (image.id.clone(), image)).collect()
 }
 
-/// Whether an image was stored as an embedding, and a model needs its picture. Sending that replaces no other one.
-pub(crate) fn waits_for_first_picture(image: &Image) -> bool {
+/// Returns whether an image was stored as an embedding only, and a model now needs its file. Uploading that file does
+/// not overwrite any content.
+pub(crate) fn needs_first_upload(image: &Image) -> bool {
     image.needs_content && image.content_digest.is_empty()
 }

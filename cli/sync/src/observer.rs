@@ -1,4 +1,4 @@
-//! What a run tells its caller.
+//! Progress reporting for a run.
 
 use std::error::Error;
 use std::fmt::Debug;
@@ -9,36 +9,43 @@ use omma_client::proto::AttributeValue;
 
 use crate::tally::Tally;
 
-/// Shows a run to its user. Texts may contain any character that a file's name can have.
+/// Reports the progress of a run to the user. Strings may contain any character that is valid in a file name.
 pub trait Observer: Debug + Send + Sync {
-    /// Receives an event. An error ends the run, which returns it as [`SyncError::Observer`](crate::SyncError::Observer).
+    /// Handles an event.
+    ///
+    /// # Errors
+    /// An error aborts the run, which returns it as [`SyncError::Observer`](crate::SyncError::Observer).
     fn event(&self, event: Event<'_>) -> Result<(), Box<dyn Error + Send + Sync>>;
-    /// Receives a warning or a hint, as one line.
+    /// Shows a one-line warning or hint.
     fn note(&self, text: &str);
-    /// Makes the bar for sending so many files; [`ProgressBar::hidden`] shows nothing. Frames of videos lengthen it.
+    /// Creates the progress bar for uploading `files` files. Its length grows as video frames are found. Return
+    /// [`ProgressBar::hidden`] to show nothing.
     fn progress(&self, files: u64) -> ProgressBar;
-    /// Whether the user answers a question with yes. It may block.
+    /// Asks the user a yes-or-no question. May block.
     fn confirm(&self, question: &str) -> bool;
 }
 
-/// Something that has happened in a run.
+/// An event during a run.
 #[derive(Debug, Clone, Copy)]
 #[allow(missing_docs, reason = "the variants explain their fields")]
 pub enum Event<'a> {
-    /// The collection with this name was missing.
+    /// The collection with this name was created.
     CollectionCreated(&'a str),
-    /// An attribute has another type in the table than in the collection. `difference` says so in words, and `example` is
-    /// a value from the collection.
+    /// An attribute has different types in the attribute file and in the collection. `difference` describes the
+    /// mismatch, and `example` is a value from the collection.
     MixedTypes {
         difference: &'a str,
         example: &'a AttributeValue,
     },
-    /// The first pass over the files has ended, or a later one that changed something. `collection` is never an alias.
+    /// A pass over the files has finished. After the first pass, only passes with changes are reported. `collection` is
+    /// never an alias.
     Indexed { collection: &'a str, tally: &'a Tally },
     /// The first pass is over, and the folder is watched from now on.
     Watching,
-    /// Watching was stopped. The numbers count images since it began; `failed` includes the first pass.
+    /// Watching has stopped. The image counts exclude the first pass, except for `failed`.
+    // RENAME: WatchStopped
     Watched {
+        // RENAME: elapsed
         took: Duration,
         created: u64,
         replaced: u64,

@@ -10,92 +10,96 @@ use omma_cli_common::flags::{InCollection, parse_timeout};
 use crate::attributes;
 use crate::changes::missing_images::Prune;
 use crate::ids::parse_prefix;
-use crate::sources::left_out::{SERVICE_FOLDERS, parse_pattern};
+use crate::sources::skipped::{SERVICE_FOLDERS, parse_pattern};
 
-/// What to index, into which collection, and how.
+/// The source, the target collection and the settings of a run.
 #[derive(Debug, Args)]
-#[command(after_long_help = details())]
+#[command(after_long_help = long_help())]
 pub struct Options {
-    /// A folder, with all its subfolders; single pictures or videos; a bucket (s3://BUCKET/PREFIX); or URLs of pictures.
-    /// The path of a file within the folder or bucket becomes the image's id.
+    /// A folder (including subfolders), image or video files, a bucket (s3://BUCKET/PREFIX), or image URLs. A file's
+    /// path within the folder or bucket becomes its image ID.
     #[arg(required_unless_present = "urls", value_name = "FOLDER, FILES or URL")]
     pub paths: Vec<PathBuf>,
-    /// File with the URLs of pictures, one in each line. This machine fetches them, not the server. The URL becomes the
-    /// id.
+    /// A file with one image URL per line. The images are downloaded by this machine, not by the server. Each URL
+    /// becomes the image ID.
     #[arg(long, value_name = "FILE", conflicts_with = "paths")]
     pub urls: Option<PathBuf>,
     #[command(flatten)]
-    #[allow(missing_docs, reason = "its own flag has the help")]
+    #[allow(missing_docs, reason = "the flattened flag provides the help text")]
+    // RENAME: target
     pub within: InCollection,
-    /// Prefix of all ids, such as "camera-b/". It keeps pictures apart that have the same name in different folders.
-    /// Later runs over the same folder keep this prefix unless you set another one, or "" for none.
+    /// A prefix for all IDs, such as "camera-b/", to distinguish files with the same name in different folders. Later
+    /// runs over the same folder reuse it, unless you set a different prefix, or "" for none.
     #[arg(long, value_name = "TEXT", value_parser = parse_prefix)]
     pub prefix: Option<String>,
-    /// Leave out files and folders with this name ("*.cr2", "drafts") or path ("2019/*/small"). Can be repeated.
+    /// Skip files and folders that match this name ("*.cr2", "drafts") or path ("2019/*/small"). Can be repeated.
     #[arg(long, value_name = "GLOB", value_parser = parse_pattern)]
     pub exclude: Vec<Pattern>,
-    /// Leave out videos.
+    /// Skip videos.
     #[arg(long)]
     pub no_videos: bool,
-    /// Longest time that ffmpeg may take for one video. A video also fails if ffmpeg takes a minute for one frame.
+    /// The timeout for decoding one video. A video also fails if ffmpeg produces no frame for a minute.
     #[arg(long, value_name = "TIME", default_value = "2h", value_parser = parse_timeout)]
     pub video_timeout: Duration,
-    /// File with attributes of the pictures: a table or JSON Lines, see below.
+    /// A CSV, TSV or JSON Lines file with image attributes (see below).
     #[arg(long, value_name = "FILE")]
     pub attributes: Option<PathBuf>,
-    /// Replace all attributes of the images that the --attributes file names. Without this flag, the attributes in the
-    /// file are added to those that an image has.
+    /// Replace all attributes of the images listed in the --attributes file. By default, the file's attributes are
+    /// merged into the existing ones.
     #[arg(long, requires = "attributes")]
     pub replace_attributes: bool,
-    /// Replace images even if they may be another folder's. Without this flag, the command only replaces images that
-    /// earlier runs on this machine have recorded for this folder, and for no other one. It keeps the others, and fails.
+    /// Replace images even if they may belong to another folder. By default, an image is only replaced if this machine
+    /// indexed it from this folder and no other. Any other ID conflict is reported as a failure.
     #[arg(long)]
     pub replace: bool,
-    /// The path that this folder had in earlier runs. The images of those runs become this folder's.
+    /// The previous path of this folder. Images that were indexed from there now belong to this folder.
     #[arg(long, value_name = "FOLDER")]
     pub moved_from: Option<PathBuf>,
-    /// Store pictures again whose images have expired. In a collection with an expiry attribute, deleted images count
-    /// as expired, too.
+    /// Upload expired images again. In a collection with an expiry attribute, deleted images also count as expired.
     #[arg(long)]
     pub include_expired: bool,
-    /// Delete images of this folder whose files are now missing or left out by a flag, as far as earlier runs on this
-    /// machine recorded them. The command deletes nothing, and fails, if more files are missing than remain;
-    /// --prune=most overrides this. --prune=all also deletes images of other folders. Nothing is deleted of a folder or
-    /// subfolder that has no pictures: its disk may be missing.
-    #[arg(long, value_name = "HOW MUCH", num_args = 0..=1, require_equals = true, default_missing_value = "few")]
+    /// Delete images that this machine indexed from this folder, and whose files are now missing or excluded. If more
+    /// files are missing than remain, the command deletes nothing and fails, unless you pass --prune=most. --prune=all
+    /// also deletes images from other folders. Folders and subfolders without any images are never pruned, because
+    /// their disk may be unmounted.
+    #[arg(long, value_name = "SCOPE", num_args = 0..=1, require_equals = true, default_missing_value = "few")]
     pub prune: Option<Prune>,
-    /// Keep running until Ctrl-C, and index files that are added to the folder or changed. With --prune, also delete
-    /// the images of deleted files. EVERY is the time between two checks of the folder, 2s if left out. If the
-    /// collection is an alias that is switched, the next check indexes the folder into the new collection.
-    #[arg(long, value_name = "EVERY", num_args = 0..=1, require_equals = true, default_missing_value = "2s",
+    /// Keep running until Ctrl-C, and index files as they are added or changed. With --prune, also delete the images of
+    /// deleted files. INTERVAL is the time between scans (default: 2s). If the collection is an alias and its target
+    /// changes, the next scan indexes the folder into the new collection.
+    #[arg(long, value_name = "INTERVAL", num_args = 0..=1, require_equals = true, default_missing_value = "2s",
         value_parser = parse_timeout)]
     pub watch: Option<Duration>,
-    /// Read all files, even those with unchanged size and time.
+    /// Read all files, even if their size and modification time are unchanged.
     #[arg(long)]
     pub check_all: bool,
-    /// Encode all pictures again, also those that are stored: after an update of Omma that reads some files better.
-    /// Searches and writes go on meanwhile.
+    /// Encode all images again, including those that are already stored. Use this after an upgrade that improves
+    /// decoding. Searches and writes continue meanwhile.
     #[arg(long)]
     pub reencode: bool,
-    /// Exit with 0 even if some files failed or cannot be read, or no picture got its attributes. A run after which the
-    /// collection has none of the pictures always fails.
+    /// Exit with 0 even if some files failed or the --attributes file matched no image. The command still fails if none
+    /// of the images ends up in the collection.
     #[arg(long)]
     pub keep_going: bool,
 }
 
-fn details() -> String {
+fn long_help() -> String {
     format!(
-        "Ids:\n  A path that is longer than 256 bytes (with the prefix) or not valid text is replaced by ~DIGEST/ and its end.\
-         \n\nVideos:\n  Need ffmpeg on this machine. A frame every two seconds and one at each cut become images with ids like \
-         video.mp4#t=12.0, and with the attributes \"video\" and \"second\". Frames like the one before are left out.\
-         \n\nPages and archives:\n  Further pages of a PDF or TIFF and frames of a DICOM file get ids like scan.tif#page=2. The pictures in \
-         ZIP and tar files get ids like photos.zip#2024/cat.jpg, and attributes from the .json, .txt and .cls files of their names \
-         (WebDataset).\n\nWhat files know:\n  Filters can use taken, year, camera, folder, keywords, rating, width, height, format and \
-         bytes. Sidecars (XMP, Google Takeout) win over a picture's own data, and your attributes over both.\
-         \n\nBuckets:\n  AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL set the credentials, region and \
-         endpoint, as for omma backup.\n\nLeft out, and listed at the end:\n  Hidden files and folders, and those of NAS, \
-         sync and system programs: {}.\n  Links are followed; each folder is read once.\n\n{}",
+        "IDs:\n  A path that is not valid UTF-8, or exceeds 256 bytes with the prefix, is shortened to ~DIGEST/ and \
+         its last part.\n\n\
+         Videos:\n  Videos require ffmpeg on this machine. One frame is indexed every two seconds and at each scene \
+         cut, with an ID like video.mp4#t=12.0 and the attributes \"video\" and \"second\". Frames that look like the \
+         previous one are skipped.\n\n\
+         Pages and archives:\n  Additional pages of a PDF or TIFF file and frames of a DICOM file get IDs like \
+         scan.tif#page=2. Images in ZIP and tar files get IDs like photos.zip#2024/cat.jpg, and attributes from .json, \
+         .txt and .cls files with the same name (WebDataset).\n\n\
+         File metadata:\n  Filters can use taken, year, camera, folder, keywords, rating, width, height, format and \
+         bytes. Sidecars (XMP, Google Takeout) override embedded metadata, and your attributes override both.\n\n\
+         Buckets:\n  AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL set the credentials, \
+         region and endpoint, as for omma backup.\n\n\
+         Skipped files (listed in the summary):\n  Hidden files and folders, and folders of NAS, sync and system \
+         software: {}.\n  Symbolic links are followed, but each folder is read only once.\n\n{}",
         SERVICE_FOLDERS.join(", "),
-        attributes::FORMAT
+        attributes::FORMAT_HELP
     )
 }

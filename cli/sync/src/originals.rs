@@ -1,7 +1,8 @@
-//! Finds the file of an image, and renders it for a screen. Blocks.
+//! Finds the original file of an image, and renders it for display. All functions block.
 //!
-//! Ids come from whoever may store an image. So a file is only shown if its real path is within the folder, and if it has the very
-//! bytes that were indexed. Its sender only claims of which file a smaller copy or a page was made, so that is made again and compared.
+//! Image IDs are untrusted, because any writer can choose them. A file is therefore only served if its canonical path
+//! is inside the folder, and its digest matches the indexed one. For a downscaled copy or a page, the digest of the
+//! original is supplied by the client, so the copy is rendered again and compared.
 
 use std::collections::HashMap;
 use std::io::Read;
@@ -14,43 +15,47 @@ use omma_decode::Renderer;
 
 use crate::error::SyncError;
 use crate::free::folders::{Folders, stays_inside};
-use crate::ids::{file_of, page_of};
-use crate::sources::picture::Limits;
+use crate::ids::{file_id, page_index};
+use crate::sources::prepare::Limits;
 
-/// Largest file that is shown, in bytes.
-const MAX_BYTES: u64 = 512 << 20;
+/// The maximum size of an original file.
+const MAX_FILE_BYTES: u64 = 512 << 20;
 
-/// The picture of an image as a JPEG with at most `size` pixels on its longer side, from one of the `folders`, which are real paths.
+/// Renders the original of `image` as a JPEG whose longer side is at most `size` pixels. The file must be in one of
+/// `folders`, which must be canonical paths.
 ///
 /// # Errors
-/// Why there is none, for people. That names no path.
+/// Fails if no matching file is found or it cannot be decoded. The message is meant for users, and contains no path.
 pub fn render<'a>(folders: impl Iterator<Item = &'a Path>, image: &Image, size: u32) -> Result<Vec<u8>, String> {
-    let page = page_of(&image.id).ok_or("it is a part of a video or an archive")?;
-    let bytes = folders.filter_map(|folder| as_indexed(folder, image)).next();
+    let page = page_index(&image.id).ok_or("it is a part of a video or an archive")?;
+    let bytes = folders.filter_map(|folder| read_original(folder, image)).next();
     let bytes = bytes.ok_or("no folder of `omma serve --originals` has its file as it was indexed")?;
+
     let mut renderer = Renderer::default();
-    if page > 0 || digest_of_file(image).is_none_or(|digest| digest != image.content_digest[..]) {
-        let again = renderer.render(&bytes, false, page, Limits::default().into());
-        if !again.is_ok_and(|again| blake3::hash(&again.jpeg) == image.content_digest[..]) {
+    if page > 0 || original_digest(image).is_none_or(|digest| digest != image.content_digest[..]) {
+        let rendition = renderer.render(&bytes, false, page, Limits::default().into());
+        if !rendition.is_ok_and(|rendition| blake3::hash(&rendition.jpeg) == image.content_digest[..]) {
             return Err("it was not made from its file by this version of `omma index`".to_owned());
         }
     }
+
     renderer
         .view(&bytes, page, size)
-        .map_err(|why| format!("its file cannot be shown: {why}"))
+        .map_err(|reason| format!("its file cannot be shown: {reason}"))
 }
 
-/// The bytes of the image's file.
-fn as_indexed(folder: &Path, image: &Image) -> Option<Vec<u8>> {
-    let file = file_of(&image.id);
-    let digest = digest_of_file(image)?;
-    // The id may begin with any prefix. A wrong guess does no harm, since the digest decides.
+/// Reads the original of `image` from `folder`, if it is unchanged since it was indexed.
+fn read_original(folder: &Path, image: &Image) -> Option<Vec<u8>> {
+    let file = file_id(&image.id);
+    let digest = original_digest(image)?;
+    // The ID prefix is unknown, so try every suffix of the ID. The digest check rejects wrong guesses.
     let names = file
         .char_indices()
-        .map(|(at, _)| Path::new(&file[at..]))
+        .map(|(index, _)| Path::new(&file[index..]))
         .filter(|name| stays_inside(name));
-    let real = names.filter_map(|name| folder.join(name).canonicalize().ok());
-    real.filter(|path| path.starts_with(folder))
+    let paths = names.filter_map(|name| folder.join(name).canonicalize().ok());
+    paths
+        .filter(|path| path.starts_with(folder))
         .filter_map(|path| read(&path))
         .find(|bytes| blake3::hash(bytes) == digest)
 }
@@ -59,7 +64,7 @@ fn read(path: &Path) -> Option<Vec<u8>> {
     let size = path
         .metadata()
         .ok()
-        .filter(|about| about.is_file() && about.len() <= MAX_BYTES)?
+        .filter(|metadata| metadata.is_file() && metadata.len() <= MAX_FILE_BYTES)?
         .len();
     let mut bytes = Vec::with_capacity(size as usize);
     std::fs::File::open(path)
@@ -70,27 +75,28 @@ fn read(path: &Path) -> Option<Vec<u8>> {
         .map(|_| bytes)
 }
 
-/// That of the whole file, of which a smaller copy or a part may have been sent.
-pub(crate) fn digest_of_file(image: &Image) -> Option<blake3::Hash> {
-    let of_whole = File(&image.file_attributes)
+/// Returns the digest of the original file, even if only a downscaled copy or a part of it was uploaded.
+pub(crate) fn original_digest(image: &Image) -> Option<blake3::Hash> {
+    let original_digest = File(&image.file_attributes)
         .text(FILE_DIGEST)
         .and_then(|hex| blake3::Hash::from_hex(hex).ok());
-    of_whole.or_else(|| blake3::Hash::from_slice(&image.content_digest).ok())
+    original_digest.or_else(|| blake3::Hash::from_slice(&image.content_digest).ok())
 }
 
-/// The path of the file of each image, in the folders that this machine has indexed into a collection; `None` where no file has the
-/// bytes that were indexed.
+/// Looks for each image's file in the folders that this machine has indexed into the collection. An entry is `None` if
+/// no file has the indexed content.
 ///
 /// # Errors
-/// If it has indexed no folder.
+/// Fails if this machine has not indexed any folder into the collection.
 pub fn paths(collection: &Collection, images: &[Image]) -> Result<Vec<Option<PathBuf>>, SyncError> {
-    let unknown = |_| {
+    let no_folders_error = |_| {
         SyncError::Usage(format!(
             "this machine has indexed no folder into {}, so it knows no paths",
             collection.name
         ))
     };
-    let folders = Folders::load(collection, &[]).map_err(unknown)?;
+    let folders = Folders::load(collection, &[]).map_err(no_folders_error)?;
+
     let hash = |path: &Path| {
         Some(
             blake3::Hasher::new()
@@ -99,12 +105,13 @@ pub fn paths(collection: &Collection, images: &[Image]) -> Result<Vec<Option<Pat
                 .finalize(),
         )
     };
-    // A video has many images.
+
+    // Cache the digests, because all frames of a video share one file.
     let mut digests = HashMap::new();
     let path = |image: &Image| {
-        let digest = Some(digest_of_file(image)?);
+        let digest = Some(original_digest(image)?);
         folders
-            .files(file_of(&image.id))
+            .files(file_id(&image.id))
             .into_iter()
             .find(|path| *digests.entry(path.clone()).or_insert_with(|| hash(path)) == digest)
     };
@@ -118,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_file_within_the_folder_that_has_the_indexed_bytes_is_read() {
+    fn reads_only_unchanged_files_inside_the_folder() {
         let root = tempfile::tempdir().unwrap();
         let outside = root.path().canonicalize().unwrap();
         let folder = root.path().canonicalize().unwrap().join("photos");
@@ -130,7 +137,7 @@ mod tests {
         symlink(folder.join("2024/cat.jpg"), folder.join("inner")).unwrap();
         let finds = |id: &str, bytes: &str| {
             let content_digest = blake3::hash(bytes.as_bytes()).as_bytes().to_vec();
-            as_indexed(
+            read_original(
                 &folder,
                 &Image {
                     id: id.to_owned(),
@@ -158,7 +165,7 @@ mod tests {
             assert!(!finds(id, "secret"), "{id}");
         }
         assert_eq!(
-            as_indexed(
+            read_original(
                 &folder,
                 &Image {
                     id: "2024/cat.jpg".to_owned(),

@@ -1,4 +1,4 @@
-//! Counts what happened to the files.
+//! The counters and results of a pass over the files.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;
@@ -11,150 +11,166 @@ use crate::error::is_unavailable;
 use crate::record::indexed_file::IndexedFile;
 use crate::sources::container::ContainerKind;
 use crate::sources::failure::{Failure, Unreadable};
-use crate::sources::left_out::{Examples, LeftOut};
+use crate::sources::skipped::{Examples, LeftOut};
 use crate::sources::stamp::Stamp;
 
-/// A file with several pictures, which are in the collection or on their way.
+/// The result of indexing a container: a video, an archive or a multi-page file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ContainerOutcome {
-    /// What its parts are.
+    /// The kind of container.
     pub kind: ContainerKind,
-    /// Number of its images; of a file with pages, without the first one.
+    /// The number of images in the container, not counting the first page of a multi-page file.
     pub parts: u64,
-    /// Size and time if it was decoded; `None` if that was not necessary.
+    /// The file's size and modification time, if this pass decoded it.
     pub(crate) decoded: Option<Stamp>,
 }
 
-/// Why an image stays although its file is missing.
+/// The reason why an image is kept although its file is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+// RENAME: KeepReason
 pub enum ReviewReason {
-    /// Its folder is there, but has no pictures.
+    /// The file's folder exists but contains no images, so its disk may be unmounted.
     EmptyFolder,
-    /// A file that is not stored yet may have its picture, and will need its attributes.
+    /// The file may have been renamed to one that is not stored yet, and that must inherit the attributes.
     Renamed,
-    /// It has attributes, and its file may have been moved to a part of the folder that was not listed.
+    /// The image has attributes, and its file may have moved to a subfolder that was not listed.
+    // RENAME: PartialListing
     OutOfSight,
-    /// It has attributes, and the images of its picture's other files have none.
+    /// The image has attributes that the remaining copies of its file lack.
+    // RENAME: UniqueAttributes
     OnlyAttributes,
-    /// Another folder has the same picture under the same id.
+    /// Another folder has the same file under the same ID.
     OtherFolder,
 }
 
-/// Images of files that are gone, and that are still in the collection.
+/// Images that are still in the collection although their files are missing.
 #[derive(Debug, Default)]
 pub struct MissingImages {
-    /// Images that `--prune` deletes.
+    /// The IDs of the images that `--prune` would delete.
     pub ids: Vec<String>,
-    /// The etags of this folder's images whose files are gone, by id.
+    /// The etags of all images whose files are missing, by ID.
     pub(crate) etags: HashMap<String, String>,
-    /// Images that stay.
+    /// The IDs of the images that must be kept, by reason.
     pub kept: BTreeMap<ReviewReason, Vec<String>>,
-    /// Number of the files of `ids` whose picture is not in the folder under another name either.
+    /// The number of files in `ids` that have no copy under another name in the folder.
     pub(crate) lost: usize,
-    /// Ids of files that are gone, and whose images have expired. Only `--prune` forgets them: they may return.
+    /// The IDs of missing files whose images have expired. Since the files may return, they stay in the record until
+    /// `--prune` removes them.
     pub(crate) expired: Vec<String>,
-    /// Ids of the images that do not say yet that their files are missing.
+    /// The IDs of the images that are not yet flagged as missing their file.
     pub(crate) unmarked: HashSet<String>,
 }
 
 impl MissingImages {
-    /// Number of images that stay.
+    /// Returns the number of images that must be kept.
     pub fn kept_count(&self) -> usize {
         self.kept.values().map(Vec::len).sum()
     }
 }
 
-/// What one pass over the files has done.
+/// The results of one pass over the files.
 #[derive(Debug, Default)]
 pub struct Tally {
-    /// Videos, archives and files with pages, by id.
+    /// Videos, archives and multi-page files, by ID.
     pub containers: BTreeMap<String, ContainerOutcome>,
-    /// The number of pages of each file that was read and may have several, by id.
+    /// The page count of each file that was read and whose format supports pages, by ID.
     pub(crate) page_counts: HashMap<String, Option<u32>>,
-    /// Pictures that were not listed: parts of containers, and containers that cannot be read.
+    /// The number of images that the listing did not count: parts of containers, and unreadable containers.
     pub(crate) unlisted: u64,
-    /// New images.
+    /// The number of new images.
     pub created: u64,
-    /// Images that got another picture.
+    /// Images whose content was replaced.
     pub replaced: Examples,
-    /// Those of them that have lost their value of a field, such as a supplied embedding, by its name.
+    /// Replaced images that lost a field value, such as a supplied embedding, by field name.
     pub dropped_fields: BTreeMap<String, Examples>,
-    /// Images that only got other attributes.
+    /// Images of which only the attributes changed.
     pub updated: Examples,
-    /// Ids of images that were sent because of their attributes alone.
-    pub(crate) same_image: HashSet<String>,
-    /// Images whose picture was encoded again, with another result than before or for a new model.
+    /// The IDs of the images that were sent only to update their attributes.
+    pub(crate) attribute_updates: HashSet<String>,
+    /// The number of images that were encoded again, for a new model or with a different result.
     pub reencoded: u64,
-    /// Ids of images that were sent only to be encoded again.
+    /// The IDs of the images that were sent only to be encoded again.
     pub(crate) to_reencode: HashSet<String>,
-    /// Ids of images whose picture a model needs, as they have no thumbnail.
-    pub(crate) needed: HashSet<String>,
-    /// Parts that were deleted because their container has changed.
+    /// The IDs of the images whose file a model needs, because they have no thumbnail.
+    pub(crate) content_needed: HashSet<String>,
+    /// The IDs of the parts that were deleted because their container changed.
+    // RENAME: deleted_parts
     pub old_parts: Vec<String>,
-    /// Images that stay although their archives no longer have them, since the run does not prune.
+    /// Images that are no longer in their archives, but were kept because `--prune` is not set.
+    // RENAME: missing_members
     pub gone_members: Examples,
-    /// Ids of pictures and videos that were not stored, because their images may be another folder's.
+    /// The IDs of the files that were not stored because the ID may belong to another folder.
     pub conflicts: Vec<String>,
-    /// Images that were stored already.
+    /// The number of images that were already up to date.
     pub unchanged: u64,
     /// Images that have expired, and were not stored again.
     pub expired: Examples,
-    /// Bytes of pictures sent.
+    /// The total size of the uploaded image files.
     pub bytes_sent: u64,
-    /// Ids of pictures that were scaled down.
+    /// The IDs of the images that were downscaled before the upload.
     pub scaled: BTreeSet<String>,
     /// Files that could not be read or stored.
     pub failures: Vec<Failure>,
-    /// Ids of those failures that may pass without a change of the file's stamp.
+    /// The IDs of the failed files for which a retry may succeed even if the file does not change.
     pub(crate) unavailable: Vec<String>,
-    /// Pictures in formats that Omma cannot decode.
+    /// Images in formats that Omma cannot decode.
     pub unreadable: Vec<Unreadable>,
-    /// Files whose images are stored or have expired, by id.
+    /// Files whose images are stored or have expired, by ID.
     pub(crate) indexed: Vec<(String, IndexedFile)>,
-    /// Files that were sent, and that the server has not answered yet.
-    pub(crate) unanswered: HashMap<String, IndexedFile>,
-    /// Pictures that were refused as too large, or because another client has changed their image; with the error.
-    pub(crate) to_repeat: Vec<(String, ClientError)>,
-    /// Duration of the pass.
+    /// Files that were sent, but have no response yet.
+    pub(crate) unacknowledged: HashMap<String, IndexedFile>,
+    /// The IDs and errors of images to retry, because they were too large or another client changed them.
+    pub(crate) to_retry: Vec<(String, ClientError)>,
+    /// The duration of the pass.
+    // RENAME: elapsed
     pub took: Duration,
     /// The error that ended the run early.
     pub fatal_error: Option<ClientError>,
-    /// The user has stopped the run.
+    /// Whether the user stopped the run.
     pub interrupted: bool,
-    /// Pictures in the folder.
+    /// The total number of images in the source.
     pub total: u64,
-    /// Files and folders that were not indexed on purpose.
+    /// Files and folders that were skipped on purpose.
+    // RENAME: skipped
     pub left_out: LeftOut,
     /// Images whose files are gone.
     pub missing_images: MissingImages,
-    /// Images that were deleted because their files are gone; `None` without `--prune`.
+    /// The number of images that were pruned, or `None` without `--prune`.
     pub deleted: Option<u64>,
-    /// Values of the file with attributes that were left out.
+    /// Values in the attribute file that were skipped because they have the wrong type.
+    // RENAME: invalid_values
     pub odd_values: Examples,
-    /// Names in the file with attributes, if not one of them names a picture.
+    /// The file names in the attribute file, if none of them matches an image.
     pub unmatched: Examples,
 }
 
 impl Tally {
-    /// Records the result of one image. Returns an error if all other images would meet it, too.
-    pub(crate) fn answered(&mut self, id: String, result: Result<WriteEffect, ClientError>) -> Result<(), ClientError> {
-        // An image whose answer is late may have been stored.
+    /// Records the result for one image. Returns the error if it would also affect all other images.
+    pub(crate) fn record_result(
+        &mut self,
+        id: String,
+        result: Result<WriteEffect, ClientError>,
+    ) -> Result<(), ClientError> {
+        // After a timeout the image may or may not be stored, so it stays unacknowledged.
         if !result.as_ref().is_err_and(is_unavailable) {
-            self.indexed
-                .extend(self.unanswered.remove_entry(&id).filter(|_| result.is_ok()));
+            let entry = self.unacknowledged.remove_entry(&id);
+            if result.is_ok() {
+                self.indexed.extend(entry);
+            }
         }
+
         match result {
-            Ok(WriteEffect::Unchanged) if self.needed.contains(&id) => self.reencoded += 1,
+            Ok(WriteEffect::Unchanged) if self.content_needed.contains(&id) => self.reencoded += 1,
             Ok(WriteEffect::Unchanged) => self.unchanged += 1,
             Ok(WriteEffect::Updated) if self.to_reencode.contains(&id) => self.reencoded += 1,
-            Ok(WriteEffect::Updated) if self.same_image.contains(&id) => self.updated.add(&id),
+            Ok(WriteEffect::Updated) if self.attribute_updates.contains(&id) => self.updated.add(&id),
             Ok(WriteEffect::Updated) => self.replaced.add(&id),
             Ok(WriteEffect::Created | WriteEffect::Unspecified) => self.created += 1,
-            Err(error) if holds_for_all(&error) => return Err(error),
+            Err(error) if is_fatal(&error) => return Err(error),
             Err(error) if matches!(error.reason(), Some(Reason::ImageTooLarge | Reason::ImageChanged)) => {
-                self.same_image.remove(&id);
+                self.attribute_updates.remove(&id);
                 self.to_reencode.remove(&id);
-                self.to_repeat.push((id, error));
+                self.to_retry.push((id, error));
             }
             Err(error) => self.failures.push(Failure {
                 id,
@@ -164,26 +180,27 @@ impl Tally {
         Ok(())
     }
 
-    /// Images that this pass has created or changed.
+    /// Returns the number of images that this pass created or changed.
     pub fn stored(&self) -> u64 {
         self.created + self.replaced.count + self.updated.count + self.reencoded
     }
 
-    /// Whether the collection has none of the pictures, and the run has not changed it either.
+    /// Returns whether none of the files is in the collection, and the pass deleted nothing either.
+    // RENAME: indexed_nothing
     pub fn is_in_vain(&self) -> bool {
         self.stored() + self.unchanged + self.expired.count + self.deleted.unwrap_or(0) == 0
             && self.old_parts.is_empty()
     }
 
-    /// Pictures and attributes that should be in the collection but are not.
+    /// Returns the number of images and attribute values that could not be stored.
     pub fn failed(&self) -> usize {
         let files = self.failures.len() + self.unreadable.len() + self.conflicts.len();
         files + (self.odd_values.count + self.unmatched.count) as usize
     }
 }
 
-/// Whether other images would be refused, too, so that sending them is useless.
-fn holds_for_all(error: &ClientError) -> bool {
+/// Returns whether all other images would be rejected with the same error.
+fn is_fatal(error: &ClientError) -> bool {
     matches!(
         error.reason(),
         Some(
@@ -206,19 +223,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_that_all_images_would_have_ends_the_run() {
+    fn only_fatal_errors_end_the_run() {
         let mut tally = Tally::default();
         let error = |reason| Err(ClientError::from(ApiError::new(reason, "x").to_status()));
-        assert!(tally.answered("a".into(), error(Reason::DiskFull)).is_err());
-        assert!(tally.answered("b".into(), error(Reason::InvalidImage)).is_ok());
-        assert!(tally.answered("c".into(), error(Reason::ImageTooLarge)).is_ok());
-        assert!(tally.answered("d".into(), Ok(WriteEffect::Updated)).is_ok());
-        tally.same_image.insert("e".into());
-        assert!(tally.answered("e".into(), Ok(WriteEffect::Updated)).is_ok());
+        assert!(tally.record_result("a".into(), error(Reason::DiskFull)).is_err());
+        assert!(tally.record_result("b".into(), error(Reason::InvalidImage)).is_ok());
+        assert!(tally.record_result("c".into(), error(Reason::ImageTooLarge)).is_ok());
+        assert!(tally.record_result("d".into(), Ok(WriteEffect::Updated)).is_ok());
+        tally.attribute_updates.insert("e".into());
+        assert!(tally.record_result("e".into(), Ok(WriteEffect::Updated)).is_ok());
         tally.to_reencode.insert("f".into());
-        assert!(tally.answered("f".into(), Ok(WriteEffect::Updated)).is_ok());
-        assert!(tally.answered("g".into(), error(Reason::ImageChanged)).is_ok());
-        assert_eq!((tally.failures.len(), tally.to_repeat.len(), tally.stored()), (1, 2, 3));
+        assert!(tally.record_result("f".into(), Ok(WriteEffect::Updated)).is_ok());
+        assert!(tally.record_result("g".into(), error(Reason::ImageChanged)).is_ok());
+        assert_eq!((tally.failures.len(), tally.to_retry.len(), tally.stored()), (1, 2, 3));
         assert_eq!(
             (tally.replaced.example.as_str(), tally.updated.example.as_str()),
             ("d", "e")

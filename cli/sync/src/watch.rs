@@ -1,10 +1,11 @@
-//! `omma index --watch`: goes on with what is added to a folder, changed or deleted there.
+//! `omma index --watch`: keeps indexing a folder as files are added, changed or deleted.
 //!
-//! It lists the folder again and again. Notifications of the operating system would be quicker, but do not tell what
-//! other machines change on a network drive, are limited to a number of folders, and get lost when many files come at
-//! once. A file is read when two lists in a row show the same size and time: until then it may still be written. It
-//! counts as deleted when two lists in a row lack it. Both wait while its picture may be in a new file that still
-//! changes.
+//! The folder is polled. File system notifications would be faster, but they miss changes that other machines make on a
+//! network drive, are limited to a number of folders, and get lost in bursts.
+//!
+//! A file is read once two consecutive listings show the same size and modification time, because until then it may be
+//! incomplete. It counts as deleted once it is absent from two consecutive listings. Both are postponed if the file may
+//! have been renamed to one that is still changing.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::{Duration, Instant, SystemTime};
@@ -12,89 +13,96 @@ use std::time::{Duration, Instant, SystemTime};
 use omma_common::shutdown::Shutdown;
 use tokio::time::sleep;
 
-use crate::changes::moves::Moves;
+use crate::changes::moves::MoveTracker;
 use crate::error::{SyncError, blocking, is_unavailable};
 use crate::job::Job;
 use crate::observer::Event;
 use crate::send::RecordTrust;
-use crate::sources::left_out::LeftOutReason;
-use crate::sources::picture_file::{Inputs, Listing, PictureFile};
+use crate::sources::listing::{Inputs, Listing, PictureFile};
+use crate::sources::skipped::LeftOutReason;
 use crate::sources::stamp::{Stamp, nanos};
 use crate::tally::Tally;
 
-/// The pause between two lists is at least this many times as long as a list takes, to leave the drive to others.
-const SHARE: u32 = 10;
-/// Nanoseconds since its last change after which a file counts as complete in the first run, which has no earlier list.
-const COMPLETE: u64 = 5_000_000_000;
+/// The minimum ratio of the pause between listings to the duration of a listing. It limits the load on the drive.
+const MIN_PAUSE_FACTOR: u32 = 10;
+/// The age at which the first pass, which has no earlier listing to compare with, considers a file complete.
+const MIN_FILE_AGE_NANOS: u64 = 5_000_000_000;
 
-/// What earlier lists of the folder had.
+/// The state of a watched folder, accumulated from earlier listings.
 #[derive(Debug, Default)]
 pub(crate) struct FolderHistory {
-    /// Files of the last list.
+    /// The files in the previous listing.
     listed: HashMap<String, Stamp>,
-    /// Files as they were when they were indexed, or failed.
-    done: HashMap<String, Stamp>,
-    /// Ids of files that failed because they could not be opened, or changed while they were read.
+    /// The size and modification time of each file when it was indexed or failed.
+    processed: HashMap<String, Stamp>,
+    /// The IDs of files that could not be opened, or changed while they were read.
     unavailable: HashSet<String>,
-    /// Ids of files that the last list lacks, and that do not count as deleted yet.
-    just_gone: Vec<String>,
-    moves: Moves,
-    /// Folders that the last list had as empty or unreadable. Their images may go when that changes.
-    doubtful: Vec<String>,
-    /// Files may be gone whose images were not looked for yet.
+    /// The IDs of files that are absent from the previous listing, but do not count as deleted yet.
+    recently_removed: Vec<String>,
+    moves: MoveTracker,
+    /// Folders that were empty or unreadable in the previous listing. Their images may become prunable when that
+    /// changes.
+    uncertain_folders: Vec<String>,
+    /// Whether the next pass must check for images whose files are missing.
     has_missing: bool,
-    /// Ids of files that were reported as unreadable.
+    /// The IDs of files that were already reported as unsupported.
     unreadable: BTreeSet<String>,
 }
 
 impl FolderHistory {
-    /// Begins with a first list. Leaves files out of `inputs` that may still be written.
+    /// Records the first listing, and removes files that may still be incomplete from `inputs`.
     pub(crate) fn begin(&mut self, listing: &mut Listing, inputs: &mut Inputs) {
         let now = nanos(SystemTime::now());
         for files in [&mut inputs.files, &mut inputs.containers] {
-            let growing = files.extract_if(.., |file| file.stamp.modified.saturating_add(COMPLETE) >= now);
-            growing.for_each(|file| listing.left_out.add(LeftOutReason::JustChanged, &file.id));
+            let growing = files.extract_if(.., |file| file.stamp.modified.saturating_add(MIN_FILE_AGE_NANOS) >= now);
+            for file in growing {
+                listing.left_out.add(LeftOutReason::JustChanged, &file.id);
+            }
         }
+
         self.listed = stamps(&listing.inputs());
-        self.done = stamps(inputs);
-        self.doubtful = doubtful(listing);
+        self.processed = stamps(inputs);
+        self.uncertain_folders = uncertain_folders(listing);
         self.unreadable = listing.unreadable.iter().map(|file| file.id.clone()).collect();
     }
 
-    /// Compares a list with the earlier ones. Returns what is new or changed.
+    /// Compares a listing with the earlier ones, and returns the new or changed files that are ready to index.
     fn compare(&mut self, listing: &mut Listing) -> Inputs {
         let mut inputs = listing.inputs();
         let listed = stamps(&inputs);
-        let moving = self.moves.follow(&self.done, &self.listed, &listed);
+        let moving = self.moves.update(&self.processed, &self.listed, &listed);
         let is_ready = |file: &PictureFile| {
-            let is_still = self.listed.get(&file.id) == Some(&file.stamp);
-            is_still && self.done.get(&file.id) != Some(&file.stamp) && !moving.contains(&file.id)
+            let is_stable = self.listed.get(&file.id) == Some(&file.stamp);
+            is_stable && self.processed.get(&file.id) != Some(&file.stamp) && !moving.contains(&file.id)
         };
         inputs.files.retain(is_ready);
         inputs.containers.retain(is_ready);
-        self.just_gone.retain(|id| !listed.contains_key(id));
-        for id in self.just_gone.extract_if(.., |id| !moving.contains(id)) {
-            self.done.remove(&id);
+
+        self.recently_removed.retain(|id| !listed.contains_key(id));
+        for id in self.recently_removed.extract_if(.., |id| !moving.contains(id)) {
+            self.processed.remove(&id);
             self.unavailable.remove(&id);
             self.has_missing = true;
         }
-        self.has_missing |= self.doubtful != doubtful(listing);
-        self.just_gone
+        self.has_missing |= self.uncertain_folders != uncertain_folders(listing);
+
+        self.recently_removed
             .extend(self.listed.keys().filter(|id| !listed.contains_key(*id)).cloned());
-        listing.just_gone.clone_from(&self.just_gone);
-        (self.listed, self.doubtful) = (listed, doubtful(listing));
+        listing.recently_removed.clone_from(&self.recently_removed);
+        self.listed = listed;
+        self.uncertain_folders = uncertain_folders(listing);
         inputs
     }
 
-    /// Leaves those files out of `inputs` that failed before and still cannot be opened. Their permissions may change
-    /// without their stamps.
-    async fn leave_out_locked(&self, inputs: &mut Inputs) -> Result<(), SyncError> {
-        let again: Vec<_> = inputs
+    /// Removes files from `inputs` that failed before and still cannot be opened. They are checked on every pass,
+    /// because changing a file's permissions does not update its modification time.
+    async fn skip_unavailable(&self, inputs: &mut Inputs) -> Result<(), SyncError> {
+        let retries: Vec<_> = inputs
             .files
             .extract_if(.., |file| self.unavailable.contains(&file.id))
             .collect();
         let open = move || {
-            again
+            retries
                 .into_iter()
                 .filter(|file| std::fs::File::open(&file.path).is_ok())
                 .collect::<Vec<_>>()
@@ -103,25 +111,25 @@ impl FolderHistory {
         Ok(())
     }
 
-    /// Remembers the files that a run has dealt with.
-    fn finish(&mut self, done: HashMap<String, Stamp>, tally: &Tally) {
-        self.unavailable.retain(|id| !done.contains_key(id));
-        self.done.extend(done);
-        self.try_again(tally);
+    /// Records the files that a pass has processed.
+    fn finish(&mut self, processed: HashMap<String, Stamp>, tally: &Tally) {
+        self.unavailable.retain(|id| !processed.contains_key(id));
+        self.processed.extend(processed);
+        self.schedule_retries(tally);
         self.has_missing = false;
     }
 
-    /// Notes the files of a run for which another try may succeed.
-    pub(crate) fn try_again(&mut self, tally: &Tally) {
+    /// Schedules the files with transient failures for the next pass.
+    pub(crate) fn schedule_retries(&mut self, tally: &Tally) {
         for id in &tally.unavailable {
-            self.done.remove(id);
+            self.processed.remove(id);
             self.unavailable.insert(id.clone());
         }
     }
 }
 
-fn doubtful(listing: &Listing) -> Vec<String> {
-    [listing.empty_folders.as_slice(), &listing.unsure].concat()
+fn uncertain_folders(listing: &Listing) -> Vec<String> {
+    [listing.empty_folders.as_slice(), &listing.unknown_prefixes].concat()
 }
 
 fn stamps(inputs: &Inputs) -> HashMap<String, Stamp> {
@@ -133,65 +141,70 @@ fn stamps(inputs: &Inputs) -> HashMap<String, Stamp> {
         .collect()
 }
 
-/// Watches a folder until `stop`. `failed`: number of pictures that could not be indexed before.
+/// Watches a folder until `stop` fires. `failed` is the number of failures in the first pass.
 pub(crate) async fn watch(
     job: &mut Job<'_>,
-    every: Duration,
-    mut seen: FolderHistory,
+    interval: Duration,
+    mut history: FolderHistory,
     stop: Shutdown,
     mut failed: usize,
 ) -> Result<(), SyncError> {
-    let begun = Instant::now();
-    let mut pause = every;
-    let mut problem = String::new();
+    let started_at = Instant::now();
+    let mut pause = interval;
+    let mut last_problem = String::new();
     let mut created = 0;
     let mut replaced = 0;
     let mut deleted = 0;
+
     job.observer.event(Event::Watching)?;
     loop {
         let next = async {
             sleep(pause).await;
-            job.begun = Instant::now();
-            if job.follow().await? {
-                seen.done.clear();
+            job.started_at = Instant::now();
+            if job.refresh_collection().await? {
+                history.processed.clear();
             }
-            let since = Instant::now();
+            let listing_start = Instant::now();
             let listing = job.list().await;
-            pause = every.max(since.elapsed() * SHARE);
+            pause = interval.max(listing_start.elapsed() * MIN_PAUSE_FACTOR);
             listing
         };
         let listing = tokio::select! {
             listing = next => listing,
             () = stop.clone().begun() => break,
         };
-        let outcome = async { round(job, listing?, &mut seen, &mut problem, &stop).await };
-        let (tally, cleaned) = match outcome.await {
+
+        let outcome = async { index_changes(job, listing?, &mut history, &mut last_problem, &stop).await };
+        let (tally, prune_result) = match outcome.await {
             Ok(Some(indexed)) => indexed,
             Ok(None) => continue,
             Err(SyncError::Client(error)) if is_unavailable(&error) => {
-                report_once(job, &mut problem, format!("{error}; trying again"));
+                report_once(job, &mut last_problem, format!("{error}; trying again"));
                 continue;
             }
             Err(error) => return Err(error),
         };
+
         created += tally.created;
         replaced += tally.replaced.count;
         deleted += tally.deleted.unwrap_or(0) + tally.old_parts.len() as u64;
         failed += tally.failed();
-        if has_news(&tally) {
+        if should_report(&tally) {
             job.report(&tally)?;
         }
-        match cleaned {
-            Err(SyncError::Failed(rejection)) => report_once(job, &mut problem, rejection),
+
+        match prune_result {
+            Err(SyncError::Failed(rejection)) => report_once(job, &mut last_problem, rejection),
             Err(SyncError::Client(error)) if is_unavailable(&error) => {
-                seen.has_missing = true;
-                report_once(job, &mut problem, format!("{error}; trying again"));
+                history.has_missing = true;
+                report_once(job, &mut last_problem, format!("{error}; trying again"));
             }
-            cleaned => cleaned?,
+            prune_result => prune_result?,
         }
     }
+
     job.observer.event(Event::Watched {
-        took: begun.elapsed(),
+        took: started_at.elapsed(),
         created,
         replaced,
         deleted,
@@ -200,35 +213,38 @@ pub(crate) async fn watch(
     job.result(failed)
 }
 
-/// Indexes what has changed since the earlier lists; `None` if there is nothing to do. The inner result concerns the
-/// images whose files are gone.
-async fn round(
+/// Indexes the changes since the previous listings, and returns `None` if there are none. The inner result is the
+/// outcome of pruning.
+async fn index_changes(
     job: &mut Job<'_>,
     mut listing: Listing,
-    seen: &mut FolderHistory,
+    history: &mut FolderHistory,
     problem: &mut String,
     stop: &Shutdown,
 ) -> Result<Option<(Tally, Result<(), SyncError>)>, SyncError> {
-    // Only the first run lists what is left out. A folder that cannot be read is looked at again.
+    // Only the first pass reports skipped files. Unreadable folders are retried on the next pass.
     listing.left_out = Default::default();
     if let Some(failure) = listing.failures.drain(..).next() {
         report_once(job, problem, format!("{}: {}", failure.id, failure.reason));
     }
     listing
         .unreadable
-        .retain(|file| seen.unreadable.insert(file.id.clone()));
-    let mut inputs = seen.compare(&mut listing);
-    seen.leave_out_locked(&mut inputs).await?;
-    if inputs.files.is_empty() && inputs.containers.is_empty() && !seen.has_missing && listing.unreadable.is_empty() {
+        .retain(|file| history.unreadable.insert(file.id.clone()));
+
+    let mut inputs = history.compare(&mut listing);
+    history.skip_unavailable(&mut inputs).await?;
+    if inputs.files.is_empty() && inputs.containers.is_empty() && !history.has_missing && listing.unreadable.is_empty()
+    {
         return Ok(None);
     }
-    let done = stamps(&inputs);
-    let (mut tally, cleaned) = job.index(listing, inputs, RecordTrust::Digests, stop).await;
+
+    let processed = stamps(&inputs);
+    let (mut tally, prune_result) = job.index(listing, inputs, RecordTrust::Digests, stop).await;
     if let Some(error) = tally.fatal_error.take() {
         return Err(error.into());
     }
-    seen.finish(done, &tally);
-    Ok(Some((tally, cleaned)))
+    history.finish(processed, &tally);
+    Ok(Some((tally, prune_result)))
 }
 
 /// Reports a problem, unless it is the same as the last one.
@@ -239,7 +255,7 @@ fn report_once(job: &Job<'_>, last: &mut String, problem: String) {
     }
 }
 
-fn has_news(tally: &Tally) -> bool {
+fn should_report(tally: &Tally) -> bool {
     let missing = &tally.missing_images;
     let changes = tally.stored() + tally.deleted.unwrap_or(0) + missing.kept_count() as u64;
     let changes = changes + tally.old_parts.len() as u64 + tally.gone_members.count;
@@ -268,51 +284,51 @@ mod tests {
         }
     }
 
-    fn ready(seen: &mut FolderHistory, files: &[(&str, u64)]) -> (Vec<String>, bool) {
-        let inputs = seen.compare(&mut listing(files));
-        let has_missing = seen.has_missing;
-        seen.finish(stamps(&inputs), &Tally::default());
+    fn ready(history: &mut FolderHistory, files: &[(&str, u64)]) -> (Vec<String>, bool) {
+        let inputs = history.compare(&mut listing(files));
+        let has_missing = history.has_missing;
+        history.finish(stamps(&inputs), &Tally::default());
         (inputs.files.into_iter().map(|file| file.id).collect(), has_missing)
     }
 
     #[test]
-    fn a_file_counts_when_it_stays_the_same() {
-        let mut seen = FolderHistory::default();
+    fn file_is_indexed_once_it_stops_changing() {
+        let mut history = FolderHistory::default();
         let mut first = listing(&[("a", 1)]);
         let mut inputs = first.inputs();
-        seen.begin(&mut first, &mut inputs);
+        history.begin(&mut first, &mut inputs);
         let nothing = (vec![], false);
-        assert_eq!(ready(&mut seen, &[("a", 1), ("b", 1)]), nothing);
-        assert_eq!(ready(&mut seen, &[("a", 1), ("b", 2)]), nothing, "it still grows");
-        assert_eq!(ready(&mut seen, &[("a", 1), ("b", 2)]), (vec!["b".into()], false));
-        assert_eq!(ready(&mut seen, &[("a", 1), ("b", 2)]), nothing);
+        assert_eq!(ready(&mut history, &[("a", 1), ("b", 1)]), nothing);
+        assert_eq!(ready(&mut history, &[("a", 1), ("b", 2)]), nothing, "it still grows");
+        assert_eq!(ready(&mut history, &[("a", 1), ("b", 2)]), (vec!["b".into()], false));
+        assert_eq!(ready(&mut history, &[("a", 1), ("b", 2)]), nothing);
         // Programs that save a file may delete it for a moment.
-        assert_eq!(ready(&mut seen, &[("a", 1)]), nothing);
-        assert_eq!(ready(&mut seen, &[("a", 1), ("b", 2)]), nothing);
-        assert_eq!(ready(&mut seen, &[("b", 2)]), nothing);
-        assert_eq!(ready(&mut seen, &[("b", 2)]), (vec![], true));
-        assert_eq!(ready(&mut seen, &[("b", 2)]), nothing);
+        assert_eq!(ready(&mut history, &[("a", 1)]), nothing);
+        assert_eq!(ready(&mut history, &[("a", 1), ("b", 2)]), nothing);
+        assert_eq!(ready(&mut history, &[("b", 2)]), nothing);
+        assert_eq!(ready(&mut history, &[("b", 2)]), (vec![], true));
+        assert_eq!(ready(&mut history, &[("b", 2)]), nothing);
     }
 
-    /// Begins with the files `a` and `b`, of sizes 1 and 2. Returns what is ready after each of `lists`, whose files
-    /// have ids, sizes and times; "-" stands for deletions.
+    /// Starts with the files `a` and `b`, of sizes 1 and 2, and returns the IDs that are ready after each of `lists`.
+    /// Each file is an ID, a size and a modification time. A "-" in the result indicates deletions.
     fn rounds(lists: impl Iterator<Item = Vec<(String, u64, u64)>>) -> Vec<String> {
-        let mut seen = FolderHistory::default();
+        let mut history = FolderHistory::default();
         let mut first = listing(&[("a", 1), ("b", 2)]);
         let mut inputs = first.inputs();
-        seen.begin(&mut first, &mut inputs);
+        history.begin(&mut first, &mut inputs);
         let file = |(id, bytes, modified)| PictureFile {
             id,
             stamp: Stamp { bytes, modified },
             ..Default::default()
         };
         let round = |files: Vec<_>| {
-            let inputs = seen.compare(&mut Listing {
+            let inputs = history.compare(&mut Listing {
                 files: files.into_iter().map(file).collect(),
                 ..listing(&[])
             });
-            let deletions = seen.has_missing.then_some("-");
-            seen.finish(stamps(&inputs), &Tally::default());
+            let deletions = history.has_missing.then_some("-");
+            history.finish(stamps(&inputs), &Tally::default());
             inputs
                 .files
                 .iter()
@@ -330,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn a_camera_whose_files_have_one_size_holds_nothing_back_for_long() {
+    fn stream_of_equally_sized_files_does_not_delay_deletions_forever() {
         let list = |round: u64| {
             (0..=round)
                 .map(|n| (n.to_string(), 2, 8))

@@ -4,7 +4,7 @@ use clap::ValueEnum;
 use omma_client::attributes::{boolean, float, integer, parse_timestamp, string, strings, timestamp};
 use omma_client::proto::AttributeValue;
 
-/// Type of a column, found from its cells or set by its name.
+/// The type of a column, inferred from its cells or declared in its header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Type {
     String,
@@ -25,7 +25,7 @@ const TYPES: [(&str, Type); 6] = [
 ];
 
 impl Type {
-    pub(super) fn named(name: &str) -> Option<Self> {
+    pub(super) fn from_name(name: &str) -> Option<Self> {
         TYPES.iter().find(|(word, _)| *word == name).map(|(_, kind)| *kind)
     }
 
@@ -36,17 +36,18 @@ impl Type {
             .map_or("", |(word, _)| word)
     }
 
-    /// Notations for this type, the usual one first.
-    pub(super) fn readings(self) -> Vec<CellFormat> {
+    /// Returns the formats of this type, most common first.
+    pub(super) fn formats(self) -> Vec<CellFormat> {
         CellFormat::value_variants()
             .iter()
             .copied()
-            .filter(|reading| reading.kind() == self)
+            .filter(|format| format.kind() == self)
             .collect()
     }
 }
 
-/// Notation of a column. All its cells have the same. From narrow to wide: the first one that fits all cells is used.
+/// The format that all cells of a column share. Inference picks the first variant that parses all cells, so variants
+/// are ordered from most to least specific.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum CellFormat {
     Integer,
@@ -84,42 +85,42 @@ impl CellFormat {
 }
 
 /// Separates the strings of a list within a cell.
-const BETWEEN_STRINGS: char = ';';
+const LIST_SEPARATOR: char = ';';
 
-/// Parses a cell; `None` if it has another notation.
-pub(super) fn value(cell: &str, reading: CellFormat) -> Option<AttributeValue> {
-    match reading {
+/// Parses a cell. Returns `None` if it is not in `format`.
+pub(super) fn parse_cell(cell: &str, format: CellFormat) -> Option<AttributeValue> {
+    match format {
         CellFormat::String => Some(string(cell)),
         CellFormat::Integer => cell.parse().ok().map(integer),
-        CellFormat::Float => number(cell),
+        CellFormat::Float => parse_float(cell),
         CellFormat::DecimalComma => {
             let (whole, fraction) = cell.rsplit_once(',').unwrap_or((cell, "0"));
-            number(&format!(
+            parse_float(&format!(
                 "{}.{fraction}",
-                ungrouped(whole, &['.', ' ', '\u{a0}', '\u{202f}', '\''])?
+                strip_grouping(whole, &['.', ' ', '\u{a0}', '\u{202f}', '\''])?
             ))
         }
         CellFormat::CommaGroups => {
             let (whole, fraction) = cell.split_once('.').unwrap_or((cell, "0"));
-            number(&format!("{}.{fraction}", ungrouped(whole, &[',', '\'', '’'])?))
+            parse_float(&format!("{}.{fraction}", strip_grouping(whole, &[',', '\'', '’'])?))
         }
         CellFormat::Bool if cell.eq_ignore_ascii_case("true") => Some(boolean(true)),
         CellFormat::Bool if cell.eq_ignore_ascii_case("false") => Some(boolean(false)),
         CellFormat::Bool => None,
         CellFormat::YearFirst | CellFormat::DayFirst | CellFormat::MonthFirst => {
-            parse_timestamp(&Moment::parse(cell)?.in_full(reading)?).map(timestamp)
+            parse_timestamp(&DateTimeParts::parse(cell)?.to_rfc3339(format)?).map(timestamp)
         }
-        CellFormat::List => list(cell).map(strings),
+        CellFormat::List => parse_list(cell).map(strings),
         CellFormat::Strings => Some(strings(
-            cell.split(BETWEEN_STRINGS)
+            cell.split(LIST_SEPARATOR)
                 .map(str::trim)
                 .filter(|part| !part.is_empty()),
         )),
     }
 }
 
-/// Parses a list of texts or numbers in brackets.
-fn list(cell: &str) -> Option<Vec<String>> {
+/// Parses a JSON or Python list of strings or numbers.
+fn parse_list(cell: &str) -> Option<Vec<String>> {
     let json = |text: &str| serde_json::from_str::<Vec<serde_json::Value>>(text).ok();
     let python = || json(&cell.replace('\'', "\"")).filter(|_| !cell.contains('"'));
     let text = |value: serde_json::Value| match value {
@@ -130,36 +131,37 @@ fn list(cell: &str) -> Option<Vec<String>> {
     json(cell).or_else(python)?.into_iter().map(text).collect()
 }
 
-fn number(text: &str) -> Option<AttributeValue> {
+fn parse_float(text: &str) -> Option<AttributeValue> {
     text.parse().ok().filter(|x: &f64| x.is_finite()).map(float)
 }
 
-/// Removes the separators of thousands from a whole number.
-fn ungrouped(text: &str, between: &[char]) -> Option<String> {
+/// Removes the thousands separators from an integer. Returns `None` if they are misplaced.
+fn strip_grouping(text: &str, separators: &[char]) -> Option<String> {
     let digits = text.trim_start_matches(['-', '+']);
-    let groups: Vec<&str> = digits.split(between).collect();
+    let groups: Vec<&str> = digits.split(separators).collect();
     let all_digits = groups
         .iter()
         .all(|group| !group.is_empty() && group.bytes().all(|b| b.is_ascii_digit()));
-    let of_three = groups.len() == 1 || (groups[0].len() <= 3 && groups[1..].iter().all(|group| group.len() == 3));
-    (all_digits && of_three).then(|| format!("{}{}", &text[..text.len() - digits.len()], groups.concat()))
+    let has_valid_groups =
+        groups.len() == 1 || (groups[0].len() <= 3 && groups[1..].iter().all(|group| group.len() == 3));
+    (all_digits && has_valid_groups).then(|| format!("{}{}", &text[..text.len() - digits.len()], groups.concat()))
 }
 
-/// Whether a cell is a placeholder for a missing value.
-pub(super) fn is_nothing(cell: &str) -> bool {
-    const WORDS: [&str; 16] = [
+/// Returns whether a cell is a placeholder for a missing value.
+pub(super) fn is_placeholder(cell: &str) -> bool {
+    const PLACEHOLDERS: [&str; 16] = [
         "", "-", "--", "–", "—", "?", "n/a", "na", "#n/a", "#nv", "k.a.", "k. a.", "nan", "null", "<na>", "\\n",
     ];
-    // What spreadsheets show in place of a result, in any language: #DIV/0!, #NAME?, #WERT!.
+    // Spreadsheet errors in any language, such as #DIV/0!, #NAME? and #WERT!.
     let is_error = cell.starts_with('#') && cell.ends_with(['!', '?']);
     // Cameras and databases write zeros if they do not know the time.
     let is_zero = cell.starts_with("0000:00:00") || cell.starts_with("0000-00-00");
-    is_error || is_zero || WORDS.contains(&cell.to_lowercase().as_str())
+    is_error || is_zero || PLACEHOLDERS.contains(&cell.to_lowercase().as_str())
 }
 
-/// Explains why digits are a name rather than a number, as for articles, barcodes and telephones: a number would lose
-/// some of their characters.
-pub(super) fn is_code(cell: &str) -> Option<&'static str> {
+/// Returns the reason if a numeric cell looks like an identifier, such as a SKU, barcode or phone number. Parsing it as
+/// a number would lose information.
+pub(super) fn identifier_reason(cell: &str) -> Option<&'static str> {
     let digits = cell.trim_start_matches(['-', '+']);
     let all_digits = digits.bytes().all(|b| b.is_ascii_digit());
     let exponent = digits.split_once(['e', 'E']).is_some_and(|(mantissa, exponent)| {
@@ -176,82 +178,92 @@ pub(super) fn is_code(cell: &str) -> Option<&'static str> {
     }
 }
 
-/// Years of two digits from this one on are in the twentieth century, as in most programs.
-const NINETEENS: &str = "70";
+/// Two-digit years from this one on are in the 1900s, and earlier ones are in the 2000s.
+const CENTURY_PIVOT: &str = "70";
 
 /// A date, with or without a time.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Moment<'a> {
+pub(super) struct DateTimeParts<'a> {
     date: [&'a str; 3],
-    between: char,
+    separator: char,
     /// "12:30" or "12:30:00.5"; may be empty.
     time: &'a str,
-    /// Hours to add to those of a clock with twelve, if it is one.
-    half: Option<u32>,
-    /// Time zone as in RFC 3339; `None` if there is none.
+    /// The hours to add for a 12-hour clock: 0 for AM, 12 for PM. `None` for a 24-hour clock.
+    am_pm_offset: Option<u32>,
+    /// The time zone in RFC 3339 format, if any.
     zone: Option<String>,
 }
 
-impl<'a> Moment<'a> {
+impl<'a> DateTimeParts<'a> {
     pub(super) fn parse(text: &'a str) -> Option<Self> {
         let (date, time) = text.split_once([' ', 'T', 't']).unwrap_or((text, ""));
-        let between = date
+        let separator = date
             .chars()
             .find(|c| !c.is_ascii_digit())
             .filter(|c| ['-', ':', '/', '.'].contains(c))?;
-        let date: Vec<&str> = date.split(between).collect();
+        let date: Vec<&str> = date.split(separator).collect();
+
         let time = time.trim();
         let end = time
             .find(|c: char| !c.is_ascii_digit() && ![':', '.', ','].contains(&c))
             .unwrap_or(time.len());
         let (time, rest) = time.split_at(end);
-        let half = match rest.trim().replace('.', "").to_uppercase().as_str() {
+        let am_pm_offset = match rest.trim().replace('.', "").to_uppercase().as_str() {
             "AM" => Some(0),
             "PM" => Some(12),
             _ => None,
         };
-        let zone = if half.is_some() { None } else { zoned(rest.trim())? };
+        let zone = if am_pm_offset.is_some() {
+            None
+        } else {
+            parse_zone(rest.trim())?
+        };
         Some(Self {
             date: date.try_into().ok()?,
-            between,
+            separator,
             time,
-            half,
+            am_pm_offset,
             zone,
         })
     }
 
-    /// Whether its year has two digits.
+    /// Returns whether the year has two digits.
     pub(super) fn has_short_year(&self) -> bool {
         self.date.iter().all(|part| part.len() < 4)
     }
 
-    /// Whether it has a time but no time zone.
+    /// Returns whether there is a time but no time zone.
     pub(super) fn lacks_zone(&self) -> bool {
         self.zone.is_none() && !self.time.is_empty()
     }
 
-    /// Converts it to RFC 3339.
-    fn in_full(&self, reading: CellFormat) -> Option<String> {
+    /// Converts the parts to RFC 3339, taking the order of year, month and day from `format`.
+    fn to_rfc3339(&self, format: CellFormat) -> Option<String> {
         let [a, b, c] = self.date;
-        let (year, month, day) = match (reading, self.between) {
-            (CellFormat::YearFirst, between) if a.len() == 4 || between == '/' => (a, b, c),
+        let (year, month, day) = match (format, self.separator) {
+            (CellFormat::YearFirst, separator) if a.len() == 4 || separator == '/' => (a, b, c),
             (CellFormat::DayFirst, '.' | '/' | '-') => (c, b, a),
             (CellFormat::MonthFirst, '/' | '-') => (c, a, b),
             _ => return None,
         };
-        let digits =
-            |text: &str, most: usize| (1..=most).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_digit());
+
+        let digits = |text: &str, max_len: usize| {
+            (1..=max_len).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_digit())
+        };
         let mut time = if self.time.is_empty() { "0:00" } else { self.time }.splitn(3, ':');
         let hour = time.next()?;
         let minute = time.next()?;
         let second = time.next().unwrap_or("00").replace(',', ".");
-        let hour = match self.half {
-            Some(half) => (hour.parse::<u32>().ok().filter(|hour| (1..=12).contains(hour))? % 12 + half).to_string(),
+        let hour = match self.am_pm_offset {
+            Some(am_pm_offset) => {
+                (hour.parse::<u32>().ok().filter(|hour| (1..=12).contains(hour))? % 12 + am_pm_offset).to_string()
+            }
             None => hour.to_owned(),
         };
-        // Hyphens and colons leave open where two digits of a year would stand.
-        let year = match (year.len(), self.between) {
-            (2, '.' | '/') => format!("{}{year}", if year < NINETEENS { 20 } else { 19 }),
+
+        // With hyphens or colons, the position of a two-digit year is ambiguous.
+        let year = match (year.len(), self.separator) {
+            (2, '.' | '/') => format!("{}{year}", if year < CENTURY_PIVOT { 20 } else { 19 }),
             _ => year.to_owned(),
         };
         let valid = year.len() == 4
@@ -262,8 +274,9 @@ impl<'a> Moment<'a> {
     }
 }
 
-/// Converts a time zone to RFC 3339: "Z" or "+02:00". Databases write "+02", others "+0200" or "UTC".
-fn zoned(text: &str) -> Option<Option<String>> {
+/// Converts a time zone such as "+02", "+0200" or "UTC" to RFC 3339. Returns `Some(None)` if `text` is empty, and
+/// `None` if it is invalid.
+fn parse_zone(text: &str) -> Option<Option<String>> {
     let digits = text.get(1..).unwrap_or_default();
     match (text, digits.len()) {
         ("", _) => Some(None),
@@ -280,8 +293,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_written_in_three_ways() {
-        for (cell, reading, expected) in [
+    fn parses_three_number_formats() {
+        for (cell, format, expected) in [
             ("1234.5", CellFormat::Float, Some(1234.5)),
             ("1,5", CellFormat::Float, None),
             ("inf", CellFormat::Float, None),
@@ -296,28 +309,31 @@ mod tests {
             ("1,5", CellFormat::CommaGroups, None),
             ("", CellFormat::DecimalComma, None),
         ] {
-            assert_eq!(value(cell, reading), expected.map(float), "{cell} {reading:?}");
+            assert_eq!(parse_cell(cell, format), expected.map(float), "{cell} {format:?}");
         }
     }
 
     #[test]
-    fn lists_are_those_of_programs() {
-        let of = |cell| value(cell, CellFormat::List);
-        assert_eq!(of(r#"["cat", "it's", 5]"#), Some(strings(["cat", "it's", "5"])));
+    fn parses_json_and_python_lists() {
+        let parse = |cell| parse_cell(cell, CellFormat::List);
+        assert_eq!(parse(r#"["cat", "it's", 5]"#), Some(strings(["cat", "it's", "5"])));
         assert_eq!(
-            (of("['cat', 'dog']"), of("[]")),
+            (parse("['cat', 'dog']"), parse("[]")),
             (Some(strings(["cat", "dog"])), Some(strings([""; 0])))
         );
-        assert_eq!([of("[cat]"), of("cat"), of(r#"[["cat"]]"#)], [None, None, None]);
+        assert_eq!(
+            [parse("[cat]"), parse("cat"), parse(r#"[["cat"]]"#)],
+            [None, None, None]
+        );
     }
 
     #[test]
-    fn names_made_of_digits_are_no_numbers() {
+    fn detects_identifiers_and_placeholders() {
         for code in ["00417", "-01", "+4915112345678", "123456789012345678901", "12E4"] {
-            assert!(is_code(code).is_some(), "{code}");
+            assert!(identifier_reason(code).is_some(), "{code}");
         }
         for number in ["0", "0.5", "-0.5", "417", "+5", "1.2e5", "1e+20", "9223372036854775807"] {
-            assert_eq!(is_code(number), None, "{number}");
+            assert_eq!(identifier_reason(number), None, "{number}");
         }
         assert!(
             [
@@ -332,20 +348,20 @@ mod tests {
                 "0000:00:00 00:00:00"
             ]
             .iter()
-            .all(|cell| is_nothing(cell))
+            .all(|cell| is_placeholder(cell))
         );
-        assert!(!is_nothing("no") && !is_nothing("0"));
+        assert!(!is_placeholder("no") && !is_placeholder("0"));
     }
 
     #[test]
-    fn times_are_those_of_cameras_databases_and_spreadsheets() {
-        let seconds = |cell, reading| match value(cell, reading)?.kind? {
+    fn parses_times_from_cameras_databases_and_spreadsheets() {
+        let seconds = |cell, format| match parse_cell(cell, format)?.kind? {
             omma_client::proto::attribute_value::Kind::TimestampValue(time) => Some(time.seconds),
             _ => None,
         };
         let half_past_noon = seconds("2024-05-01T12:30:00Z", CellFormat::YearFirst);
         assert_eq!(half_past_noon, Some(1_714_566_600));
-        for (cell, reading) in [
+        for (cell, format) in [
             ("2024-05-01 12:30:00", CellFormat::YearFirst),
             ("2024:05:01 12:30:00", CellFormat::YearFirst),
             ("2024-05-01T12:30", CellFormat::YearFirst),
@@ -361,7 +377,7 @@ mod tests {
             ("1.5.24 12:30", CellFormat::DayFirst),
             ("5/1/24 12:30 PM", CellFormat::MonthFirst),
         ] {
-            assert_eq!(seconds(cell, reading), half_past_noon, "{cell}");
+            assert_eq!(seconds(cell, format), half_past_noon, "{cell}");
         }
         assert_eq!(
             seconds("5/2/2024 12:30 AM", CellFormat::MonthFirst),

@@ -6,40 +6,56 @@ use std::path::Path;
 use super::table::{id_column, is_id};
 use super::text;
 
-/// The text in the column `wanted` for each picture, or in the first of `usual` that there is. Empty cells are left
-/// out. A picture may be there several times, but with one text. An error is a whole sentence.
-pub fn read_column(path: &Path, wanted: Option<&str>, usual: &[&str]) -> Result<HashMap<String, String>, String> {
+/// Returns the non-empty cells of one column, by image ID. Reads the column `column_name`, or if that is `None`, the
+/// first of `default_names` that exists.
+///
+/// # Errors
+/// Fails if the file cannot be parsed, the column does not exist, or an image has two different values.
+pub fn read_column(
+    path: &Path,
+    column_name: Option<&str>,
+    default_names: &[&str],
+) -> Result<HashMap<String, String>, String> {
     let bytes = std::fs::read(path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
     text::decode(bytes)
-        .and_then(|(text, _)| column(&text, wanted, usual))
-        .map_err(|why| format!("{}: {why}", path.display()))
+        .and_then(|(text, _)| parse_column(&text, column_name, default_names))
+        .map_err(|reason| format!("{}: {reason}", path.display()))
 }
 
-fn column(text: &str, wanted: Option<&str>, usual: &[&str]) -> Result<HashMap<String, String>, String> {
+fn parse_column(
+    text: &str,
+    column_name: Option<&str>,
+    default_names: &[&str],
+) -> Result<HashMap<String, String>, String> {
     let (separator, _, text) = text::separator(text, is_id);
     let (headers, rows) = text::records(text, separator)?;
     let id_column = id_column(&headers, &rows)?;
-    let names = wanted.map_or_else(|| usual.to_vec(), |name| vec![name]);
-    let place = |name: &&str| headers.iter().position(|header| header.eq_ignore_ascii_case(name));
-    let column = names.iter().find_map(place).ok_or_else(|| {
-        let all: Vec<_> = headers.iter().take(20).collect();
-        format!("there is no column {}, only: {}", names.join(" or "), all.join(", "))
+    let names = column_name.map_or_else(|| default_names.to_vec(), |name| vec![name]);
+    let position = |name: &&str| headers.iter().position(|header| header.eq_ignore_ascii_case(name));
+    let column = names.iter().find_map(position).ok_or_else(|| {
+        let available: Vec<_> = headers.iter().take(20).collect();
+        format!(
+            "there is no column {}, only: {}",
+            names.join(" or "),
+            available.join(", ")
+        )
     })?;
-    let mut found = HashMap::new();
+
+    let mut values = HashMap::new();
     for row in &rows {
         let id = row.get(id_column).unwrap_or_default();
         let cell = row.get(column).unwrap_or_default();
         if id.is_empty() || cell.is_empty() {
             continue;
         }
-        if let Some(other) = found
+        if let Some(other) = values
             .insert(id.to_owned(), cell.to_owned())
             .filter(|other| other != cell)
         {
             return Err(format!("{id:?} occurs twice, as {other:?} and {cell:?}"));
         }
     }
-    Ok(found)
+    Ok(values)
 }
 
 #[cfg(test)]
@@ -48,16 +64,16 @@ mod tests {
 
     #[test]
     fn a_column_is_read_as_text() {
-        let usual = ["label", "class"];
+        let default_names = ["label", "class"];
         let table = "path;Class;size\na.jpg;007;1\nb.jpg;;2\na.jpg;007;3\n";
-        let of = |wanted| column(table, wanted, &usual);
-        assert_eq!(of(None).unwrap(), [("a.jpg".to_owned(), "007".to_owned())].into());
+        let read = |column_name| parse_column(table, column_name, &default_names);
+        assert_eq!(read(None).unwrap(), [("a.jpg".to_owned(), "007".to_owned())].into());
         assert_eq!(
-            of(Some("size")).unwrap_err(),
+            read(Some("size")).unwrap_err(),
             "\"a.jpg\" occurs twice, as \"1\" and \"3\""
         );
         assert_eq!(
-            of(Some("kind")).unwrap_err(),
+            read(Some("kind")).unwrap_err(),
             "there is no column kind, only: path, Class, size"
         );
     }

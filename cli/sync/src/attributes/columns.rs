@@ -1,126 +1,131 @@
-//! Finds the type of a column from all its cells. Pure.
+//! Infers the type of a column from its cells.
 
 use clap::ValueEnum;
 use omma_client::proto::AttributeValue;
 
-use super::cells::{CellFormat, Moment, Type, is_code, value};
-use super::units::{unit_of, without_unit};
+use super::cells::{CellFormat, DateTimeParts, Type, identifier_reason, parse_cell};
+use super::units::{find_unit, without_unit};
 
-/// Notation of a column, and the reason for it, if that is not obvious.
+/// The format of a column, with an explanation for the user if the choice is not obvious.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct ColumnNotation {
-    pub(super) reading: CellFormat,
+    pub(super) format: CellFormat,
     /// The unit that all cells have.
     unit: Option<&'static str>,
-    pub(super) why: Option<String>,
+    pub(super) reason: Option<String>,
 }
 
 impl ColumnNotation {
-    /// The column is text, whatever its cells look like.
-    pub(super) fn text(why: String) -> Self {
+    /// Returns the format of a column that is read as strings, regardless of its cells.
+    pub(super) fn text(reason: String) -> Self {
         Self {
-            reading: CellFormat::String,
+            format: CellFormat::String,
             unit: None,
-            why: Some(why),
+            reason: Some(reason),
         }
     }
 
-    /// Parses a cell; `None` if it has another notation.
-    pub(super) fn value(&self, cell: &str) -> Option<AttributeValue> {
+    /// Parses a cell. Returns `None` if it is not in the column's format.
+    pub(super) fn parse_cell(&self, cell: &str) -> Option<AttributeValue> {
         let number = self.unit.and_then(|unit| without_unit(cell, unit));
-        value(number.unwrap_or(cell), self.reading)
+        parse_cell(number.unwrap_or(cell), self.format)
     }
 }
 
-/// Finds the notation of a column. `cells` are its non-empty cells with their line numbers. Unless commas separate the
-/// columns, a comma in a number is more likely a decimal comma.
-pub(super) fn reading_of(cells: &[(u64, &str)], separator: u8) -> ColumnNotation {
-    let mut readings = CellFormat::value_variants().to_vec();
+/// Infers the format of a column from its non-empty `cells` and their line numbers. A comma in a number is preferably
+/// read as a decimal comma, unless commas also separate the columns.
+pub(super) fn infer_format(cells: &[(u64, &str)], separator: u8) -> ColumnNotation {
+    let mut formats = CellFormat::value_variants().to_vec();
     if separator == b',' {
-        readings.swap(2, 3);
+        // Try `CommaGroups` before `DecimalComma`.
+        formats.swap(2, 3);
     }
+
     let unit = first_unit(cells).filter(|unit| cells.iter().all(|(_, cell)| without_unit(cell, unit).is_some()));
-    let numbers = without(cells, unit);
-    let fits = |reading: &CellFormat| numbers.iter().all(|(_, cell)| value(cell, *reading).is_some());
-    let reading = readings.iter().copied().find(fits).unwrap_or(CellFormat::String);
-    if let Some(why) = better_as_text(&numbers, reading).or_else(|| ambiguous_separator(&numbers, reading, separator)) {
-        return ColumnNotation::text(why);
+    let numbers = strip_units(cells, unit);
+    let parses_all = |format: &CellFormat| numbers.iter().all(|(_, cell)| parse_cell(cell, *format).is_some());
+    let format = formats.iter().copied().find(parses_all).unwrap_or(CellFormat::String);
+    if let Some(reason) =
+        explain_string_fallback(&numbers, format).or_else(|| explain_ambiguous_separator(&numbers, format, separator))
+    {
+        return ColumnNotation::text(reason);
     }
-    let why = match reading {
+
+    let reason = match format {
         CellFormat::String => {
-            odd_cell(&without(cells, first_unit(cells)), &readings).or_else(|| unknown_notation(cells))
+            explain_outlier(&strip_units(cells, first_unit(cells)), &formats).or_else(|| explain_unknown_format(cells))
         }
-        _ => how(&numbers, reading, unit),
+        _ => describe_format(&numbers, format, unit),
     };
-    ColumnNotation { reading, unit, why }
+    ColumnNotation { format, unit, reason }
 }
 
-/// For a column whose name sets its type: the notation that fits most cells.
-pub(super) fn reading_as(cells: &[(u64, &str)], kind: Type) -> ColumnNotation {
+/// Returns the format of the declared type `kind` that parses the most cells.
+pub(super) fn best_format_for_type(cells: &[(u64, &str)], kind: Type) -> ColumnNotation {
     let unit = first_unit(cells).filter(|_| matches!(kind, Type::Integer | Type::Float));
-    let numbers = without(cells, unit);
-    let fitting = |reading: &CellFormat| {
+    let numbers = strip_units(cells, unit);
+    let count_valid = |format: &CellFormat| {
         numbers
             .iter()
-            .filter(|(_, cell)| value(cell, *reading).is_some())
+            .filter(|(_, cell)| parse_cell(cell, *format).is_some())
             .count()
     };
-    // The first of equally good ones.
-    let reading = kind
-        .readings()
+    // Reverse the order, so that the first format wins a tie.
+    let format = kind
+        .formats()
         .into_iter()
         .rev()
-        .max_by_key(fitting)
+        .max_by_key(count_valid)
         .unwrap_or(CellFormat::String);
     ColumnNotation {
-        reading,
+        format,
         unit,
-        why: how(&numbers, reading, unit),
+        reason: describe_format(&numbers, format, unit),
     }
 }
 
 fn first_unit(cells: &[(u64, &str)]) -> Option<&'static str> {
-    cells.iter().find_map(|(_, cell)| unit_of(cell))
+    cells.iter().find_map(|(_, cell)| find_unit(cell))
 }
 
-/// The cells, without the unit where they have it.
-fn without<'a>(cells: &[(u64, &'a str)], unit: Option<&str>) -> Vec<(u64, &'a str)> {
+/// Removes `unit` from the cells that have it.
+fn strip_units<'a>(cells: &[(u64, &'a str)], unit: Option<&str>) -> Vec<(u64, &'a str)> {
     let number = |cell: &'a str| unit.and_then(|unit| without_unit(cell, unit)).unwrap_or(cell);
     cells.iter().map(|(line, cell)| (*line, number(cell))).collect()
 }
 
-/// Says how numbers and times are read, if that is not obvious.
-fn how(cells: &[(u64, &str)], reading: CellFormat, unit: Option<&str>) -> Option<String> {
-    let some = |is_such: fn(&Moment<'_>) -> bool| {
-        let mut times = cells.iter().filter(|_| reading.kind() == Type::Timestamp);
-        times.any(|(_, cell)| Moment::parse(cell).is_some_and(|moment| is_such(&moment)))
+/// Describes any non-obvious choices in how numbers and times are parsed.
+fn describe_format(cells: &[(u64, &str)], format: CellFormat, unit: Option<&str>) -> Option<String> {
+    let any_time = |predicate: fn(&DateTimeParts<'_>) -> bool| {
+        let mut times = cells.iter().filter(|_| format.kind() == Type::Timestamp);
+        times.any(|(_, cell)| DateTimeParts::parse(cell).is_some_and(|time| predicate(&time)))
     };
     let parts = [
         unit.map(|unit| format!("in {unit}")),
-        (reading == CellFormat::DecimalComma).then(|| "with a decimal comma".to_owned()),
-        (reading == CellFormat::CommaGroups).then(|| "with separated thousands".to_owned()),
-        some(|moment| moment.has_short_year()).then(|| "with years from 1970 to 2069".to_owned()),
-        some(|moment| moment.lacks_zone()).then(|| "in UTC, as there is no time zone".to_owned()),
+        (format == CellFormat::DecimalComma).then(|| "with a decimal comma".to_owned()),
+        (format == CellFormat::CommaGroups).then(|| "with separated thousands".to_owned()),
+        any_time(|time| time.has_short_year()).then(|| "with years from 1970 to 2069".to_owned()),
+        any_time(|time| time.lacks_zone()).then(|| "in UTC, as there is no time zone".to_owned()),
     ];
     let parts: Vec<String> = parts.into_iter().flatten().collect();
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
-/// Explains why a column is text although its cells look like numbers or times.
-fn better_as_text(cells: &[(u64, &str)], reading: CellFormat) -> Option<String> {
-    match reading.kind() {
+/// Returns the reason if a column must be read as strings although its cells parse as numbers or times.
+fn explain_string_fallback(cells: &[(u64, &str)], format: CellFormat) -> Option<String> {
+    match format.kind() {
         Type::Integer | Type::Float => cells
             .iter()
-            .find_map(|(_, cell)| Some(format!("as {cell:?} {}", is_code(cell)?))),
+            .find_map(|(_, cell)| Some(format!("as {cell:?} {}", identifier_reason(cell)?))),
         Type::Timestamp => {
             let others = [CellFormat::YearFirst, CellFormat::DayFirst, CellFormat::MonthFirst]
                 .into_iter()
-                .filter(|r| *r != reading);
-            let mut others = others.filter(|other| cells.iter().all(|(_, cell)| value(cell, *other).is_some()));
+                .filter(|r| *r != format);
+            let mut others = others.filter(|other| cells.iter().all(|(_, cell)| parse_cell(cell, *other).is_some()));
             let cell = others.find_map(|other| {
                 cells
                     .iter()
-                    .find(|(_, cell)| value(cell, other) != value(cell, reading))
+                    .find(|(_, cell)| parse_cell(cell, other) != parse_cell(cell, format))
             });
             cell.map(|(_, cell)| format!("as it is unclear which part of {cell:?} is the day: write it as 2024-12-31"))
         }
@@ -128,17 +133,18 @@ fn better_as_text(cells: &[(u64, &str)], reading: CellFormat) -> Option<String> 
     }
 }
 
-/// Explains that a number such as 1.234 may be about one or more than a thousand. Only where commas separate the
-/// columns, points and commas in numbers are certainly those of programs.
-fn ambiguous_separator(cells: &[(u64, &str)], reading: CellFormat, separator: u8) -> Option<String> {
+/// Returns an explanation if the separator in numbers such as 1.234 could mark either decimals or thousands.
+/// Comma-separated files are assumed to use the English convention.
+fn explain_ambiguous_separator(cells: &[(u64, &str)], format: CellFormat, separator: u8) -> Option<String> {
     let parts = |cell: &str| {
         let (whole, rest) = cell.trim_start_matches(['-', '+']).split_once(['.', ','])?;
         let all_digits = [whole, rest]
             .iter()
             .all(|part| part.bytes().all(|b| b.is_ascii_digit()));
-        let of_three = (1..=3).contains(&whole.len()) && !whole.starts_with('0') && rest.len() == 3;
-        (all_digits && of_three).then(|| (whole.to_owned(), rest.to_owned()))
+        let may_be_thousands = (1..=3).contains(&whole.len()) && !whole.starts_with('0') && rest.len() == 3;
+        (all_digits && may_be_thousands).then(|| (whole.to_owned(), rest.to_owned()))
     };
+
     let separated: Vec<&str> = cells
         .iter()
         .map(|(_, cell)| *cell)
@@ -146,14 +152,14 @@ fn ambiguous_separator(cells: &[(u64, &str)], reading: CellFormat, separator: u8
         .collect();
     let (whole, rest) = parts(separated.first()?)?;
     let unclear =
-        reading.kind() == Type::Float && separator != b',' && separated.iter().all(|cell| parts(cell).is_some());
+        format.kind() == Type::Float && separator != b',' && separated.iter().all(|cell| parts(cell).is_some());
     let cell = separated[0];
     unclear
         .then(|| format!("as {cell:?} may be {whole}{rest} or {whole}.{rest}: write {whole}{rest} or {whole}.{rest}0"))
 }
 
-/// Explains why a column is text although at least half of its cells look like numbers, times or bools.
-fn unknown_notation(cells: &[(u64, &str)]) -> Option<String> {
+/// Returns an explanation if at least half of the cells look like numbers, times or booleans in an unsupported format.
+fn explain_unknown_format(cells: &[(u64, &str)]) -> Option<String> {
     const MONTHS: [&str; 12] = [
         "january",
         "february",
@@ -169,13 +175,14 @@ fn unknown_notation(cells: &[(u64, &str)]) -> Option<String> {
         "december",
     ];
     const BOOLS: [&str; 10] = ["yes", "no", "y", "n", "ja", "nein", "oui", "non", "si", "sí"];
-    let most = |is_such: &dyn Fn(&str) -> bool| {
-        let such: Vec<&str> = cells
+
+    let majority_example = |predicate: &dyn Fn(&str) -> bool| {
+        let matching: Vec<&str> = cells
             .iter()
             .map(|(_, cell)| *cell)
-            .filter(|cell| is_such(cell))
+            .filter(|cell| predicate(cell))
             .collect();
-        such.first().copied().filter(|_| such.len() * 2 >= cells.len())
+        matching.first().copied().filter(|_| matching.len() * 2 >= cells.len())
     };
     let has_month = |cell: &str| {
         let mut words = cell.split(|c: char| !c.is_alphabetic()).map(str::to_lowercase);
@@ -189,7 +196,8 @@ fn unknown_notation(cells: &[(u64, &str)]) -> Option<String> {
         all_numbers && (parts.len() > 2 || cell.contains(':'))
     };
     let is_time = |cell: &str| has_month(cell) || has_parts(cell);
-    if let Some(cell) = most(&is_time) {
+
+    if let Some(cell) = majority_example(&is_time) {
         return Some(format!(
             "as {cell:?} is not a time in a known notation: write it as 2024-12-31 14:30"
         ));
@@ -198,37 +206,44 @@ fn unknown_notation(cells: &[(u64, &str)]) -> Option<String> {
     if let Some((_, cell)) = cells.first().filter(|_| cells.iter().all(|(_, cell)| is_bool(cell))) {
         return Some(format!("as {cell:?} is a word: write true or false"));
     }
-    most(&is_mostly_number).map(|cell| format!("as {cell:?} is more than a number"))
+    majority_example(&is_mostly_number).map(|cell| format!("as {cell:?} is more than a number"))
 }
 
-/// Whether a cell begins with a digit, or has as many digits as letters.
+/// Returns whether a cell starts with a digit, or has at least as many digits as letters.
 fn is_mostly_number(cell: &str) -> bool {
     let digits = cell.chars().filter(char::is_ascii_digit).count();
     let letters = cell.chars().filter(|c| c.is_alphabetic()).count();
     cell.starts_with(|c: char| c.is_ascii_digit()) || (digits > 0 && digits >= letters)
 }
 
-/// The first cell that made a column text, if at least half of the cells have a narrower type.
-fn odd_cell(cells: &[(u64, &str)], readings: &[CellFormat]) -> Option<String> {
-    let narrow = readings
+/// Describes the first cell that forced a column to be strings, if at least half of the cells have a more specific
+/// type.
+fn explain_outlier(cells: &[(u64, &str)], formats: &[CellFormat]) -> Option<String> {
+    let specific_formats = formats
         .iter()
-        .filter(|reading| !matches!(reading, CellFormat::String | CellFormat::Strings));
-    let fitting = |reading: CellFormat| cells.iter().filter(|(_, cell)| value(cell, reading).is_some()).count();
-    let (most, reading) = narrow
-        .map(|reading| (fitting(*reading), *reading))
+        .filter(|format| !matches!(format, CellFormat::String | CellFormat::Strings));
+    let count_valid = |format: CellFormat| {
+        cells
+            .iter()
+            .filter(|(_, cell)| parse_cell(cell, format).is_some())
+            .count()
+    };
+    let (valid_count, format) = specific_formats
+        .map(|format| (count_valid(*format), *format))
         .max_by_key(|(count, _)| *count)?;
     let (line, cell) = cells
         .iter()
-        .find(|(_, cell)| value(cell, reading).is_none())
-        .filter(|_| most * 2 >= cells.len())?;
-    let others = match reading.kind() {
+        .find(|(_, cell)| parse_cell(cell, format).is_none())
+        .filter(|_| valid_count * 2 >= cells.len())?;
+
+    let type_name = match format.kind() {
         Type::Timestamp => "times",
         Type::Bool => "bools",
         Type::Strings => "lists",
         _ => "numbers",
     };
     Some(format!(
-        "because of {cell:?} in line {line}, while {most} of {} cells are {others}",
+        "because of {cell:?} in line {line}, while {valid_count} of {} cells are {type_name}",
         cells.len()
     ))
 }
@@ -239,17 +254,17 @@ mod tests {
 
     use super::*;
 
-    fn notation(cells: &[&str], separator: u8) -> (CellFormat, String) {
+    fn infer(cells: &[&str], separator: u8) -> (CellFormat, String) {
         let cells: Vec<_> = (2..).zip(cells.iter().copied()).collect();
-        let ColumnNotation { reading, why, .. } = reading_of(&cells, separator);
-        (reading, why.unwrap_or_default())
+        let ColumnNotation { format, reason, .. } = infer_format(&cells, separator);
+        (format, reason.unwrap_or_default())
     }
 
     #[test]
-    fn all_cells_decide_the_type_of_a_column() {
+    fn type_is_inferred_from_all_cells() {
         let unclear = |cell| format!("as it is unclear which part of {cell:?} is the day: write it as 2024-12-31");
         let not_a_time = |cell| format!("as {cell:?} is not a time in a known notation: write it as 2024-12-31 14:30");
-        for (cells, separator, reading, why) in [
+        for (cells, separator, format, reason) in [
             (&["1", "2"][..], b',', CellFormat::Integer, ""),
             (&["1", "2.5"], b';', CellFormat::Float, ""),
             (&["1,5", "2"], b';', CellFormat::DecimalComma, "with a decimal comma"),
@@ -366,18 +381,21 @@ mod tests {
             (&["red", "blue", "5"], b',', CellFormat::String, ""),
             (&[], b',', CellFormat::Integer, ""),
         ] {
-            assert_eq!(notation(cells, separator), (reading, why.to_owned()), "{cells:?}");
+            assert_eq!(infer(cells, separator), (format, reason.to_owned()), "{cells:?}");
         }
     }
 
     #[test]
     fn a_requested_type_applies_to_all_cells() {
-        let reading = |cells: &[(u64, &str)], kind| reading_as(cells, kind).reading;
-        assert_eq!(reading(&[(2, "1,5")], Type::Float), CellFormat::DecimalComma);
-        assert_eq!(reading(&[(2, "00417")], Type::Integer), CellFormat::Integer);
-        assert_eq!(reading(&[(2, "cheap")], Type::Float), CellFormat::Float);
-        let odd = reading_as(&[(2, "cheap"), (3, "1,5 €")], Type::Float);
-        assert_eq!((odd.value("1,5 €"), odd.value("cheap")), (Some(float(1.5)), None));
-        assert_eq!(reading(&[(2, "03/05/2024")], Type::Timestamp), CellFormat::DayFirst);
+        let format = |cells: &[(u64, &str)], kind| best_format_for_type(cells, kind).format;
+        assert_eq!(format(&[(2, "1,5")], Type::Float), CellFormat::DecimalComma);
+        assert_eq!(format(&[(2, "00417")], Type::Integer), CellFormat::Integer);
+        assert_eq!(format(&[(2, "cheap")], Type::Float), CellFormat::Float);
+        let column = best_format_for_type(&[(2, "cheap"), (3, "1,5 €")], Type::Float);
+        assert_eq!(
+            (column.parse_cell("1,5 €"), column.parse_cell("cheap")),
+            (Some(float(1.5)), None)
+        );
+        assert_eq!(format(&[(2, "03/05/2024")], Type::Timestamp), CellFormat::DayFirst);
     }
 }

@@ -6,13 +6,13 @@ use omma_client::attributes::{boolean, float, integer, string, strings};
 use omma_client::proto::AttributeValue;
 use serde_json::Value;
 
-use super::cells::{CellFormat, Type, value};
-use super::odd_values::OddValues;
-use super::{AsText, Attributes, Table, keep, split_name, type_name};
+use super::cells::{CellFormat, Type, parse_cell};
+use super::invalid_values::InvalidValues;
+use super::{Attributes, StringColumns, Table, push_row, split_name, type_name};
 
-pub(super) fn parse(text: &str, as_text: &AsText) -> Result<Table, String> {
-    let mut named = Vec::new();
-    let mut odd = OddValues::default();
+pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Table, String> {
+    let mut rows = Vec::new();
+    let mut invalid_values = InvalidValues::default();
     for (line, text) in (1..).zip(text.lines()).filter(|(_, text)| !text.trim().is_empty()) {
         let object: serde_json::Map<String, Value> =
             serde_json::from_str(text).map_err(|e| format!("line {line}: is not a JSON object: {e}"))?;
@@ -20,54 +20,59 @@ pub(super) fn parse(text: &str, as_text: &AsText) -> Result<Table, String> {
             .get("id")
             .and_then(Value::as_str)
             .ok_or_else(|| format!("line {line}: has no \"id\""))?;
+
         let mut attributes = Attributes::new();
         for (name, value) in object.iter().filter(|(name, value)| *name != "id" && !value.is_null()) {
             let (name, kind) = split_name(name);
-            let kind = kind.or_else(|| as_text.contains_key(name).then_some(Type::String));
+            let kind = kind.or_else(|| string_columns.contains_key(name).then_some(Type::String));
             match (from_json(value, kind), kind) {
                 (Some(value), _) => _ = attributes.insert(name.to_owned(), value),
-                (None, Some(kind)) => odd.add(name, &format!("line {line}, {name}: {value} is not of type {kind:?}")),
+                (None, Some(kind)) => {
+                    invalid_values.add(name, &format!("line {line}, {name}: {value} is not of type {kind:?}"))
+                }
                 (None, None) => {
-                    odd.add(
+                    invalid_values.add(
                         name,
-                        &format!("line {line}, {name}: {value} is not a text, number, bool or list of texts"),
+                        &format!("line {line}, {name}: {value} is not a string, number, bool or list of strings"),
                     );
                 }
             }
         }
-        keep(&mut named, id, attributes, line)?;
+        push_row(&mut rows, id, attributes, line)?;
     }
-    let understood = Some(understood(&named, as_text)).filter(|text| !text.is_empty());
+
+    let summary = Some(summarize_types(&rows, string_columns)).filter(|text| !text.is_empty());
     Ok(Table {
-        first_odd_values: odd.first_by_attribute(),
-        odd: odd.summarise(&named)?,
-        named,
-        understood,
+        first_errors: invalid_values.first_by_attribute(),
+        invalid_values: invalid_values.summarize(&rows)?,
+        rows,
+        summary,
     })
 }
 
-/// One sentence on the types of each attribute.
-fn understood(named: &[(String, Attributes)], as_text: &AsText) -> String {
+/// Summarizes the type of each attribute for the user.
+fn summarize_types(rows: &[(String, Attributes)], string_columns: &StringColumns) -> String {
     let mut types: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for (name, value) in named.iter().flat_map(|(_, attributes)| attributes) {
+    for (name, value) in rows.iter().flat_map(|(_, attributes)| attributes) {
         types.entry(name).or_default().insert(type_name(value));
     }
-    let one = |(name, types): (&str, BTreeSet<&str>)| {
-        let all: Vec<_> = types.into_iter().collect();
-        let why = match (all.as_slice(), as_text.get(name)) {
+
+    let describe = |(name, types): (&str, BTreeSet<&str>)| {
+        let names: Vec<_> = types.into_iter().collect();
+        let reason = match (names.as_slice(), string_columns.get(name)) {
             ([_, _, ..], _) => " (mixed)".to_owned(),
-            (["string"], Some(why)) => format!(" ({why})"),
+            (["string"], Some(reason)) => format!(" ({reason})"),
             _ => String::new(),
         };
-        format!("{name} is {}{why}", all.join(" or "))
+        format!("{name} is {}{reason}", names.join(" or "))
     };
-    types.into_iter().map(one).collect::<Vec<_>>().join("; ")
+    types.into_iter().map(describe).collect::<Vec<_>>().join("; ")
 }
 
 fn from_json(json: &Value, kind: Option<Type>) -> Option<AttributeValue> {
     match (json, kind) {
-        (Value::String(text), None) => value(text, CellFormat::String),
-        (Value::String(text), Some(kind)) => kind.readings().into_iter().find_map(|reading| value(text, reading)),
+        (Value::String(text), None) => parse_cell(text, CellFormat::String),
+        (Value::String(text), Some(kind)) => kind.formats().into_iter().find_map(|format| parse_cell(text, format)),
         (Value::Bool(b), None | Some(Type::Bool)) => Some(boolean(*b)),
         (Value::Number(n), Some(Type::Float)) => n.as_f64().map(float),
         (Value::Number(n), Some(Type::String)) => Some(string(n.to_string())),
@@ -90,10 +95,10 @@ mod tests {
     use crate::attributes::AttributesById;
 
     fn parse(text: &str) -> Result<Table, String> {
-        super::parse(text, &AsText::new())
+        super::parse(text, &StringColumns::new())
     }
 
-    fn of(pairs: &[(&str, AttributeValue)]) -> Attributes {
+    fn attributes(pairs: &[(&str, AttributeValue)]) -> Attributes {
         pairs
             .iter()
             .map(|(name, value)| ((*name).to_owned(), value.clone()))
@@ -101,17 +106,17 @@ mod tests {
     }
 
     #[test]
-    fn json_lines_have_json_types_unless_a_name_says_more() {
+    fn values_keep_their_json_types_unless_declared() {
         let text = r#"
             {"id": "a", "s": "x", "n": 3, "x": 3.0, "b": false, "l": ["p", "q"], "none": null}
             {"id": "b", "t:timestamp": "1970-01-01 00:00:01", "f:float": 3, "odd:name": 1}"#;
         let table = parse(text).unwrap();
         assert!(
             table
-                .understood
+                .summary
                 .is_some_and(|text| text.starts_with("b is bool; f is float; l is strings; n is integer"))
         );
-        let given: AttributesById = table.named.into_iter().collect();
+        let user_attributes: AttributesById = table.rows.into_iter().collect();
         let a = [
             ("s", string("x")),
             ("n", integer(3)),
@@ -125,41 +130,41 @@ mod tests {
             ("odd:name", integer(1)),
         ];
         assert_eq!(
-            given,
-            AttributesById::from([("a".to_owned(), of(&a)), ("b".to_owned(), of(&b))])
+            user_attributes,
+            AttributesById::from([("a".to_owned(), attributes(&a)), ("b".to_owned(), attributes(&b))])
         );
     }
 
     #[test]
-    fn numbers_may_be_text() {
+    fn numbers_can_be_read_as_strings() {
         let table = super::parse(
             "{\"id\": \"a\", \"sku\": 417}",
             &[("sku".to_owned(), "as it was".to_owned())].into(),
         )
         .unwrap();
-        assert_eq!(table.named[0].1, of(&[("sku", string("417"))]));
-        assert_eq!(table.understood.unwrap(), "sku is string (as it was)");
+        assert_eq!(table.rows[0].1, attributes(&[("sku", string("417"))]));
+        assert_eq!(table.summary.unwrap(), "sku is string (as it was)");
         assert_eq!(
             parse("{\"id\": \"a\", \"n\": 1}\n{\"id\": \"b\", \"n\": \"x\"}")
                 .unwrap()
-                .understood
+                .summary
                 .unwrap(),
             "n is integer or string (mixed)"
         );
     }
 
     #[test]
-    fn one_odd_value_is_left_out() {
+    fn invalid_value_is_skipped() {
         let table = parse("{\"id\": \"a\", \"n:float\": 1}\n{\"id\": \"b\", \"n:float\": \"x\"}").unwrap();
         assert_eq!(
-            (table.named.len(), table.odd.example.as_str()),
+            (table.rows.len(), table.invalid_values.example.as_str()),
             (2, "line 2, n: \"x\" is not of type Float")
         );
     }
 
     #[test]
     fn errors_name_their_line() {
-        for (text, says) in [
+        for (text, expected) in [
             ("{}", "line 1: has no \"id\""),
             ("{\"id\": \"a\"}\n[1]", "line 2: is not a JSON object"),
             ("{\"id\": \"a\", \"b\": {}}", "line 1, b:"),
@@ -170,7 +175,7 @@ mod tests {
             ("{\"id\": \"a\", \"b\": 18446744073709551615}", "line 1, b:"),
         ] {
             let error = parse(text).unwrap_err();
-            assert!(error.contains(says), "{error}");
+            assert!(error.contains(expected), "{error}");
         }
     }
 }

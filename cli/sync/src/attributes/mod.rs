@@ -3,8 +3,8 @@
 mod cells;
 mod column;
 mod columns;
+mod invalid_values;
 mod json_lines;
-mod odd_values;
 mod table;
 mod text;
 mod units;
@@ -17,61 +17,61 @@ use omma_client::proto::AttributeValue;
 use omma_client::proto::attribute_value::Kind;
 use omma_common::limits::MAX_ATTRIBUTES;
 
-use crate::sources::left_out::Examples;
-use crate::sources::picture_file::PictureFile;
+use crate::sources::skipped::Examples;
+use crate::sources::source_file::PictureFile;
 use cells::Type;
 pub use column::read_column;
 
 /// Shown by `omma index --help`.
-pub(crate) const FORMAT: &str = "\
+pub(crate) const FORMAT_HELP: &str = "\
 Attributes from a file (--attributes):
-  .csv, .tsv, .txt   A header line, then one line per picture. Columns are separated by commas, semicolons or tabs, in UTF-8,
-                     UTF-16 or Windows-1252, as spreadsheets save them. The column \"id\" or \"file\" has the picture's path,
-                     or else the first one with names of pictures.
+  .csv, .tsv, .txt   A header line, then one line per image. Columns are separated by commas, semicolons or tabs. The
+                     encoding is UTF-8, UTF-16 or Windows-1252. The image's path is in the column \"id\" or \"file\",
+                     or else in the first column that contains image file names.
   .jsonl             One JSON object per line, with an \"id\".
-  The type of a column follows from all its cells, and is printed. JSON values keep their types. A name can set the type:
-  \"price:float\", \"taken:timestamp\". Types are string, integer, float, bool, timestamp and strings (separated by ';').
-  Times without a time zone are in UTC. Numbers with leading zeros (00417) are strings. A unit (5,99 €) is left off if all
-  cells have it. Empty cells, n/a, NaN, null and - are ignored. Cells that do not have the type that the name says are left
-  out and counted. An image keeps the attributes that it has already, unless the file sets them.";
+  Column types are inferred from all cells, and printed. JSON values keep their types. To declare a type, append it to
+  the name: \"price:float\", \"taken:timestamp\". The types are string, integer, float, bool, timestamp and strings
+  (separated by ';'). Times without a time zone are in UTC. Numbers with leading zeros (00417) are strings. A unit
+  (5,99 €) is removed if all cells have it. Empty cells, n/a, NaN, null and - are ignored. Cells that do not match the
+  declared type are skipped and counted. Images keep existing attributes that the file does not set.";
 
 /// The attributes of one image, by name.
 pub type Attributes = BTreeMap<String, AttributeValue>;
-/// Attributes by the id of a picture or video.
+/// Attributes by the ID of an image or video.
 pub type AttributesById = HashMap<String, Attributes>;
 
-/// Columns that are text whatever their cells look like, each with the reason. A name may still say another type.
-pub(crate) type AsText = BTreeMap<String, String>;
+/// Columns to read as strings regardless of their cells, each with the reason. A declared type takes precedence.
+pub(crate) type StringColumns = BTreeMap<String, String>;
 
-/// Contents of a file with attributes.
+/// The content of an attribute file.
 #[derive(Debug, Default, Clone, PartialEq)]
 pub(crate) struct Table {
-    /// The file's names for the pictures, each with its attributes, in the order of the file.
-    named: Vec<(String, Attributes)>,
-    /// One sentence on how the file was read.
-    pub(crate) understood: Option<String>,
-    /// Values that were left out because they do not have the type that their name says.
-    pub(crate) odd: Examples,
-    /// The explanation of the first value in `odd` of each attribute.
-    first_odd_values: BTreeMap<String, String>,
+    /// The file name and attributes in each row, in order.
+    rows: Vec<(String, Attributes)>,
+    /// A description of how the file was parsed, for the user.
+    pub(crate) summary: Option<String>,
+    /// Values that were skipped because they do not match their declared type.
+    pub(crate) invalid_values: Examples,
+    /// The error message for the first invalid value of each attribute.
+    first_errors: BTreeMap<String, String>,
 }
 
-/// Attributes of a table's pictures.
+/// The result of matching a table's rows with files.
 #[derive(Debug, Default, PartialEq)]
-pub(crate) struct Matched {
-    pub(crate) given: AttributesById,
+pub(crate) struct MatchedRows {
+    pub(crate) user_attributes: AttributesById,
     /// Names that match no file.
     pub(crate) unknown: Vec<String>,
-    /// Names of pictures that were there before with other values.
+    /// Names that occur in several rows with different values.
     pub(crate) repeated: Examples,
 }
 
-/// Reads a file; blocks. An error is a whole sentence with the file's name and the line.
-pub(crate) fn read(path: &Path, as_text: &AsText) -> Result<Table, String> {
+/// Reads an attribute file. Error messages include the file name and the line. Blocks.
+pub(crate) fn read(path: &Path, string_columns: &StringColumns) -> Result<Table, String> {
     let name = path.display();
     let bytes = std::fs::read(path).map_err(|e| format!("cannot read {name}: {e}"))?;
     let extension = path.extension().and_then(|e| e.to_str()).map(str::to_ascii_lowercase);
-    let parse: fn(&str, &AsText) -> Result<Table, String> = match extension.as_deref() {
+    let parse: fn(&str, &StringColumns) -> Result<Table, String> = match extension.as_deref() {
         Some("csv" | "tsv" | "tab" | "txt") => table::parse,
         Some("jsonl" | "ndjson") => json_lines::parse,
         Some("xlsx" | "xls" | "ods" | "numbers") => {
@@ -79,14 +79,15 @@ pub(crate) fn read(path: &Path, as_text: &AsText) -> Result<Table, String> {
         }
         _ => return Err(format!("{name}: its name must end in .csv, .tsv, .txt or .jsonl")),
     };
-    let table = text::decode(bytes).and_then(|(text, is_western)| {
-        let mut table = parse(&text, as_text)?;
-        if let Some(understood) = table.understood.as_mut().filter(|_| is_western) {
-            understood.insert_str(0, "letters beyond ASCII as in Windows-1252; ");
+
+    let table = text::decode(bytes).and_then(|(text, is_windows_1252)| {
+        let mut table = parse(&text, string_columns)?;
+        if let Some(summary) = table.summary.as_mut().filter(|_| is_windows_1252) {
+            summary.insert_str(0, "decoded as Windows-1252; ");
         }
         Ok(table)
     });
-    table.map_err(|why: String| format!("{name}: {why}"))
+    table.map_err(|reason: String| format!("{name}: {reason}"))
 }
 
 impl Table {
@@ -95,12 +96,12 @@ impl Table {
     /// # Errors
     /// Describes the first value that is not a time, including one that was left out for having the wrong type.
     pub(crate) fn check_expiry_times(&self, attribute: &str) -> Result<(), String> {
-        let other_type = self.named.iter().find_map(|(name, attributes)| {
+        let other_type = self.rows.iter().find_map(|(name, attributes)| {
             let value = attributes.get(attribute)?;
             let is_time = matches!(value.kind, Some(Kind::TimestampValue(_)));
             (!is_time).then(|| format!("the value for {name} was read as {}", type_name(value)))
         });
-        let Some(problem) = self.first_odd_values.get(attribute).cloned().or(other_type) else {
+        let Some(problem) = self.first_errors.get(attribute).cloned().or(other_type) else {
             return Ok(());
         };
 
@@ -110,65 +111,67 @@ impl Table {
         ))
     }
 
-    /// The first value of each attribute.
+    /// Returns the first value of each attribute.
     pub(crate) fn examples(&self) -> BTreeMap<&str, &AttributeValue> {
         let mut examples = BTreeMap::new();
-        for (name, value) in self.named.iter().flat_map(|(_, attributes)| attributes) {
+        for (name, value) in self.rows.iter().flat_map(|(_, attributes)| attributes) {
             examples.entry(name.as_str()).or_insert(value);
         }
         examples
     }
 
-    /// Matches the names in the file with `files`. A name is a path within the folder, an id, or another path to the
-    /// file, with '/' or '\'. Its extension may be missing and its case may differ, if that leaves one file. If a
-    /// picture is there several times, the last value of an attribute counts.
-    pub(crate) fn for_files(self, files: &[PictureFile]) -> Matched {
+    /// Matches the rows with `files`. A row may identify a file by its relative path, its ID or any other path, with
+    /// '/' or '\' as the separator. It may omit the extension or differ in case, if that is unambiguous. If several
+    /// rows set the same attribute of an image, the last one wins.
+    pub(crate) fn match_files(self, files: &[PictureFile]) -> MatchedRows {
         let by_name: HashMap<PathBuf, &PictureFile> = files.iter().map(|file| (file.name.clone(), file)).collect();
-        // A Mac may write "é" as two characters where the table has one, or the other way round.
+        // Normalize Unicode, because macOS may store "é" as two code points where the table has one, or vice versa.
         let composed = files
             .iter()
-            .flat_map(|file| [(compose(&file.name.to_string_lossy()), file), (compose(&file.id), file)]);
+            .flat_map(|file| [(to_nfc(&file.name.to_string_lossy()), file), (to_nfc(&file.id), file)]);
         let by_composed: HashMap<String, &PictureFile> = composed.collect();
-        let mut by_likeness = HashMap::<String, Option<&PictureFile>>::new();
+        let mut by_loose_name = HashMap::<String, Option<&PictureFile>>::new();
         for file in files {
             for name in [file.name.clone(), file.name.with_extension(""), file.id.clone().into()] {
-                let same = by_likeness
-                    .entry(compose(&name.to_string_lossy()).to_lowercase())
+                let unique_file = by_loose_name
+                    .entry(to_nfc(&name.to_string_lossy()).to_lowercase())
                     .or_insert(Some(file));
-                *same = same.filter(|same| same.id == file.id);
+                *unique_file = unique_file.filter(|unique_file| unique_file.id == file.id);
             }
         }
         let by_id: HashMap<&str, &PictureFile> = files.iter().map(|file| (file.id.as_str(), file)).collect();
         let by_path: HashMap<&Path, &PictureFile> = files.iter().map(|file| (file.path.as_path(), file)).collect();
+
         let find = |name: &str| {
-            let named = |name: &str| {
+            let find_exact = |name: &str| {
                 by_name
                     .get(Path::new(name.trim_start_matches("./")))
                     .or_else(|| by_id.get(name))
             };
-            let picture_file = named(name).or_else(|| named(&name.replace('\\', "/")));
-            let composed = || by_composed.get(compose(&name.replace('\\', "/")).trim_start_matches("./"));
-            let picture_file = picture_file.or_else(composed);
-            let picture_file = picture_file
+            let source_file = find_exact(name).or_else(|| find_exact(&name.replace('\\', "/")));
+            let composed = || by_composed.get(to_nfc(&name.replace('\\', "/")).trim_start_matches("./"));
+            let source_file = source_file.or_else(composed);
+            let source_file = source_file
                 .or_else(|| by_path.get(Path::new(name).canonicalize().ok()?.as_path()))
                 .copied();
-            let likeness = || compose(name.replace('\\', "/").trim_start_matches("./")).to_lowercase();
-            picture_file.or_else(|| *by_likeness.get(&likeness())?)
+            let loose_name = || to_nfc(name.replace('\\', "/").trim_start_matches("./")).to_lowercase();
+            source_file.or_else(|| *by_loose_name.get(&loose_name())?)
         };
-        let mut matched = Matched::default();
-        for (name, attributes) in self.named {
+
+        let mut matched = MatchedRows::default();
+        for (name, attributes) in self.rows {
             let Some(file) = find(&name) else {
                 matched.unknown.push(name);
                 continue;
             };
-            let before = matched.given.entry(file.id.clone()).or_default();
+            let merged = matched.user_attributes.entry(file.id.clone()).or_default();
             if attributes
                 .iter()
-                .any(|(attribute, value)| before.get(attribute).is_some_and(|old| old != value))
+                .any(|(attribute, value)| merged.get(attribute).is_some_and(|old| old != value))
             {
                 matched.repeated.add(&name);
             }
-            before.extend(attributes);
+            merged.extend(attributes);
         }
         matched.unknown.sort_unstable();
         matched.unknown.dedup();
@@ -176,12 +179,12 @@ impl Table {
     }
 }
 
-/// Unicode's composed form (NFC).
-fn compose(text: &str) -> String {
+/// Normalizes text to Unicode NFC.
+fn to_nfc(text: &str) -> String {
     ComposingNormalizerBorrowed::new_nfc().normalize(text).into_owned()
 }
 
-/// Name of a value's type, as it may stand in a column's name.
+/// Returns the name of a value's type, as used in column headers.
 pub(crate) fn type_name(value: &AttributeValue) -> &'static str {
     let kind = match &value.kind {
         Some(Kind::IntegerValue(_)) => Type::Integer,
@@ -198,18 +201,18 @@ pub(crate) fn type_name(value: &AttributeValue) -> &'static str {
 fn split_name(name: &str) -> (&str, Option<Type>) {
     let typed = name
         .rsplit_once(':')
-        .and_then(|(name, last)| Some((name, Some(Type::named(last)?))));
+        .and_then(|(name, last)| Some((name, Some(Type::from_name(last)?))));
     typed.unwrap_or((name, None))
 }
 
-fn keep(named: &mut Vec<(String, Attributes)>, id: &str, attributes: Attributes, line: usize) -> Result<(), String> {
+fn push_row(rows: &mut Vec<(String, Attributes)>, id: &str, attributes: Attributes, line: usize) -> Result<(), String> {
     if attributes.len() > MAX_ATTRIBUTES {
         let n = attributes.len();
         return Err(format!(
             "line {line}: {n} attributes; an image may have {MAX_ATTRIBUTES}: leave some columns out"
         ));
     }
-    named.push((id.to_owned(), attributes));
+    rows.push((id.to_owned(), attributes));
     Ok(())
 }
 
@@ -224,7 +227,11 @@ mod tests {
         let time = "2030-01-31T12:00:00Z";
         for header in ["until", "until:timestamp"] {
             let csv = |cell: &str| {
-                table::parse(&format!("id,{header}\na.jpg,{time}\nb.jpg,{cell}\n"), &AsText::new()).unwrap()
+                table::parse(
+                    &format!("id,{header}\na.jpg,{time}\nb.jpg,{cell}\n"),
+                    &StringColumns::new(),
+                )
+                .unwrap()
             };
             for cell in [time, ""] {
                 assert_eq!(csv(cell).check_expiry_times("until"), Ok(()), "{header} {cell}");
@@ -234,7 +241,7 @@ mod tests {
                 let line = |id: &str, value: &str| format!(r#"{{"id": "{id}", "{header}": "{value}"}}"#);
                 let lines = [line("a.jpg", time), line("b.jpg", cell)].join("\n");
 
-                for table in [csv(cell), json_lines::parse(&lines, &AsText::new()).unwrap()] {
+                for table in [csv(cell), json_lines::parse(&lines, &StringColumns::new()).unwrap()] {
                     assert!(table.check_expiry_times("until").is_err(), "{header} {cell}");
                     assert_eq!(table.check_expiry_times("other"), Ok(()));
                 }
@@ -243,46 +250,46 @@ mod tests {
     }
 
     #[test]
-    fn pictures_may_be_named_in_several_ways() {
-        let picture_file = |id: &str, name: &str| PictureFile {
+    fn images_may_be_named_in_several_ways() {
+        let source_file = |id: &str, name: &str| PictureFile {
             id: id.into(),
             name: name.into(),
             ..PictureFile::default()
         };
         let files = [
-            picture_file("p/a.jpg", "a.jpg"),
-            picture_file("~1/b.jpg", "sub/b.jpg"),
-            picture_file("p/c.jpg", "c.jpg"),
+            source_file("p/a.jpg", "a.jpg"),
+            source_file("~1/b.jpg", "sub/b.jpg"),
+            source_file("p/c.jpg", "c.jpg"),
         ];
         let attributes = |n| Attributes::from([("n".to_owned(), integer(n))]);
         let names = ["./a.jpg", "sub\\b.jpg", "p/c.jpg", "d.jpg"];
-        let named = names
+        let rows = names
             .iter()
             .zip(1..)
             .map(|(name, n)| ((*name).to_owned(), attributes(n)))
             .collect();
         let matched = Table {
-            named,
+            rows,
             ..Table::default()
         }
-        .for_files(&files);
+        .match_files(&files);
         let expected = [("p/a.jpg", 1), ("~1/b.jpg", 2), ("p/c.jpg", 3)];
         assert_eq!(
-            matched.given,
+            matched.user_attributes,
             expected.map(|(id, n)| (id.to_owned(), attributes(n))).into()
         );
         assert_eq!((matched.unknown, matched.repeated.count), (vec!["d.jpg".into()], 0));
-        // Two names of one picture: the last row counts.
-        let named = [("a.jpg", 1), ("./a.jpg", 2)]
+        // If two rows refer to the same file, the last one wins.
+        let rows = [("a.jpg", 1), ("./a.jpg", 2)]
             .map(|(name, n)| (name.to_owned(), attributes(n)))
             .into();
         let matched = Table {
-            named,
+            rows,
             ..Table::default()
         }
-        .for_files(&files);
+        .match_files(&files);
         assert_eq!(
-            (&matched.given["p/a.jpg"], matched.repeated.example.as_str()),
+            (&matched.user_attributes["p/a.jpg"], matched.repeated.example.as_str()),
             (&attributes(2), "./a.jpg")
         );
     }
@@ -297,11 +304,11 @@ mod tests {
         });
         let rows = ["a.jpg", "Sub\\1163", "b", "B.PNG", "c.JPG"].map(|name| (name.to_owned(), Attributes::new()));
         let matched = Table {
-            named: rows.into(),
+            rows: rows.into(),
             ..Table::default()
         }
-        .for_files(&files);
-        let mut ids: Vec<_> = matched.given.into_keys().collect();
+        .match_files(&files);
+        let mut ids: Vec<_> = matched.user_attributes.into_keys().collect();
         ids.sort_unstable();
         assert_eq!(
             (ids, matched.unknown),
@@ -327,30 +334,30 @@ mod tests {
                 ..PictureFile::default()
             }];
             let table = Table {
-                named: [(row.to_owned(), Attributes::new())].into(),
+                rows: [(row.to_owned(), Attributes::new())].into(),
                 ..Table::default()
             };
-            let matched = table.for_files(&files);
+            let matched = table.match_files(&files);
             assert!(
-                matched.given.contains_key(file) && matched.unknown.is_empty(),
+                matched.user_attributes.contains_key(file) && matched.unknown.is_empty(),
                 "{row:?}"
             );
         }
     }
 
     #[test]
-    fn unsupported_files_are_refused_with_a_hint() {
-        let read = |path: &Path| read(path, &AsText::new());
+    fn unsupported_files_are_rejected_with_a_hint() {
+        let read = |path: &Path| read(path, &StringColumns::new());
         assert!(
             read(Path::new("/no/such/file.csv"))
                 .unwrap_err()
                 .contains("/no/such/file.csv")
         );
         let folder = tempfile::tempdir().unwrap();
-        for (name, says) in [("a.xlsx", "save the sheet as CSV"), ("a.doc", "must end in .csv")] {
+        for (name, expected) in [("a.xlsx", "save the sheet as CSV"), ("a.doc", "must end in .csv")] {
             let path = folder.path().join(name);
             std::fs::write(&path, "x").unwrap();
-            assert!(read(&path).unwrap_err().contains(says));
+            assert!(read(&path).unwrap_err().contains(expected));
         }
     }
 }

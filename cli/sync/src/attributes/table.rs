@@ -1,38 +1,39 @@
-//! Reads tables with a header, as spreadsheets and programs save them.
+//! Parses CSV and TSV files with a header line.
 
 use std::collections::HashSet;
 use std::path::Path;
 
 use csv::StringRecord;
 
-use super::cells::{Type, is_nothing};
-use super::columns::{ColumnNotation, reading_as, reading_of};
-use super::odd_values::OddValues;
+use super::cells::{Type, is_placeholder};
+use super::columns::{ColumnNotation, best_format_for_type, infer_format};
+use super::invalid_values::InvalidValues;
 use super::text::{records, separator};
-use super::{AsText, Attributes, Table, keep, split_name};
-use crate::kind::{Kind, of_name};
-use crate::sources::left_out::Examples;
+use super::{Attributes, StringColumns, Table, push_row, split_name};
+use crate::kind::{Kind, classify_name};
+use crate::sources::skipped::Examples;
 
-/// Names of the column that identifies the pictures, in any case.
+/// The case-insensitive names of the column that identifies the images.
 const ID_COLUMNS: [&str; 7] = ["id", "file", "filename", "file name", "file_name", "path", "sourcefile"];
 
 struct Column {
-    at: usize,
+    index: usize,
     name: String,
     declared_type: Option<Type>,
     notation: ColumnNotation,
     is_empty: bool,
 }
 
-pub(super) fn parse(text: &str, as_text: &AsText) -> Result<Table, String> {
-    let whole = text;
-    let (separator, separated, text) = separator(text, is_id);
+pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Table, String> {
+    let full_text = text;
+    let (separator, separator_name, text) = separator(text, is_id);
     let (headers, mut rows) = records(text, separator)?;
-    set_lines(whole, whole.len() - text.len(), &mut rows);
+    fix_line_numbers(full_text, full_text.len() - text.len(), &mut rows);
+
     // Spreadsheets also save rows that were emptied.
     rows.retain(|row| row.iter().any(|cell| !cell.is_empty()));
-    let is_beyond = |row: &&StringRecord| row.iter().skip(headers.len()).any(|cell| !cell.is_empty());
-    if let Some(row) = rows.iter().find(is_beyond) {
+    let has_extra_cells = |row: &&StringRecord| row.iter().skip(headers.len()).any(|cell| !cell.is_empty());
+    if let Some(row) = rows.iter().find(has_extra_cells) {
         let line = line(row);
         let cells = row.len();
         let columns = headers.len();
@@ -40,71 +41,74 @@ pub(super) fn parse(text: &str, as_text: &AsText) -> Result<Table, String> {
             "line {line} has {cells} cells for {columns} columns: a cell with a separator in it needs quotes"
         ));
     }
+
     let id_column = id_column(&headers, &rows)?;
     let has_id = |row: &StringRecord| row.get(id_column).is_some_and(|id| !id.is_empty());
-    let mut nameless = Examples::default();
-    rows.iter()
-        .filter(|row| !has_id(row))
-        .for_each(|row| nameless.add(&format!("line {}", line(row))));
-    // Such as a row with totals.
+    let mut rows_without_id = Examples::default();
+    for row in rows.iter().filter(|row| !has_id(row)) {
+        rows_without_id.add(&format!("line {}", line(row)));
+    }
+    // Skip rows without an ID, such as a row of totals.
     rows.retain(has_id);
-    let (columns, unnamed) = columns(&headers, &rows, id_column, separator, as_text)?;
-    let mut named = Vec::new();
-    let mut nothing = Examples::default();
-    let mut odd = OddValues::default();
+
+    let (columns, unnamed) = infer_columns(&headers, &rows, id_column, separator, string_columns)?;
+    let mut parsed_rows = Vec::new();
+    let mut placeholders = Examples::default();
+    let mut invalid_values = InvalidValues::default();
     for row in &rows {
         let line = line(row);
         let id = row.get(id_column).unwrap_or_default();
         let mut attributes = Attributes::new();
         for column in &columns {
-            let cell = row.get(column.at).unwrap_or_default();
-            if stands_for_nothing(cell, column.declared_type) {
+            let cell = row.get(column.index).unwrap_or_default();
+            if is_missing_value(cell, column.declared_type) {
                 if !cell.is_empty() {
-                    nothing.add(&format!("{cell:?}"));
+                    placeholders.add(&format!("{cell:?}"));
                 }
                 continue;
             }
             let name = &column.name;
-            match column.notation.value(cell) {
+            match column.notation.parse_cell(cell) {
                 Some(value) => _ = attributes.insert(name.clone(), value),
-                // Only if the column's name says its type.
-                None => odd.add(
+                // This only happens with a declared type, since an inferred type fits all cells.
+                None => invalid_values.add(
                     name,
                     &format!(
                         "line {line}, {name}: {cell:?} is not of type {:?}",
-                        column.notation.reading.kind()
+                        column.notation.format.kind()
                     ),
                 ),
             }
         }
-        keep(&mut named, id, attributes, line as usize)?;
+        push_row(&mut parsed_rows, id, attributes, line as usize)?;
     }
-    let mut understood = understood(separated, &columns, unnamed, &nothing);
+
+    let mut summary = summarize_types(separator_name, &columns, unnamed, &placeholders);
     if let Some(name) = headers.get(id_column).filter(|name| !is_id(name)) {
-        if names_picture(name) {
+        if is_image_name(name) {
             return Err(format!(
                 "the first line must name the columns, such as id,price, but has {name}"
             ));
         }
-        understood += &format!("; {name} names the pictures");
+        summary += &format!("; {name} names the images");
     }
-    if nameless.count > 0 {
-        understood += &format!(
+    if rows_without_id.count > 0 {
+        summary += &format!(
             "; left out: {}",
-            nameless.describe("row without an id", "rows without an id")
+            rows_without_id.describe("row without an ID", "rows without an ID")
         );
     }
     Ok(Table {
-        first_odd_values: odd.first_by_attribute(),
-        odd: odd.summarise(&named)?,
-        named,
-        understood: Some(understood),
+        first_errors: invalid_values.first_by_attribute(),
+        invalid_values: invalid_values.summarize(&parsed_rows)?,
+        rows: parsed_rows,
+        summary: Some(summary),
     })
 }
 
-/// Sets the line of each row. The reader names the line before if a row follows an empty line or a line break of two
-/// characters. `start`: where the reader began in `text`.
-fn set_lines(text: &str, start: usize, rows: &mut [StringRecord]) {
+/// Corrects the line number of each row. The CSV reader is off by one after an empty line or a CRLF line break. `start`
+/// is the offset in `text` at which the reader began.
+fn fix_line_numbers(text: &str, start: usize, rows: &mut [StringRecord]) {
     let bytes = text.as_bytes();
     let mut line = 1;
     let mut counted = 0;
@@ -129,35 +133,36 @@ pub(super) fn is_id(header: &str) -> bool {
     ID_COLUMNS.iter().any(|name| header.eq_ignore_ascii_case(name))
 }
 
-/// In a column whose name sets the type string, only an empty cell has no value: "NA" may be a country.
-fn stands_for_nothing(cell: &str, declared_type: Option<Type>) -> bool {
-    cell.is_empty() || (declared_type != Some(Type::String) && is_nothing(cell))
+/// Returns whether a cell has no value. Placeholders are kept in a declared string column, where "NA" may be a country.
+fn is_missing_value(cell: &str, declared_type: Option<Type>) -> bool {
+    cell.is_empty() || (declared_type != Some(Type::String) && is_placeholder(cell))
 }
 
-/// Finds the column that names the pictures. Of several candidates, takes the one with most dots, as file names have
-/// them. The others number rows or name folders. Without a candidate, takes one in which at least half of the cells
-/// name pictures: the header may be in any language.
+/// Finds the column that identifies the images. If several headers are in [`ID_COLUMNS`], picks the column with the
+/// most cells that contain a dot, as file names do. If none is, picks the first column in which at least half of the
+/// cells are image file names, because the header may be in any language.
 pub(super) fn id_column(headers: &StringRecord, rows: &[StringRecord]) -> Result<usize, String> {
-    let files = |at: usize| {
+    let count_file_names = |index: usize| {
         rows.iter()
-            .filter(|row| row.get(at).is_some_and(|cell| cell.contains('.')))
+            .filter(|row| row.get(index).is_some_and(|cell| cell.contains('.')))
             .count()
     };
-    let called = (0..headers.len())
+    let candidates = (0..headers.len())
         .rev()
-        .filter(|at| headers.get(*at).is_some_and(is_id));
-    let pictures = |at: &usize| {
+        .filter(|index| headers.get(*index).is_some_and(is_id));
+    let has_image_names = |index: &usize| {
         let cells = || {
             rows.iter()
-                .filter_map(|row| row.get(*at))
+                .filter_map(|row| row.get(*index))
                 .filter(|cell| !cell.is_empty())
         };
-        let named = cells().filter(|cell| names_picture(cell)).count();
-        named > 0 && named * 2 >= cells().count()
+        let image_count = cells().filter(|cell| is_image_name(cell)).count();
+        image_count > 0 && image_count * 2 >= cells().count()
     };
-    called
-        .max_by_key(|at| files(*at))
-        .or_else(|| (0..headers.len()).find(pictures))
+
+    candidates
+        .max_by_key(|index| count_file_names(*index))
+        .or_else(|| (0..headers.len()).find(has_image_names))
         .ok_or_else(|| {
             if headers.is_empty() {
                 return "is empty".to_owned();
@@ -167,25 +172,25 @@ pub(super) fn id_column(headers: &StringRecord, rows: &[StringRecord]) -> Result
         })
 }
 
-fn names_picture(cell: &str) -> bool {
+fn is_image_name(cell: &str) -> bool {
     let name = Path::new(cell);
-    name.extension().is_some() && matches!(of_name(name), Kind::Picture | Kind::Video | Kind::Archive)
+    name.extension().is_some() && matches!(classify_name(name), Kind::Image | Kind::Video | Kind::Archive)
 }
 
-/// All columns except that of the ids, and the number of columns without a name.
-fn columns(
+/// Returns the attribute columns, and the number of columns that were skipped for having no name.
+fn infer_columns(
     headers: &StringRecord,
     rows: &[StringRecord],
     id_column: usize,
     separator: u8,
-    as_text: &AsText,
+    string_columns: &StringColumns,
 ) -> Result<(Vec<Column>, usize), String> {
     let mut columns = Vec::new();
     let mut unnamed = 0;
     let mut names = HashSet::new();
-    for (at, header) in headers.iter().enumerate().filter(|(at, _)| *at != id_column) {
+    for (index, header) in headers.iter().enumerate().filter(|(index, _)| *index != id_column) {
         let (name, declared_type) = split_name(header);
-        // Headers may contain line breaks that only serve their layout.
+        // Spreadsheet headers may contain line breaks for layout.
         let name: String = name.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
         if name.is_empty() {
             unnamed += 1;
@@ -194,18 +199,19 @@ fn columns(
         if !names.insert(name.clone()) {
             return Err(format!("two columns are called {name:?}"));
         }
-        let cells = rows.iter().filter_map(|row| Some((line(row), row.get(at)?)));
+
+        let cells = rows.iter().filter_map(|row| Some((line(row), row.get(index)?)));
         let cells: Vec<_> = cells
-            .filter(|(_, cell)| !stands_for_nothing(cell, declared_type))
+            .filter(|(_, cell)| !is_missing_value(cell, declared_type))
             .collect();
-        let notation = match (declared_type, as_text.get(&name)) {
-            (Some(kind), _) => reading_as(&cells, kind),
-            (None, Some(why)) => ColumnNotation::text(why.clone()),
-            (None, None) => reading_of(&cells, separator),
+        let notation = match (declared_type, string_columns.get(&name)) {
+            (Some(kind), _) => best_format_for_type(&cells, kind),
+            (None, Some(reason)) => ColumnNotation::text(reason.clone()),
+            (None, None) => infer_format(&cells, separator),
         };
         let is_empty = cells.is_empty();
         columns.push(Column {
-            at,
+            index,
             name,
             declared_type,
             notation,
@@ -215,25 +221,26 @@ fn columns(
     Ok((columns, unnamed))
 }
 
-/// One sentence on the type of each column, and the reason for it.
-fn understood(separated: &str, columns: &[Column], unnamed: usize, nothing: &Examples) -> String {
+/// Summarizes the type of each column, and the reason for it.
+fn summarize_types(separator_name: &str, columns: &[Column], unnamed: usize, placeholders: &Examples) -> String {
     let column = |column: &Column| {
-        let kind = column.notation.reading.kind().name();
-        match &column.notation.why {
+        let kind = column.notation.format.kind().name();
+        match &column.notation.reason {
             _ if column.is_empty => format!("{} has no values", column.name),
-            Some(why) => format!("{} is {kind} ({why})", column.name),
+            Some(reason) => format!("{} is {kind} ({reason})", column.name),
             None => format!("{} is {kind}", column.name),
         }
     };
-    let mut parts = vec![format!("columns separated by {separated}")];
+
+    let mut parts = vec![format!("columns separated by {separator_name}")];
     parts.extend(columns.iter().map(column));
     match unnamed {
         0 => {}
         1 => parts.push("a column without a name is left out".into()),
         n => parts.push(format!("{n} columns without a name are left out")),
     }
-    if nothing.count > 0 {
-        parts.push(format!("empty: {}", nothing.describe("cell", "cells")));
+    if placeholders.count > 0 {
+        parts.push(format!("empty: {}", placeholders.describe("cell", "cells")));
     }
     parts.join("; ")
 }

@@ -1,24 +1,24 @@
-//! Units behind or before the numbers of a column, such as "5,99 €".
+//! Handles units before or after a number, such as "5,99 €".
 
-/// Units that are recognised, in any case.
+/// The recognized units, matched case-insensitively.
 const UNITS: [&str; 14] = [
     "€", "$", "£", "¥", "%", "EUR", "USD", "GBP", "CHF", "kg", "g", "km", "cm", "mm",
 ];
 
-/// The unit of the number in a cell, if it has one.
-pub(super) fn unit_of(cell: &str) -> Option<&'static str> {
+/// Returns the unit of the number in a cell, if any.
+pub(super) fn find_unit(cell: &str) -> Option<&'static str> {
     UNITS.into_iter().find(|unit| without_unit(cell, unit).is_some())
 }
 
-/// The number in a cell with this unit; `None` if it has another one, or something else than a number.
+/// Strips `unit` from a cell. Returns `None` unless the cell is a number with this unit.
 pub(super) fn without_unit<'a>(cell: &'a str, unit: &str) -> Option<&'a str> {
     let is_unit = |text: &str| text.eq_ignore_ascii_case(unit);
-    let behind = cell
+    let suffix_split = cell
         .len()
         .checked_sub(unit.len())
-        .and_then(|at| cell.split_at_checked(at));
-    let before = cell.split_at_checked(unit.len());
-    let rest = match (behind, before) {
+        .and_then(|index| cell.split_at_checked(index));
+    let prefix_split = cell.split_at_checked(unit.len());
+    let rest = match (suffix_split, prefix_split) {
         (Some((rest, end)), _) if is_unit(end) => rest,
         (_, Some((start, rest))) if is_unit(start) => rest,
         _ => return None,
@@ -33,8 +33,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn units_stand_on_either_side() {
-        for (cell, found) in [
+    fn units_may_precede_or_follow_the_number() {
+        for (cell, expected) in [
             ("1.234,50\u{a0}€", Some(("€", "1.234,50"))),
             ("$1,234.50", Some(("$", "1,234.50"))),
             ("12 KG", Some(("kg", "12"))),
@@ -45,8 +45,8 @@ mod tests {
             ("€", None),
         ] {
             assert_eq!(
-                unit_of(cell).and_then(|unit| Some((unit, without_unit(cell, unit)?))),
-                found,
+                find_unit(cell).and_then(|unit| Some((unit, without_unit(cell, unit)?))),
+                expected,
                 "{cell}"
             );
         }

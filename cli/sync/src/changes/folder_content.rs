@@ -1,61 +1,61 @@
-//! What the list of a folder says about an id: its file is there, or missing, or nobody knows.
+//! Determines from a folder's listings whether the file for an ID exists, is missing, or is in an unknown state.
 
 use std::collections::HashSet;
 
-use crate::ids::{digest_prefix, file_of};
+use crate::ids::{digest_prefix, file_id};
 use crate::record::index_record::IndexRecord;
-use crate::sources::left_out::LeftOutReason;
-use crate::sources::picture_file::Listing;
+use crate::sources::listing::Listing;
+use crate::sources::skipped::LeftOutReason;
 use crate::sources::stamp::Stamp;
 
-/// Files that are in a folder now.
+/// The current content of a folder, combined from one or more listings.
 #[derive(Debug, Default)]
 pub(crate) struct FolderContent {
-    /// Ids of pictures and videos.
+    /// The IDs of all image files and containers.
     ids: HashSet<String>,
-    /// Stamps of all files that are or may be pictures or videos, with their ids.
+    /// The IDs and stamps of all image files, containers and files of unknown kind.
     stamps: Vec<(String, Stamp)>,
-    /// See [`Listing::others`].
-    others: HashSet<String>,
-    /// See [`Listing::just_gone`].
-    just_gone: HashSet<String>,
-    /// See [`Listing::unsure`].
-    unsure: Vec<String>,
+    /// See [`Listing::ignored`].
+    ignored: HashSet<String>,
+    /// See [`Listing::recently_removed`].
+    recently_removed: HashSet<String>,
+    /// See [`Listing::unknown_prefixes`].
+    unknown_prefixes: Vec<String>,
     /// See [`Listing::empty_folders`].
     empty_folders: HashSet<String>,
     /// See [`Listing::scope`].
     scope: String,
-    /// Prefix of all ids.
+    /// The prefix of all IDs.
     prefix: String,
-    /// Prefix of ids with a digest. They do not show which folder they belong to.
+    /// The prefix of IDs that were shortened with a digest, and therefore do not reveal their folder.
     digest_prefix: String,
-    /// Whether a file that is renamed keeps its time. In a bucket it does not.
-    keeps_times: bool,
-    /// Number of files that were there in the last run, too.
-    pub(crate) stayed: usize,
-    /// Whether `--exclude` leaves something out.
+    /// Whether renaming a file preserves its modification time, which is not the case in a bucket.
+    preserves_mtime: bool,
+    /// The number of recorded files that still exist.
+    pub(crate) remaining_files: usize,
+    /// Whether `--exclude` matched anything.
     pub(crate) has_excluded: bool,
-    /// Whether a part of the folder was not listed: it cannot be read, or the run is over a subfolder.
+    /// Whether part of the folder was not listed, because it is unreadable or the run covers only a subfolder.
     pub(crate) is_partial: bool,
 }
 
 impl FolderContent {
-    pub(crate) fn of(listing: &Listing, prefix: &str, record: &IndexRecord, keeps_times: bool) -> Self {
+    pub(crate) fn new(listing: &Listing, prefix: &str, record: &IndexRecord, preserves_mtime: bool) -> Self {
         let mut content = Self {
             scope: listing.scope.clone(),
             prefix: prefix.to_owned(),
             digest_prefix: digest_prefix(prefix),
-            keeps_times,
+            preserves_mtime,
             has_excluded: listing.left_out.count(LeftOutReason::Excluded) > 0,
             ..Self::default()
         };
         content.add(listing);
-        let recorded: HashSet<&str> = record.indexed.keys().map(|id| file_of(id)).collect();
-        content.stayed = recorded.into_iter().filter(|file| content.ids.contains(*file)).count();
+        let recorded: HashSet<&str> = record.indexed.keys().map(|id| file_id(id)).collect();
+        content.remaining_files = recorded.into_iter().filter(|file| content.ids.contains(*file)).count();
         content
     }
 
-    /// Adds another list of the folder. A file is only missing if it is missing in all lists.
+    /// Adds another listing. A file only counts as missing if it is absent from all listings.
     pub(crate) fn add(&mut self, listing: &Listing) {
         for file in listing.files.iter().chain(&listing.containers) {
             self.ids.insert(file.id.clone());
@@ -64,62 +64,64 @@ impl FolderContent {
         self.stamps
             .extend(listing.unopened.iter().map(|file| (file.id.clone(), file.stamp)));
         self.is_partial |= listing.has_unreadable_folder || !listing.scope.is_empty();
-        self.others.extend(listing.others.iter().cloned());
-        self.just_gone.extend(listing.just_gone.iter().cloned());
-        self.unsure.extend(listing.unsure.iter().cloned());
+        self.ignored.extend(listing.ignored.iter().cloned());
+        self.recently_removed.extend(listing.recently_removed.iter().cloned());
+        self.unknown_prefixes.extend(listing.unknown_prefixes.iter().cloned());
         self.empty_folders.extend(listing.empty_folders.iter().cloned());
     }
 
-    /// Whether the folder has no picture and no video.
+    /// Returns whether the folder contains no images or containers.
     pub(crate) fn is_empty(&self) -> bool {
         self.ids.is_empty()
     }
 
-    /// Whether files have just gone. A list may miss a file that is being renamed.
+    /// Returns whether files have just disappeared. A listing may miss a file that is being renamed.
     pub(crate) fn is_changing(&self) -> bool {
-        !self.just_gone.is_empty()
+        !self.recently_removed.is_empty()
     }
 
-    /// Whether the picture or video of this id is there.
-    pub(crate) fn has(&self, id: &str) -> bool {
-        self.ids.contains(id) || self.ids.contains(file_of(id))
+    /// Returns whether the file for `id` was listed.
+    pub(crate) fn contains(&self, id: &str) -> bool {
+        self.ids.contains(id) || self.ids.contains(file_id(id))
     }
 
-    /// Whether the file of this id is certainly not where it was.
-    pub(crate) fn lacks(&self, id: &str) -> bool {
-        // The prefix of all ids stands for the folder itself.
+    /// Returns whether the file for `id` was definitely absent when the folder was listed.
+    pub(crate) fn is_absent(&self, id: &str) -> bool {
+        // A path that equals the ID prefix denotes the indexed folder itself.
         let is_within = |path: &String| {
-            let rest = file_of(id).strip_prefix(path);
+            let rest = file_id(id).strip_prefix(path);
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/') || *path == self.prefix)
         };
-        let is_unsure = !id.starts_with(&self.scope)
-            || self.others.contains(file_of(id))
-            || id.match_indices('/').any(|(at, _)| self.others.contains(&id[..at]))
-            || self.unsure.iter().any(is_within)
-            || (!self.unsure.is_empty() && id.starts_with(&self.digest_prefix));
-        !self.has(id) && !is_unsure
+        let is_unknown = !id.starts_with(&self.scope)
+            || self.ignored.contains(file_id(id))
+            || id
+                .match_indices('/')
+                .any(|(index, _)| self.ignored.contains(&id[..index]))
+            || self.unknown_prefixes.iter().any(is_within)
+            || (!self.unknown_prefixes.is_empty() && id.starts_with(&self.digest_prefix));
+        !self.contains(id) && !is_unknown
     }
 
-    /// Whether the file of this id is gone, and not only for a moment.
+    /// Returns whether the file for `id` has been absent long enough to count as deleted.
     pub(crate) fn is_missing(&self, id: &str) -> bool {
-        self.lacks(id) && !self.just_gone.contains(file_of(id))
+        self.is_absent(id) && !self.recently_removed.contains(file_id(id))
     }
 
-    /// Whether the file of this id was in a folder that has no pictures now. The folder may be the mount point of a
-    /// missing disk.
+    /// Returns whether the file for `id` was in a folder that now has no images, and may thus be an unmounted disk.
     pub(crate) fn was_in_empty_folder(&self, id: &str) -> bool {
-        // An id with a digest does not name its folder.
+        // A shortened ID could belong to any folder.
         !self.empty_folders.is_empty()
             && (id.starts_with(&self.digest_prefix)
                 || id
                     .match_indices('/')
-                    .any(|(at, _)| self.empty_folders.contains(&id[..=at])))
+                    .any(|(index, _)| self.empty_folders.contains(&id[..=index])))
     }
 
-    /// Returns a function that says whether the file with a stamp may now be one of those that are not stored yet.
-    pub(crate) fn unstored(&self, record: &IndexRecord) -> impl Fn(Stamp) -> bool + use<> {
-        let keeps_times = self.keeps_times;
-        let key = move |stamp: Stamp| (stamp.bytes, if keeps_times { stamp.modified } else { 0 });
+    /// Returns a predicate that tests whether a file with a given stamp may have been renamed to one that is not stored
+    /// yet.
+    pub(crate) fn pending_rename_matcher(&self, record: &IndexRecord) -> impl Fn(Stamp) -> bool + use<> {
+        let preserves_mtime = self.preserves_mtime;
+        let key = move |stamp: Stamp| (stamp.bytes, if preserves_mtime { stamp.modified } else { 0 });
         let unstored = self
             .stamps
             .iter()
@@ -132,7 +134,7 @@ impl FolderContent {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sources::picture_file::PictureFile;
+    use crate::sources::listing::PictureFile;
 
     fn listing(ids: &[&str]) -> Listing {
         let file = |id: &&str| PictureFile {
@@ -146,18 +148,18 @@ mod tests {
     }
 
     fn content(listing: &Listing) -> FolderContent {
-        FolderContent::of(listing, "", &IndexRecord::default(), true)
+        FolderContent::new(listing, "", &IndexRecord::default(), true)
     }
 
     #[test]
-    fn only_what_is_certainly_gone_is_missing() {
-        let unsure = vec!["disk".into()];
-        let others = vec!["live.mov".into()];
-        let just_gone = vec!["saved.jpg".into()];
-        let mut all = content(&Listing {
-            unsure,
-            others,
-            just_gone,
+    fn files_in_an_unknown_state_are_not_missing() {
+        let unknown_prefixes = vec!["disk".into()];
+        let ignored = vec!["live.mov".into()];
+        let recently_removed = vec!["saved.jpg".into()];
+        let mut folder = content(&Listing {
+            unknown_prefixes,
+            ignored,
+            recently_removed,
             ..listing(&["a.jpg", "a.mp4"])
         });
         for id in [
@@ -168,23 +170,23 @@ mod tests {
             "live.mov#t=0.0",
             "saved.jpg",
         ] {
-            assert!(!all.is_missing(id), "{id}");
+            assert!(!folder.is_missing(id), "{id}");
         }
         assert!(
-            all.is_missing("disk2/c.jpg"),
-            "only its name begins like that of the unsure folder"
+            folder.is_missing("disk2/c.jpg"),
+            "disk2 is not inside the unreadable folder"
         );
-        assert!(all.is_missing("b.jpg") && all.is_missing("b.mp4#t=2.0") && all.lacks("saved.jpg"));
-        all.add(&listing(&["b.jpg"]));
-        assert!(!all.is_missing("a.jpg") && !all.is_missing("b.jpg"));
+        assert!(folder.is_missing("b.jpg") && folder.is_missing("b.mp4#t=2.0") && folder.is_absent("saved.jpg"));
+        folder.add(&listing(&["b.jpg"]));
+        assert!(!folder.is_missing("a.jpg") && !folder.is_missing("b.jpg"));
         assert!(content(&listing(&["a.jpg"])).is_missing("~0123456789abcdef/d.jpg"));
-        // Of a folder's record, a run over a subfolder only judges what is in it.
-        let part = content(&Listing {
+        // A run over a subfolder does not consider files outside it missing.
+        let subfolder = content(&Listing {
             scope: "2024/".into(),
             ..listing(&["2024/a.jpg"])
         });
         assert_eq!(
-            ["2023/a.jpg", "2024/a.jpg", "2024/b.jpg"].map(|id| part.is_missing(id)),
+            ["2023/a.jpg", "2024/a.jpg", "2024/b.jpg"].map(|id| subfolder.is_missing(id)),
             [false, false, true]
         );
     }

@@ -1,4 +1,4 @@
-//! Finds images whose files are gone from a folder, and deletes them if allowed.
+//! Finds images whose files are missing from a folder, and prunes them on request.
 
 use std::collections::{HashMap, HashSet};
 
@@ -12,24 +12,25 @@ use omma_common::limits::MAX_IDS;
 
 use super::folder_content::FolderContent;
 use crate::error::SyncError;
-use crate::ids::file_of;
-use crate::lookup::LOOKUP_IMAGES;
+use crate::ids::file_id;
+use crate::lookup::MAX_LOOKUP_IMAGES;
 use crate::record::index_record::IndexRecord;
 use crate::tally::{MissingImages, ReviewReason};
 
 /// How much `--prune` may delete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Prune {
-    /// Images of this folder whose files are gone; none if more files are gone than remain, as a disk may be missing.
+    /// This folder's images whose files are missing, unless more files are missing than remain.
     Few,
-    /// Images of this folder whose files are gone, however many.
+    /// This folder's images whose files are missing, regardless of their number.
     Most,
-    /// All images of the collection (with --prefix: those with this prefix) that are not in this folder, even those of
-    /// other folders.
+    /// All images in the collection (or under --prefix) that have no file in this folder, including images from other
+    /// folders.
     All,
 }
 
-/// Finds this folder's images whose files are gone. Notes those that were deleted or replaced by others since.
+/// Finds this folder's images whose files are missing. Updates the record for those that other clients have deleted or
+/// replaced.
 pub(crate) async fn find(
     omma: &Omma,
     collection: &str,
@@ -44,52 +45,60 @@ pub(crate) async fn find(
         .collect();
     missing.sort_unstable();
     let unexpired: Vec<String> = missing.iter().filter(|id| !record.has_expired(id)).cloned().collect();
-    let Stored {
+    let StoredImages {
         etags,
         with_attributes,
         unmarked,
     } = look_up(omma, collection, record, &unexpired).await?;
+
     let copies = record
         .indexed
         .iter()
-        .filter(|(id, file)| content.has(id) && with_attributes.contains(&file.digest));
+        .filter(|(id, file)| content.contains(id) && with_attributes.contains(&file.digest));
     let copies: Vec<String> = copies.map(|(id, _)| id.clone()).collect();
-    let passed_on = look_up(omma, collection, record, &copies).await?.with_attributes;
-    let there = record.indexed.iter().filter(|(id, _)| content.has(id));
-    let there: HashSet<_> = there.map(|(_, indexed)| indexed.digest).collect();
-    let is_unstored = content.unstored(record);
+    let copies_with_attributes = look_up(omma, collection, record, &copies).await?.with_attributes;
+    let present = record.indexed.iter().filter(|(id, _)| content.contains(id));
+    let present: HashSet<_> = present.map(|(_, indexed)| indexed.digest).collect();
+    let is_pending_rename = content.pending_rename_matcher(record);
+
     let mut images = MissingImages::default();
     let mut lost = HashSet::new();
     for id in missing {
         let Some((stamp, digest)) = record.indexed.get(&id).map(|file| (file.stamp, file.digest)) else {
             continue;
         };
-        let doubt = if content.was_in_empty_folder(&id) {
+        let keep_reason = if content.was_in_empty_folder(&id) {
             Some(ReviewReason::EmptyFolder)
-        } else if is_unstored(stamp) {
+        } else if is_pending_rename(stamp) {
             Some(ReviewReason::Renamed)
-        } else if !with_attributes.contains(&digest) || passed_on.contains(&digest) {
+        } else if !with_attributes.contains(&digest) || copies_with_attributes.contains(&digest) {
             None
-        } else if there.contains(&digest) {
+        } else if present.contains(&digest) {
             Some(ReviewReason::OnlyAttributes)
         } else {
             content.is_partial.then_some(ReviewReason::OutOfSight)
         };
-        let has_moved = there.contains(&digest) && !is_unstored(stamp) && doubt != Some(ReviewReason::OnlyAttributes);
-        record.mark_leftovers(has_moved.then_some(&id));
-        match doubt {
+        let has_moved =
+            present.contains(&digest) && !is_pending_rename(stamp) && keep_reason != Some(ReviewReason::OnlyAttributes);
+        if has_moved {
+            record.mark_renamed([&id]);
+        }
+
+        match keep_reason {
             _ if !etags.contains_key(&id) => {
-                record.lose(&id);
-                images
-                    .expired
-                    .extend((doubt.is_none() && record.has_expired(&id)).then_some(id));
+                record.mark_gone(&id);
+                if keep_reason.is_none() && record.has_expired(&id) {
+                    images.expired.push(id);
+                }
             }
-            Some(doubt) => images.kept.entry(doubt).or_default().push(id),
+            Some(keep_reason) => images.kept.entry(keep_reason).or_default().push(id),
             None if record.other_folder_has(&id, digest.as_bytes()).await => {
                 images.kept.entry(ReviewReason::OtherFolder).or_default().push(id);
             }
             None => {
-                lost.extend((!there.contains(&digest)).then(|| file_of(&id).to_owned()));
+                if !present.contains(&digest) {
+                    lost.insert(file_id(&id).to_owned());
+                }
                 images.ids.push(id);
             }
         }
@@ -102,19 +111,24 @@ pub(crate) async fn find(
     })
 }
 
-/// Images that still have the record's picture.
+/// The stored images whose content still matches the record.
 #[derive(Default)]
-struct Stored {
+struct StoredImages {
     etags: HashMap<String, String>,
-    /// The digests of those that have attributes.
+    /// The content digests of the images that have attributes.
     with_attributes: HashSet<blake3::Hash>,
-    /// The ids of those that do not say that their files are missing.
+    /// The IDs of the images that are not flagged as missing their file.
     unmarked: HashSet<String>,
 }
 
-async fn look_up(omma: &Omma, collection: &str, record: &IndexRecord, ids: &[String]) -> Result<Stored, ClientError> {
-    let mut found = Stored::default();
-    for ids in ids.chunks(LOOKUP_IMAGES) {
+async fn look_up(
+    omma: &Omma,
+    collection: &str,
+    record: &IndexRecord,
+    ids: &[String],
+) -> Result<StoredImages, ClientError> {
+    let mut result = StoredImages::default();
+    for ids in ids.chunks(MAX_LOOKUP_IMAGES) {
         let stored = omma
             .batch_get_images(collection, ids.to_vec(), &ReadOptions::default())
             .await?;
@@ -122,34 +136,40 @@ async fn look_up(omma: &Omma, collection: &str, record: &IndexRecord, ids: &[Str
             .into_iter()
             .filter(|image| record.has_digest(&image.id, &image.content_digest))
         {
-            let file = record.indexed.get(&image.id).filter(|_| !image.attributes.is_empty());
-            found.with_attributes.extend(file.map(|file| file.digest));
-            found
-                .unmarked
-                .extend((!image.file_attributes.contains_key(MISSING)).then(|| image.id.clone()));
-            found.etags.insert(image.id, image.etag);
+            if !image.attributes.is_empty()
+                && let Some(file) = record.indexed.get(&image.id)
+            {
+                result.with_attributes.insert(file.digest);
+            }
+            if !image.file_attributes.contains_key(MISSING) {
+                result.unmarked.insert(image.id.clone());
+            }
+            result.etags.insert(image.id, image.etag);
         }
     }
-    Ok(found)
+    Ok(result)
 }
 
-/// Tells the collection which of the images that stay have lost their files, so that no copy is called spare beside one of them.
+/// Flags the remaining images whose files are missing, so that duplicate detection never treats one as the kept copy.
 pub(crate) async fn mark(
     omma: &Omma,
     collection: &str,
     record: &mut IndexRecord,
     images: &MissingImages,
 ) -> Result<(), ClientError> {
-    let doubtful = images
+    let kept_ids = images
         .kept
         .iter()
-        .filter(|(doubt, _)| **doubt != ReviewReason::OtherFolder)
+        .filter(|(keep_reason, _)| **keep_reason != ReviewReason::OtherFolder)
         .flat_map(|(_, ids)| ids);
-    let is_due = |id: &&String| images.unmarked.contains(*id) && record.indexed.contains_key(*id);
-    let ids = Vec::from_iter(images.ids.iter().chain(doubtful).filter(is_due));
-    for ids in ids.chunks(LOOKUP_IMAGES) {
-        // A file that returns must take the mark back.
-        ids.iter().for_each(|id| record.read_again(id));
+    let needs_flag = |id: &&String| images.unmarked.contains(*id) && record.indexed.contains_key(*id);
+    let ids: Vec<_> = images.ids.iter().chain(kept_ids).filter(needs_flag).collect();
+
+    for ids in ids.chunks(MAX_LOOKUP_IMAGES) {
+        // If a file returns, it must be read again to clear the flag.
+        for id in ids {
+            record.force_reread(id);
+        }
         let update = |id: &&String| AttributeUpdate {
             id: (*id).clone(),
             if_match: images.etags.get(*id).cloned().unwrap_or_default(),
@@ -162,7 +182,7 @@ pub(crate) async fn mark(
     Ok(())
 }
 
-/// Deletes what `prune` allows, and returns the number of images.
+/// Deletes the images that `prune` covers, and returns their number.
 pub(crate) async fn delete(
     omma: &Omma,
     collection: &str,
@@ -175,9 +195,13 @@ pub(crate) async fn delete(
     if let Some(rejection) = rejection(prune, images, content) {
         return Err(SyncError::Failed(rejection));
     }
-    // The last folder that loses such a file deletes its image.
+
+    // An image that several folders share is deleted by the last one to lose the file.
     let shared = images.kept.get(&ReviewReason::OtherFolder).into_iter().flatten();
-    record.forget(shared.chain(&images.expired).filter(|_| !content.is_empty()));
+    if !content.is_empty() {
+        record.forget(shared.chain(&images.expired));
+    }
+
     let etags: Vec<(String, String)> = match prune {
         Prune::Few | Prune::Most => images
             .ids
@@ -185,63 +209,69 @@ pub(crate) async fn delete(
             .filter_map(|id| images.etags.remove_entry(id))
             .collect(),
         Prune::All => {
-            images
-                .kept
-                .retain(|doubt, _| ![ReviewReason::OtherFolder, ReviewReason::OnlyAttributes].contains(doubt));
-            let renamed = [ReviewReason::Renamed, ReviewReason::OutOfSight].map(|doubt| images.kept.get(&doubt));
+            images.kept.retain(|keep_reason, _| {
+                ![ReviewReason::OtherFolder, ReviewReason::OnlyAttributes].contains(keep_reason)
+            });
+            let renamed =
+                [ReviewReason::Renamed, ReviewReason::OutOfSight].map(|keep_reason| images.kept.get(&keep_reason));
             let renamed: HashSet<&String> = renamed.into_iter().flatten().flatten().collect();
-            let mut all = Vec::new();
+            let mut candidates = Vec::new();
             let options = ListOptions {
                 id_prefix: prefix.to_owned(),
                 page_size: MAX_IDS as u32,
                 ..ListOptions::default()
             };
-            let take = |image: Image| {
-                all.extend(
-                    Some((image.id, image.etag)).filter(|(id, _)| content.is_missing(id) && !renamed.contains(id)),
-                );
+            let visit = |image: Image| {
+                if content.is_missing(&image.id) && !renamed.contains(&image.id) {
+                    candidates.push((image.id, image.etag));
+                }
                 true
             };
-            omma.each_image(collection, &options, take).await?;
-            let kept = all.extract_if(.., |(id, _)| content.was_in_empty_folder(id));
+            omma.each_image(collection, &options, visit).await?;
+            let kept = candidates.extract_if(.., |(id, _)| content.was_in_empty_folder(id));
             images
                 .kept
                 .insert(ReviewReason::EmptyFolder, kept.map(|(id, _)| id).collect());
-            all
+            candidates
         }
     };
+
     let mut deleted = 0;
     for etags in etags.chunks(MAX_IDS) {
         let count = omma
             .delete_unchanged(collection, etags.iter().cloned().collect())
             .await?;
         deleted += u64::from(count);
-        // If another client has changed one of them, the next run looks at all again.
-        record.forget(etags.iter().map(|(id, _)| id).filter(|_| count as usize == etags.len()));
+        // If another client changed one of the images, keep the batch in the record for the next run.
+        if count as usize == etags.len() {
+            record.forget(etags.iter().map(|(id, _)| id));
+        }
     }
     Ok(deleted)
 }
 
-/// Explains why nothing is deleted, if it would be too much.
+/// Returns an error message if pruning would delete suspiciously many images.
 fn rejection(prune: Prune, missing_images: &MissingImages, folder_content: &FolderContent) -> Option<String> {
     let lost = missing_images.lost;
-    let stayed = folder_content.stayed;
-    let question = match folder_content.has_excluded {
-        true => "Does --exclude leave out too much, or is a disk missing?",
-        false => "Is a disk missing?",
+    let remaining_files = folder_content.remaining_files;
+    let question = if folder_content.has_excluded {
+        "Does --exclude leave out too much, or is a disk missing?"
+    } else {
+        "Is a disk missing?"
     };
-    // Without a record nobody knows how much `Prune::All` would delete.
+
+    // `Prune::All` also deletes unrecorded images, so `missing_images` does not bound its effect.
     if folder_content.is_empty() && (prune == Prune::All || !missing_images.ids.is_empty()) {
         return Some(format!(
-            "nothing was deleted: there is not a single picture. {question} If not, `omma delete` deletes images, and \
-             `omma collection delete` all of them"
+            "nothing was deleted: present is not a single image. {question} If not, `omma delete` deletes images, and \
+             `omma collection delete` candidates of them"
         ));
     }
-    (prune == Prune::Few && lost > stayed).then(|| {
-        let lost = count(lost as u64, "picture", "pictures");
-        let left = count(stayed as u64, "picture", "pictures");
+    (prune == Prune::Few && lost > remaining_files).then(|| {
+        let lost = count(lost as u64, "image", "images");
+        let remaining = count(remaining_files as u64, "image", "images");
         format!(
-            "nothing was deleted: {lost} of this folder would go, and only {left} would stay. {question} If not, use \
+            "nothing was deleted: {lost} of this folder would go, and only {remaining} would stay. {question} If not, use \
              --prune=most"
         )
     })
@@ -250,15 +280,15 @@ fn rejection(prune: Prune, missing_images: &MissingImages, folder_content: &Fold
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sources::picture_file::{Listing, PictureFile};
+    use crate::sources::listing::{Listing, PictureFile};
 
-    fn refused(prune: Prune, lost: usize, stayed: usize, files: usize) -> Option<String> {
+    fn rejection_for(prune: Prune, lost: usize, remaining_files: usize, files: usize) -> Option<String> {
         let listing = Listing {
             files: vec![PictureFile::default(); files],
             ..Listing::default()
         };
-        let mut content = FolderContent::of(&listing, "", &IndexRecord::default(), true);
-        content.stayed = stayed;
+        let mut content = FolderContent::new(&listing, "", &IndexRecord::default(), true);
+        content.remaining_files = remaining_files;
         rejection(
             prune,
             &MissingImages {
@@ -271,24 +301,24 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_that_lost_most_is_not_believed() {
-        for (lost, stayed) in [(1, 1), (0, 0), (10, 1000)] {
-            assert_eq!(refused(Prune::Few, lost, stayed, 1), None);
+    fn rejects_pruning_more_than_half_by_default() {
+        for (lost, remaining_files) in [(1, 1), (0, 0), (10, 1000)] {
+            assert_eq!(rejection_for(Prune::Few, lost, remaining_files, 1), None);
         }
-        assert!(refused(Prune::Few, 1, 0, 1).is_some_and(|why| why.contains("--prune=most")));
-        assert!(refused(Prune::Few, 4, 1, 1).is_some() && refused(Prune::Most, 4, 1, 1).is_none());
+        assert!(rejection_for(Prune::Few, 1, 0, 1).is_some_and(|reason| reason.contains("--prune=most")));
+        assert!(rejection_for(Prune::Few, 4, 1, 1).is_some() && rejection_for(Prune::Most, 4, 1, 1).is_none());
     }
 
     #[test]
-    fn an_empty_folder_is_never_believed() {
+    fn always_rejects_pruning_an_empty_folder() {
         for prune in [Prune::Few, Prune::Most, Prune::All] {
             assert!(
-                refused(prune, 1, 0, 0).is_some_and(|why| why.contains("not a single picture")),
+                rejection_for(prune, 1, 0, 0).is_some_and(|reason| reason.contains("not a single image")),
                 "{prune:?}"
             );
         }
         assert_eq!(
-            (refused(Prune::Few, 0, 0, 0), refused(Prune::All, 1, 0, 1)),
+            (rejection_for(Prune::Few, 0, 0, 0), rejection_for(Prune::All, 1, 0, 1)),
             (None, None)
         );
     }

@@ -1,52 +1,55 @@
-//! Finds the files of a watched folder whose pictures may be in new files that cannot be read yet. Pure.
+//! Detects files in a watched folder that may have been renamed to a file that is still changing.
 //!
-//! Sync programs go on changing the time of a file that they have moved. Until it is read, only its size and the moment
-//! at which it came connect it with its old name.
+//! Sync software keeps updating the modification time of a file after moving it. Until the new file can be read, only
+//! its size and the time of its appearance link it to the old name.
 
 use std::collections::{HashMap, HashSet};
 
 use crate::sources::stamp::Stamp;
 
-/// Files by id.
+/// Files by ID.
 type Files = HashMap<String, Stamp>;
 
 #[derive(Debug, Default)]
-pub(crate) struct Moves {
-    /// Number of the last list.
-    list: u64,
-    /// Files that have changed in every list since they got their size, with the number of that list.
+pub(crate) struct MoveTracker {
+    /// The sequence number of the latest listing.
+    sequence: u64,
+    /// Files that are still changing, with the sequence number of the listing in which they reached their size.
     arrived: HashMap<String, u64>,
-    /// Indexed files that are changed or gone, with the number of the first list that showed it.
-    left: HashMap<String, u64>,
+    /// Indexed files that changed or disappeared, with the sequence number of the first listing that showed it.
+    departed: HashMap<String, u64>,
 }
 
-impl Moves {
-    /// Compares the list `now` with the one `before`. Returns the ids of those `indexed` files that must wait.
-    pub(crate) fn follow(&mut self, indexed: &Files, before: &Files, now: &Files) -> HashSet<String> {
-        self.list += 1;
+impl MoveTracker {
+    /// Compares the `current` listing with the `previous` one, and returns the IDs of the `indexed` files whose update
+    /// or deletion must be postponed.
+    pub(crate) fn update(&mut self, indexed: &Files, previous: &Files, current: &Files) -> HashSet<String> {
+        self.sequence += 1;
         self.arrived
-            .retain(|id, _| now.get(id).is_some_and(|stamp| before.get(id) != Some(stamp)));
-        let resized = now
+            .retain(|id, _| current.get(id).is_some_and(|stamp| previous.get(id) != Some(stamp)));
+        let resized = current
             .iter()
-            .filter(|(id, stamp)| before.get(*id).is_none_or(|old| old.bytes != stamp.bytes));
-        self.arrived.extend(resized.map(|(id, _)| (id.clone(), self.list)));
-        let left = indexed.iter().filter(|(id, stamp)| now.get(*id) != Some(stamp));
-        self.left = left
-            .map(|(id, _)| (id.clone(), self.left.get(id).copied().unwrap_or(self.list)))
+            .filter(|(id, stamp)| previous.get(*id).is_none_or(|old| old.bytes != stamp.bytes));
+        self.arrived.extend(resized.map(|(id, _)| (id.clone(), self.sequence)));
+
+        let departed = indexed.iter().filter(|(id, stamp)| current.get(*id) != Some(stamp));
+        self.departed = departed
+            .map(|(id, _)| (id.clone(), self.departed.get(id).copied().unwrap_or(self.sequence)))
             .collect();
 
         let arrivals: HashSet<_> = self
             .arrived
             .iter()
-            .filter_map(|(id, list)| Some((now.get(id)?.bytes, *list)))
+            .filter_map(|(id, sequence)| Some((current.get(id)?.bytes, *sequence)))
             .collect();
-        // A list may have both names of a file that is being renamed, or neither.
-        let waits =
-            |stamp: &Stamp, list: u64| (list - 1..=list + 1).any(|list| arrivals.contains(&(stamp.bytes, list)));
+        // A listing may contain both names of a file that is being renamed, or neither.
+        let must_wait = |stamp: &Stamp, sequence: u64| {
+            (sequence - 1..=sequence + 1).any(|sequence| arrivals.contains(&(stamp.bytes, sequence)))
+        };
         let waiting = self
-            .left
+            .departed
             .iter()
-            .filter(|(id, list)| indexed.get(*id).is_some_and(|stamp| waits(stamp, **list)));
+            .filter(|(id, sequence)| indexed.get(*id).is_some_and(|stamp| must_wait(stamp, **sequence)));
         waiting.map(|(id, _)| id.clone()).collect()
     }
 }

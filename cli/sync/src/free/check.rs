@@ -15,9 +15,9 @@ use super::snapshot::Snapshot;
 use super::survey::Area;
 use super::{Options, PlannedFile, SkipReason, Skipped, loss};
 use crate::error::SyncError;
-use crate::ids::{container_of, file_of};
+use crate::ids::{container_id, file_id};
 use crate::kind::is_archive;
-use crate::originals::digest_of_file;
+use crate::originals::original_digest;
 
 /// A file that has passed all checks.
 pub(super) struct Approved {
@@ -68,7 +68,7 @@ impl Checker {
     pub(super) fn new(folders: Folders, pairs: &[ImagePair], options: &Options) -> Result<Self, SyncError> {
         let candidates: Vec<PathBuf> = pairs
             .iter()
-            .flat_map(|pair| folders.files(file_of(&pair.redundant.id)))
+            .flat_map(|pair| folders.files(file_id(&pair.redundant.id)))
             .filter(|path| folders.is_selected(path))
             .collect();
 
@@ -101,7 +101,7 @@ impl Checker {
             return Err(SkipReason::PartOfFile);
         }
 
-        let paths = self.folders.files(file_of(&pair.redundant.id));
+        let paths = self.folders.files(file_id(&pair.redundant.id));
         let (selected, unselected): (Vec<_>, Vec<_>) =
             paths.into_iter().partition(|path| self.folders.is_selected(path));
         if selected.is_empty() && !unselected.is_empty() {
@@ -111,7 +111,7 @@ impl Checker {
         let kept = self.find_kept_file(&pair.kept, &file)?;
 
         // One similar frame or page says nothing about the rest of its file.
-        let is_part = pair.redundant.file_attributes.contains_key("page") || container_of(&pair.redundant.id).is_some();
+        let is_part = pair.redundant.file_attributes.contains_key("page") || container_id(&pair.redundant.id).is_some();
         if is_part && file.digest != kept.digest {
             return Err(SkipReason::PartOfFile);
         }
@@ -131,7 +131,7 @@ impl Checker {
 
         let sidecars = &clearance.sidecars;
         let planned = PlannedFile {
-            id: file_of(&image.id).to_owned(),
+            id: file_id(&image.id).to_owned(),
             path: file.path.clone(),
             kept: kept.path.canonicalize()?,
             sidecars: sidecars.iter().map(|sidecar| sidecar.path.clone()).collect(),
@@ -158,7 +158,7 @@ impl Checker {
     }
 
     fn find_kept_file(&mut self, image: &Image, redundant: &Snapshot) -> Result<Snapshot, SkipReason> {
-        let paths = self.folders.files(file_of(&image.id));
+        let paths = self.folders.files(file_id(&image.id));
         if paths.is_empty() {
             return Err(SkipReason::KeptNotFound);
         }
@@ -174,7 +174,7 @@ impl Checker {
 
     /// Returns the files among `paths` that still have the content that was indexed as `image`.
     fn unchanged_files(&mut self, image: &Image, paths: &[PathBuf]) -> std::io::Result<Vec<Snapshot>> {
-        let indexed_digest = digest_of_file(image);
+        let indexed_digest = original_digest(image);
         let mut files = Vec::new();
         for path in paths {
             let file = self.guard.snapshot(path)?;
@@ -187,7 +187,7 @@ impl Checker {
 }
 
 fn is_archive_member(image: &Image) -> bool {
-    container_of(&image.id).is_some_and(|file| is_archive(Path::new(file)))
+    container_id(&image.id).is_some_and(|file| is_archive(Path::new(file)))
 }
 
 /// Checks that nothing in the collection is lost when the redundant image is deleted.

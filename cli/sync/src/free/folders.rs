@@ -7,9 +7,9 @@ use std::path::{Component, Path, PathBuf};
 use omma_client::proto::Collection;
 
 use crate::error::SyncError;
-use crate::ids::{digest_prefix, id_of_picture};
+use crate::ids::{digest_prefix, image_id};
 use crate::record::record_folder::indexed_folders;
-use crate::sources::picture_file::{FileSelection, list_selected, real_parent};
+use crate::sources::listing::{FileSelection, canonical_parent, list_selected};
 
 /// The folders that were indexed into one collection.
 pub(crate) struct Folders {
@@ -36,7 +36,7 @@ impl Folders {
     pub(crate) fn load(collection: &Collection, selected: &[PathBuf]) -> Result<Self, SyncError> {
         let selected = selected
             .iter()
-            .map(|folder| folder.canonicalize().map_err(SyncError::reading(folder)))
+            .map(|folder| folder.canonicalize().map_err(SyncError::read_error(folder)))
             .collect::<Result<Vec<_>, _>>()?;
         let recorded = indexed_folders(collection);
 
@@ -82,7 +82,7 @@ impl Folders {
             .iter()
             .filter_map(|root| Some(root.path.join(root.relative_path(id)?)))
             .filter(|path| path.is_file())
-            .filter_map(|path| Some(real_parent(&path).join(path.file_name()?)))
+            .filter_map(|path| Some(canonical_parent(&path).join(path.file_name()?)))
             .collect();
         paths.sort();
         paths.dedup();
@@ -93,7 +93,7 @@ impl Folders {
     pub(super) fn ids(&self, file: &Path) -> impl Iterator<Item = String> {
         self.roots.iter().filter_map(move |root| {
             let relative = file.strip_prefix(&root.path).ok()?;
-            Some(id_of_picture(&root.prefix, relative))
+            Some(image_id(&root.prefix, relative))
         })
     }
 
@@ -106,7 +106,7 @@ impl Folders {
     pub(super) fn would_index(&self, folder: &Path) -> bool {
         let canonical = folder
             .canonicalize()
-            .unwrap_or_else(|_| real_parent(folder).join(folder.file_name().unwrap_or_default()));
+            .unwrap_or_else(|_| canonical_parent(folder).join(folder.file_name().unwrap_or_default()));
         let is_hidden = |relative: &Path| relative.iter().any(|name| name.as_encoded_bytes().starts_with(b"."));
         self.roots()
             .any(|root| canonical.strip_prefix(root).is_ok_and(|relative| !is_hidden(relative)))

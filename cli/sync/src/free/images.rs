@@ -12,9 +12,9 @@ use super::journal::Run;
 use super::supplied::Supplied;
 use super::{Pair, SkipReason, Skipped};
 use crate::error::SyncError;
-use crate::ids::{container_of, file_of};
+use crate::ids::{container_id, file_id};
 use crate::kind::may_have_pages;
-use crate::lookup::LOOKUP_IMAGES;
+use crate::lookup::MAX_LOOKUP_IMAGES;
 use crate::send::rename_token;
 use crate::sources::container::frame_attributes;
 
@@ -45,7 +45,7 @@ pub(super) async fn fetch_pairs(
         .collect();
     let ids: Vec<String> = ids.into_iter().cloned().collect();
     let mut images = HashMap::new();
-    for batch in ids.chunks(LOOKUP_IMAGES) {
+    for batch in ids.chunks(MAX_LOOKUP_IMAGES) {
         let mut stored = omma
             .batch_get_images(collection, batch.to_vec(), &ReadOptions::default())
             .await?;
@@ -121,7 +121,7 @@ async fn find_attribute_of_part(omma: &Omma, collection: &str, image: &Image) ->
 
 /// Returns the other frames or pages of the file that the image `id` comes from.
 async fn other_parts(omma: &Omma, collection: &str, id: &str) -> Result<Vec<Image>, SyncError> {
-    let file = file_of(id);
+    let file = file_id(id);
     let mut parts = Vec::new();
     if file == id && !may_have_pages(Path::new(file)) {
         return Ok(parts);
@@ -132,7 +132,7 @@ async fn other_parts(omma: &Omma, collection: &str, id: &str) -> Result<Vec<Imag
         ..ListOptions::default()
     };
     let collect = |part: Image| {
-        if part.id != id && container_of(&part.id) == Some(file) {
+        if part.id != id && container_id(&part.id) == Some(file) {
             parts.push(part);
         }
         true

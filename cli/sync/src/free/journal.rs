@@ -149,10 +149,10 @@ impl Journal {
 
     fn runs(&self) -> Result<Vec<Run>, SyncError> {
         let mut runs = Vec::new();
-        for entry in std::fs::read_dir(&self.folder).map_err(SyncError::reading(&self.folder))? {
-            let path = entry.map_err(SyncError::reading(&self.folder))?.path();
+        for entry in std::fs::read_dir(&self.folder).map_err(SyncError::read_error(&self.folder))? {
+            let path = entry.map_err(SyncError::read_error(&self.folder))?.path();
             if path.extension().is_some_and(|extension| extension == "json") {
-                runs.push(Run::load(&path).map_err(SyncError::reading(&path))?);
+                runs.push(Run::load(&path).map_err(SyncError::read_error(&path))?);
             }
         }
         Ok(runs)

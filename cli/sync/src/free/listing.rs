@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use super::names::{self, name_key, stem_key, visible_key};
 use crate::kind::{self, Kind};
-use crate::sources::picture_file::PictureFile;
+use crate::sources::listing::PictureFile;
 use crate::sources::stamp::Stamp;
 use crate::sources::{live_photo, sidecars};
 
@@ -65,7 +65,7 @@ fn classify_file(path: &Path) -> EntryKind {
     if is_apple_double(path) {
         return EntryKind::Data;
     }
-    match kind::of_file(path, path) {
+    match kind::classify_file(path, path) {
         Ok(Kind::Other) | Err(_) => EntryKind::Data,
         Ok(_) => EntryKind::Media,
     }
@@ -141,7 +141,7 @@ impl Listing {
 
         let describes_image = match entry.kind {
             EntryKind::Media if !has_same_stem => return Role::Variant,
-            EntryKind::Media => kind::of_name(image) == Kind::Picture && is_live_photo_video(&entry.path),
+            EntryKind::Media => kind::classify_name(image) == Kind::Image && is_live_photo_video(&entry.path),
             // macOS moves an AppleDouble file along with its owner by itself.
             EntryKind::Data if cfg!(target_os = "macos") && is_apple_double(&entry.path) => false,
             EntryKind::Data => has_same_stem || sidecars::candidates(image).contains(&entry.path),
@@ -222,7 +222,7 @@ fn is_live_photo_video(path: &Path) -> bool {
     let Ok(metadata) = path.metadata() else {
         return false;
     };
-    live_photo::is_video_of_one(&PictureFile {
+    live_photo::is_live_photo_video(&PictureFile {
         path: path.to_owned(),
         name: path.to_owned(),
         stamp: Stamp::from(&metadata),

@@ -10,7 +10,7 @@ use omma_decode::Renderer;
 use super::SkipReason;
 use super::snapshot::Snapshot;
 use crate::kind::{self, Kind};
-use crate::sources::picture::Limits;
+use crate::sources::prepare::Limits;
 use crate::sources::{name_date, sidecars};
 
 /// Two dates that are at most this far apart may differ only by their time zones.
@@ -63,7 +63,7 @@ fn date_in_name(path: &Path) -> Option<i64> {
 
 /// Returns the metadata in an image file. The result is empty for a file that is not an image, such as a video.
 fn read_embedded_metadata(renderer: &mut Renderer, file: &Snapshot) -> Result<Attributes, SkipReason> {
-    if kind::of_name(&file.path) == Kind::Video {
+    if kind::classify_name(&file.path) == Kind::Video {
         return Ok(Attributes::new());
     }
     let rendered = renderer.render(&file.read_content()?, false, 0, Limits::default().into());
@@ -85,7 +85,7 @@ fn with_sidecars(embedded: Attributes, image: &Path) -> Attributes {
     ]
     .concat();
 
-    let mut merged = sidecars::merged([embedded, from_sidecars]);
+    let mut merged = sidecars::merge([embedded, from_sidecars]);
     merged.insert("keywords".to_owned(), strings(keywords));
     merged
 }

@@ -51,7 +51,7 @@ use self::listing::Listings;
 pub use self::skipped::{SkipReason, Skipped};
 pub use self::undo::{UndoOutcome, undo};
 use crate::error::{SyncError, blocking};
-use crate::ids::file_of;
+use crate::ids::file_id;
 
 /// An image whose file is proposed for removal, and the image that replaces it.
 #[derive(Debug, Clone)]
@@ -154,7 +154,7 @@ impl Plan {
         }
 
         let is_selected = |image: &Image| {
-            let files = folders.files(file_of(&image.id));
+            let files = folders.files(file_id(&image.id));
             files.iter().any(|path| folders.is_selected(path))
         };
         if !options.folders.is_empty() {

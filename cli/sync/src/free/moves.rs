@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::names::parent;
 use super::snapshot::Stat;
 use super::xattrs::Xattrs;
-use crate::sources::stamp::digest_of;
+use crate::sources::stamp::hash_file;
 
 /// The bytes that are percent-encoded in the path of a `.trashinfo` file.
 const TRASH_INFO_ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
@@ -97,7 +97,7 @@ impl Move {
     /// Returns true if `path` is a regular file with the recorded content, and not a link to one.
     fn has_content(&self, path: &Path) -> bool {
         path.symlink_metadata().is_ok_and(|metadata| metadata.is_file())
-            && digest_of(path).is_ok_and(|digest| digest == self.digest)
+            && hash_file(path).is_ok_and(|digest| digest == self.digest)
     }
 
     pub(super) fn apply(&self) -> Result<()> {

@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::xattrs::Xattrs;
-use crate::sources::stamp::digest_of;
+use crate::sources::stamp::hash_file;
 
 /// The largest file that is read into memory, in bytes.
 const MAX_READ_BYTES: u64 = 1 << 30;
@@ -62,7 +62,7 @@ impl Snapshot {
         Ok(Self {
             path: path.to_owned(),
             stat,
-            digest: digest_of(path)?,
+            digest: hash_file(path)?,
             xattrs: Xattrs::read(path)?,
         })
     }

@@ -12,14 +12,14 @@ use super::journal::{Entry, Journal, Run, RunState};
 use super::moves::Reverted;
 use crate::attributes::AttributesById;
 use crate::error::{SyncError, blocking};
-use crate::ids::{file_of, frame_of};
+use crate::ids::{file_id, parse_frame_id};
 use crate::record::index_record::IndexRecord;
 use crate::record::indexed_file::IndexedFile;
 use crate::record::record_folder::indexed_folders;
 use crate::send::{IfStored, store};
 use crate::sources::container::frame_attributes;
 use crate::sources::failure::Failure;
-use crate::sources::picture_file::{FileSelection, Inputs, PictureFile, list_files};
+use crate::sources::listing::{FileSelection, Inputs, PictureFile, list_files};
 use crate::sources::videos::Ffmpeg;
 use crate::tally::Tally;
 
@@ -77,7 +77,7 @@ pub async fn undo(
     } = restoration;
 
     for failure in store_images(omma, collection, inputs, &attributes, &progress).await? {
-        incomplete.insert(file_of(&failure.id).to_owned());
+        incomplete.insert(file_id(&failure.id).to_owned());
         outcome.failures.push(failure);
     }
 
@@ -91,7 +91,7 @@ pub async fn undo(
 /// Forgets the entries that are completely undone, so that a later undo cannot touch their files or images again.
 fn update_journal(run: &mut Run, incomplete: &HashSet<String>, outcome: &UndoOutcome) -> Result<(), SyncError> {
     run.entries
-        .retain(|entry| incomplete.contains(file_of(&entry.image().id)));
+        .retain(|entry| incomplete.contains(file_id(&entry.image().id)));
     run.state = if outcome.failures.is_empty() {
         RunState::FilesMissing
     } else {
@@ -105,7 +105,7 @@ fn restore_files(entries: &[Entry]) -> Restoration {
     let mut restoration = Restoration::default();
     for entry in entries {
         if !restoration.revert_moves(entry) {
-            restoration.incomplete.insert(file_of(&entry.image().id).to_owned());
+            restoration.incomplete.insert(file_id(&entry.image().id).to_owned());
         }
         restoration.queue_image(entry);
     }
@@ -142,9 +142,9 @@ impl Restoration {
             return;
         };
         let mut image = entry.image();
-        let file_id = file_of(&image.id).to_owned();
+        let file_id = file_id(&image.id).to_owned();
 
-        let queue = if frame_of(&image.id).is_some() {
+        let queue = if parse_frame_id(&image.id).is_some() {
             &mut self.inputs.containers
         } else {
             &mut self.inputs.files
@@ -208,7 +208,7 @@ fn record_as_indexed(
             .collect();
         let indexed: Vec<_> = stored
             .iter()
-            .filter(|(id, _)| ids.contains(file_of(id)))
+            .filter(|(id, _)| ids.contains(file_id(id)))
             .cloned()
             .collect();
         if indexed.is_empty() {

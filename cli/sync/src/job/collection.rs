@@ -1,4 +1,4 @@
-//! The collection of a run, and what its models lack.
+//! Creates and inspects the target collection of a run.
 
 use omma_client::Omma;
 use omma_client::proto::Collection;
@@ -15,27 +15,28 @@ pub(super) async fn ensure_collection(
     name: &str,
     observer: &dyn Observer,
 ) -> Result<Collection, SyncError> {
-    let missing = match omma.get_collection(name).await {
+    let not_found = match omma.get_collection(name).await {
         Err(error) if error.reason() == Some(Reason::CollectionNotFound) => error,
-        found => return Ok(found?),
+        result => return Ok(result?),
     };
+
     match omma.create_collection(name, None).await {
-        Ok(made) => {
+        Ok(collection) => {
             observer.event(Event::CollectionCreated(name))?;
-            Ok(made)
+            Ok(collection)
         }
         // Another client has created it meanwhile.
         Err(error) if error.reason() == Some(Reason::CollectionExists) => Ok(omma.get_collection(name).await?),
         Err(error) => {
-            observer.note(&missing.to_string());
+            observer.note(&not_found.to_string());
             Err(error.into())
         }
     }
 }
 
-/// The id of the newest field that is computed from pictures, and that some images lack; `None` if there is none. Only then can an image
-/// need its picture again.
-pub(super) fn newest_incomplete_model(collection: &Collection) -> Option<FieldId> {
+/// Returns the newest field that is computed from image content and that some images lack. Only if there is one may an
+/// unchanged file have to be uploaded again.
+pub(super) fn newest_incomplete_field(collection: &Collection) -> Option<FieldId> {
     let is_incomplete = |field: &FieldView| field.needs_content() && field.image_count() < collection.image_count();
     Schema::from(collection)
         .added()

@@ -1,7 +1,8 @@
-//! Looks whether a new folder's ids belong to another folder already. Cameras number alike: each has its IMG_0001.JPG.
+//! Checks whether the IDs of a new folder are already used by another folder. This is common, because every camera
+//! produces an IMG_0001.JPG.
 //!
-//! This only takes a sample, so that the user can choose a prefix before anything is sent. The run itself checks each
-//! image before it replaces it.
+//! Only a sample is checked, so that the user can choose a prefix before anything is uploaded. The upload itself checks
+//! every image before replacing it.
 
 use std::path::Path;
 
@@ -9,41 +10,43 @@ use omma_client::proto::Collection;
 use omma_client::{ClientError, Omma, ReadOptions};
 
 use crate::error::{SyncError, blocking};
-use crate::lookup::{LOOKUP_IMAGES, by_id, waits_for_first_picture};
+use crate::lookup::{MAX_LOOKUP_IMAGES, by_id, needs_first_upload};
 use crate::observer::Observer;
 use crate::record::record_folder::indexed_folders;
+use crate::sources::listing::PictureFile;
 use crate::sources::origin::Origin;
-use crate::sources::picture::Limits;
-use crate::sources::picture_file::PictureFile;
+use crate::sources::prepare::Limits;
 use crate::sources::source::Source;
 use crate::sources::stamp::identity;
 
-/// Ids to look up, spread over the folder.
-const SAMPLE: usize = 1000;
-/// Most pictures to read and compare.
-const READ: usize = 16;
+/// The maximum number of IDs to look up.
+const MAX_SAMPLED_IDS: usize = 1000;
+/// The maximum number of files to read and compare.
+const MAX_COMPARED_FILES: usize = 16;
 
-/// The id of one of `files` under which the collection has another picture.
+/// Returns the ID of a file in `files` that is already stored with different content.
 pub(crate) async fn find_conflict(
     omma: &Omma,
     collection: &str,
     files: &[PictureFile],
     origin: &Origin,
 ) -> Result<Option<String>, ClientError> {
-    let sample: Vec<&PictureFile> = spread(files, SAMPLE).collect();
-    let mut taken = Vec::new();
-    for some in sample.chunks(LOOKUP_IMAGES) {
-        let ids = some.iter().map(|file| file.id.clone()).collect();
+    let sample: Vec<&PictureFile> = sample_evenly(files, MAX_SAMPLED_IDS).collect();
+    let mut existing = Vec::new();
+    for batch in sample.chunks(MAX_LOOKUP_IMAGES) {
+        let ids = batch.iter().map(|file| file.id.clone()).collect();
         let mut stored = by_id(omma.batch_get_images(collection, ids, &ReadOptions::default()).await?);
-        stored.retain(|_, image| !waits_for_first_picture(image));
-        taken.extend(
-            some.iter()
+        stored.retain(|_, image| !needs_first_upload(image));
+        existing.extend(
+            batch
+                .iter()
                 .filter_map(|file| Some((*file, stored.remove(&file.id)?.content_digest))),
         );
     }
-    for (file, digest) in spread(&taken, READ) {
-        if let Ok(Some((picture, _))) = origin.read(file, Limits::default(), None).await
-            && picture.digest.as_slice() != digest
+
+    for (file, digest) in sample_evenly(&existing, MAX_COMPARED_FILES) {
+        if let Ok(Some((image, _))) = origin.read(file, Limits::default(), None).await
+            && image.digest.as_slice() != digest
         {
             return Ok(Some(file.id.clone()));
         }
@@ -51,9 +54,9 @@ pub(crate) async fn find_conflict(
     Ok(None)
 }
 
-/// Says so if another indexed folder has files under these names, as a library and its backup do. The collection would have only one
-/// of each two, and so no duplicates.
-pub(crate) async fn tell_of_twin(
+/// Warns if another indexed folder has the same files under the same IDs, as a library and its backup do. Each pair
+/// would be stored as one image, and could not be found as duplicates.
+pub(crate) async fn warn_about_mirror(
     collection: &Collection,
     prefix: &str,
     source: &Source,
@@ -61,30 +64,32 @@ pub(crate) async fn tell_of_twin(
     observer: &dyn Observer,
 ) -> Result<(), SyncError> {
     let Source::Folder(_) = source else { return Ok(()) };
-    let made = collection.clone();
-    let start = prefix.to_owned();
-    let sample = Vec::from_iter(spread(files, SAMPLE).cloned());
-    let look = move || {
+    let collection = collection.clone();
+    let prefix = prefix.to_owned();
+    let sample: Vec<_> = sample_evenly(files, MAX_SAMPLED_IDS).cloned().collect();
+    let find_mirror = move || {
         let has_copy = |folder: &Path, file: &PictureFile| {
             let other = folder.join(&file.name).metadata();
             other.is_ok_and(|other| other.len() == file.stamp.bytes && Some(identity(&other)) != file.identity)
         };
-        let mut folders = indexed_folders(&made).into_iter();
-        folders.find(|(prefix, folder)| *prefix == start && sample.iter().any(|file| has_copy(folder, file)))
+        let mut folders = indexed_folders(&collection).into_iter();
+        folders
+            .find(|(other_prefix, folder)| *other_prefix == prefix && sample.iter().any(|file| has_copy(folder, file)))
     };
-    if let Some((_, twin)) = blocking("looking for earlier runs", look).await? {
-        let own = source.folder().unwrap_or_default();
+
+    if let Some((_, mirror)) = blocking("looking for earlier runs", find_mirror).await? {
+        let folder = source.folder().unwrap_or_default();
         observer.note(&format!(
-            "another folder, {}, has files with the same ids, so that both share one image. To find them as duplicates, index this \
+            "another folder, {}, has files with the same IDs, so that both share one image. To find them as duplicates, index this \
              one with \"--prefix {}/\"",
-            twin.display(),
-            own.file_name().unwrap_or_default().display()
+            mirror.display(),
+            folder.file_name().unwrap_or_default().display()
         ));
     }
     Ok(())
 }
 
-/// At most `most` items, at equal distances.
-fn spread<T>(items: &[T], most: usize) -> impl Iterator<Item = &T> {
-    items.iter().step_by(items.len().div_ceil(most).max(1))
+/// Returns up to `max_count` evenly spaced items.
+fn sample_evenly<T>(items: &[T], max_count: usize) -> impl Iterator<Item = &T> {
+    items.iter().step_by(items.len().div_ceil(max_count).max(1))
 }

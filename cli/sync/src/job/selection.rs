@@ -1,4 +1,4 @@
-//! Chooses the ids for `omma index`: those that the same pictures got in earlier runs.
+//! Chooses the ID prefix and base folder, so that files keep the IDs that they got in earlier runs.
 
 use std::path::{Path, PathBuf};
 
@@ -7,13 +7,13 @@ use omma_client::proto::Collection;
 use crate::error::{SyncError, blocking};
 use crate::observer::Observer;
 use crate::options::Options;
-use crate::record::record_folder::{base_folder, former_prefix, take_over};
-use crate::sources::left_out::Exclude;
-use crate::sources::picture_file::FileSelection;
+use crate::record::record_folder::{base_folder, previous_prefix, transfer_records};
+use crate::sources::listing::FileSelection;
+use crate::sources::skipped::Exclude;
 use crate::sources::source::Source;
 
-/// What to list, and the ids. A part of a folder that was indexed before has the ids that it has there. Without
-/// `--prefix`, the prefix of earlier runs holds: the pictures would be stored twice otherwise.
+/// Determines which files to list, and how to derive their IDs. A subfolder of an indexed folder keeps its existing
+/// IDs. Without `--prefix`, the prefix of earlier runs is reused, so that images are not stored twice.
 pub(super) async fn select(
     args: &Options,
     collection: &Collection,
@@ -23,54 +23,60 @@ pub(super) async fn select(
     if let Some(from) = &args.moved_from {
         move_records(from, collection, source, observer).await?;
     }
+
     let mut prefix = args.prefix.clone().unwrap_or_default();
     if prefix.ends_with(char::is_alphanumeric) {
         observer.note(&format!(
-            "ids begin like {prefix}IMG_0001.jpg; --prefix {prefix}/ makes it a folder"
+            "IDs begin like {prefix}IMG_0001.jpg; --prefix {prefix}/ makes it a folder"
         ));
     }
-    let made = collection.clone();
-    let part = source.clone();
-    let start = prefix.clone();
-    let is_free = args.prefix.is_none();
-    let look = move || match base_folder(&made, &part, &start) {
-        None if made.image_count() > 0 => {
-            let former = former_prefix(&made, &part, &start);
-            let base = former
-                .as_ref()
-                .filter(|_| is_free)
-                .and_then(|former| base_folder(&made, &part, former));
-            (base, former)
+
+    let may_reuse_prefix = args.prefix.is_none();
+    let find_earlier_runs = {
+        let collection = collection.clone();
+        let source = source.clone();
+        let prefix = prefix.clone();
+        move || match base_folder(&collection, &source, &prefix) {
+            None if collection.image_count() > 0 => {
+                let old_prefix = previous_prefix(&collection, &source, &prefix);
+                let base = match &old_prefix {
+                    Some(old_prefix) if may_reuse_prefix => base_folder(&collection, &source, old_prefix),
+                    _ => None,
+                };
+                (base, old_prefix)
+            }
+            base => (base, None),
         }
-        base => (base, None),
     };
-    let (base, former) = blocking("looking for earlier runs", look).await?;
-    match former {
-        Some(former) if is_free => {
+    let (base, old_prefix) = blocking("looking for earlier runs", find_earlier_runs).await?;
+
+    match old_prefix {
+        Some(old_prefix) if may_reuse_prefix => {
             observer.note(&format!(
-                "ids begin with {former}, as in earlier runs over this folder; --prefix \"\" changes that"
+                "IDs begin with {old_prefix}, as in earlier runs over this folder; --prefix \"\" changes that"
             ));
-            prefix = former;
+            prefix = old_prefix;
         }
-        Some(former) => {
-            let before = if former.is_empty() {
+        Some(old_prefix) => {
+            let old_flag = if old_prefix.is_empty() {
                 "no --prefix".into()
             } else {
-                format!("--prefix {former}")
+                format!("--prefix {old_prefix}")
             };
             let name = &collection.name;
             observer.note(&format!(
-                "earlier runs over this folder had {before}: {name} may have its pictures twice now"
+                "earlier runs over this folder had {old_flag}: {name} may have its images twice now"
             ));
         }
         None => {}
     }
     if let Some(base) = &base {
         observer.note(&format!(
-            "ids are paths in {}, which was indexed before",
+            "IDs are paths in {}, which was indexed before",
             base.display()
         ));
     }
+
     let folder = args.paths.first().map_or(Path::new(""), PathBuf::as_path);
     let exclude = Exclude::new(args.exclude.clone(), folder);
     Ok(FileSelection {
@@ -81,22 +87,23 @@ pub(super) async fn select(
     })
 }
 
-/// Gives what is known of the folder `from` to the source.
+/// Transfers the records of the folder `from` to `source`.
 async fn move_records(
     from: &Path,
     collection: &Collection,
     source: &Source,
     observer: &dyn Observer,
 ) -> Result<(), SyncError> {
-    let Some(to) = source.folder().filter(|_| source.is_whole()) else {
+    let Some(to) = source.folder().filter(|_| source.is_exhaustive()) else {
         return Err(SyncError::Usage(
             "--moved-from needs a folder, a bucket or a file with URLs, not single files or a pipe".into(),
         ));
     };
-    let made = collection.clone();
-    let former = from.to_owned();
+
+    let collection = collection.clone();
+    let old_folder = from.to_owned();
     let moved = blocking("moving the list of indexed files", move || {
-        take_over(&made, &former, &to)
+        transfer_records(&collection, &old_folder, &to)
     })
     .await?;
     if !moved.map_err(SyncError::io("move the list of indexed files"))? {

@@ -1,4 +1,4 @@
-//! Reads the file with attributes for `omma index`, and compares its types with those of the collection.
+//! Reads the attribute file for `omma index`, and compares its types with those in the collection.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -8,23 +8,26 @@ use omma_client::proto::{AttributeValue, Collection, Image};
 use omma_client::{ClientError, ListOptions, Omma, filter};
 use omma_common::limits::MAX_IDS;
 
-use crate::attributes::{self, AsText, Table, type_name};
+use crate::attributes::{self, StringColumns, Table, type_name};
 use crate::error::{SyncError, blocking};
-use crate::ids::file_of;
+use crate::ids::file_id;
 use crate::observer::{Event, Observer};
-use crate::sources::picture_file::PictureFile;
+use crate::sources::listing::PictureFile;
 
-pub(super) async fn read_table(path: PathBuf, as_text: AsText) -> Result<Table, SyncError> {
-    let read = blocking("reading the attributes", move || attributes::read(&path, &as_text));
+pub(super) async fn read_table(path: PathBuf, string_columns: StringColumns) -> Result<Table, SyncError> {
+    let read = blocking("reading the attributes", move || {
+        attributes::read(&path, &string_columns)
+    });
     read.await?.map_err(SyncError::Usage)
 }
 
-/// Reads columns again as text if other images of the collection have text there: a filter would find either those or
-/// the new ones. `is_replacing`: the table alone decides. Warns if types still differ. Then says how the table was
-/// read.
+/// Reconciles the table's types with the collection, and reports how the table was parsed.
+///
+/// If other images store an attribute as a string, its column is parsed again as strings, because a filter matches only
+/// one type. This is skipped if `is_replacing` is set. Any remaining mismatch causes a warning.
 ///
 /// # Errors
-/// Fails if the table has a value of the expiry attribute that is not a time.
+/// Fails if a value of the expiry attribute is not a time.
 pub(super) async fn check_types(
     omma: &Omma,
     collection: &Collection,
@@ -40,52 +43,58 @@ pub(super) async fn check_types(
         .check_expiry_times(&collection.expiry_attribute)
         .map_err(|problem| SyncError::Usage(format!("{file}: {problem}")))?;
 
-    // Without an answer the table is read as it is. Sending the pictures will show what is wrong.
-    let others = match collection.image_count() {
+    // If the lookup fails, keep the inferred types. The upload will report the underlying error.
+    let conflicts = match collection.image_count() {
         0 => BTreeMap::new(),
-        _ => other_types(omma, name, &table, files, is_replacing)
+        _ => find_type_conflicts(omma, name, &table, files, is_replacing)
             .await
             .unwrap_or_default(),
     };
-    let why = |(attribute, value): (&str, &AttributeValue)| {
-        let (id, _) = others.get(attribute).filter(|(_, old)| class(old) == Some("a text"))?;
-        let why = format!(
+    let string_override = |(attribute, value): (&str, &AttributeValue)| {
+        let (id, _) = conflicts
+            .get(attribute)
+            .filter(|(_, old)| class(old) == Some("a text"))?;
+        let reason = format!(
             "as for {id} in {name}; call it {attribute}:{} to change that",
             type_name(value)
         );
-        Some((attribute.to_owned(), why))
+        Some((attribute.to_owned(), reason))
     };
-    let mut as_text: AsText = table.examples().into_iter().filter_map(why).collect();
-    as_text.remove(&collection.expiry_attribute);
-    if !as_text.is_empty() && !is_replacing {
-        table = read_table(path, as_text).await?;
+    let mut string_columns: StringColumns = table.examples().into_iter().filter_map(string_override).collect();
+    string_columns.remove(&collection.expiry_attribute);
+    if !string_columns.is_empty() && !is_replacing {
+        table = read_table(path, string_columns).await?;
     }
+
     for (attribute, value) in table.examples() {
-        let other = others.get(attribute).map(|(_, old)| (old, class(old), class(value)));
-        if let Some((old, Some(before), Some(now))) = other.filter(|(_, before, now)| before != now) {
-            let difference = &format!("{attribute} is {now} in {file}, but {before} in {name}");
+        let other = conflicts.get(attribute).map(|(_, old)| (old, class(old), class(value)));
+        if let Some((old, Some(old_type), Some(new_type))) =
+            other.filter(|(_, old_type, new_type)| old_type != new_type)
+        {
+            let difference = &format!("{attribute} is {new_type} in {file}, but {old_type} in {name}");
             observer.event(Event::MixedTypes {
                 difference,
                 example: old,
             })?;
         }
     }
-    if let Some(understood) = &table.understood {
-        observer.note(&format!("{file}: {understood}"));
+    if let Some(summary) = &table.summary {
+        observer.note(&format!("{file}: {summary}"));
     }
     Ok(table)
 }
 
-/// Attributes that have another type in the collection, each with an image that keeps its value there, and that value.
-async fn other_types(
+/// Finds the attributes that have a different type in the collection. For each, returns the ID and value of an image
+/// that the table will not overwrite.
+async fn find_type_conflicts(
     omma: &Omma,
     collection: &str,
     table: &Table,
     files: &[PictureFile],
     is_replacing: bool,
 ) -> Result<BTreeMap<String, (String, AttributeValue)>, ClientError> {
-    let mut others = BTreeMap::new();
-    let mut given = None;
+    let mut conflicts = BTreeMap::new();
+    let mut user_attributes = None;
     for (attribute, value) in table.examples() {
         let differs = |old: &AttributeValue| class(old) != class(value);
         let mut options = ListOptions {
@@ -102,23 +111,24 @@ async fn other_types(
         if !first.is_some_and(|image| image.attributes.get(attribute).is_some_and(differs)) {
             continue;
         }
-        let given = given.get_or_insert_with(|| table.clone().for_files(files).given);
+
+        let user_attributes = user_attributes.get_or_insert_with(|| table.clone().match_files(files).user_attributes);
         let is_replaced = |id: &str| {
-            given
-                .get(file_of(id))
+            user_attributes
+                .get(file_id(id))
                 .is_some_and(|attributes| is_replacing || attributes.contains_key(attribute))
         };
         options.page_size = MAX_IDS as u32;
-        let take = |mut image: Image| {
+        let visit = |mut image: Image| {
             let old = image
                 .attributes
                 .remove(attribute)
                 .filter(|old| differs(old) && !is_replaced(&image.id));
-            let is_found = old.is_some();
-            others.extend(old.map(|old| (attribute.to_owned(), (image.id, old))));
-            !is_found
+            let Some(old) = old else { return true };
+            conflicts.insert(attribute.to_owned(), (image.id, old));
+            false
         };
-        omma.each_image(collection, &options, take).await?;
+        omma.each_image(collection, &options, visit).await?;
     }
-    Ok(others)
+    Ok(conflicts)
 }

@@ -4,14 +4,14 @@
 use futures::stream::{self, StreamExt, TryStreamExt};
 use omma_client::{ClientError, Omma, ReadOptions};
 
-use crate::lookup::{LOOKUP_IMAGES, LOOKUPS, by_id};
+use crate::lookup::{MAX_CONCURRENT_LOOKUPS, MAX_LOOKUP_IMAGES, by_id};
 use crate::record::index_record::IndexRecord;
 
-/// Images that may be looked up for each one that a run has sent. Sending one takes as long as looking up hundreds.
-pub(crate) const FOR_EACH_SENT: u64 = 100;
+/// The maximum number of images to verify per uploaded image. One upload takes as long as hundreds of lookups.
+pub(crate) const MAX_LOOKUPS_PER_UPLOAD: u64 = 100;
 
-/// Whether the collection has all recorded images, with the same pictures.
-pub(crate) async fn has_all(omma: &Omma, collection: &str, record: &IndexRecord) -> Result<bool, ClientError> {
+/// Returns whether all unexpired images in the record are stored with the recorded content.
+pub(crate) async fn all_stored(omma: &Omma, collection: &str, record: &IndexRecord) -> Result<bool, ClientError> {
     let ids: Vec<&String> = record.indexed.keys().filter(|id| !record.has_expired(id)).collect();
     let look_up = |ids: &[&String]| {
         let ids: Vec<String> = ids.iter().map(|id| (*id).clone()).collect();
@@ -27,9 +27,10 @@ pub(crate) async fn has_all(omma: &Omma, collection: &str, record: &IndexRecord)
             }))
         }
     };
-    let all: Vec<_> = ids.chunks(LOOKUP_IMAGES).map(look_up).collect();
-    stream::iter(all)
-        .buffer_unordered(LOOKUPS)
+
+    let lookups: Vec<_> = ids.chunks(MAX_LOOKUP_IMAGES).map(look_up).collect();
+    stream::iter(lookups)
+        .buffer_unordered(MAX_CONCURRENT_LOOKUPS)
         .try_all(std::future::ready)
         .await
 }

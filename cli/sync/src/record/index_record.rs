@@ -1,12 +1,12 @@
-//! Remembers which files of a folder were indexed, so that the next run need not read unchanged files and notices
-//! missing ones.
+//! The index record lists the files that were indexed from a folder, so that the next run can skip unchanged files and
+//! detect missing ones.
 //!
-//! The record is a file in the user's cache folder. While the collection's digest shows that no image has changed
-//! since, the record alone decides; else the collection is asked what it has. If the record is missing or damaged, all
-//! files are read again.
+//! It is stored in the user's cache folder. If the collection's digest is unchanged since the last run, the record is
+//! trusted. Otherwise the images are looked up in the collection. If the record is missing or damaged, all files are
+//! read again.
 //!
-//! An image belongs to a folder if the folder's record has its id with its digest, and no other folder's record has.
-//! Only such images are replaced or deleted, unless a flag allows more.
+//! A folder owns an image if its record, and no other folder's, lists the image's ID and digest. By default, a run only
+//! replaces or deletes images that its folder owns.
 
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -20,56 +20,55 @@ use tokio::sync::OnceCell;
 
 use super::indexed_file::IndexedFile;
 use super::journal::Journal;
-use super::record_folder::{images_of_others, lock_beside, record_file, replace, stamp_of};
-use crate::ids::{container_of, file_of};
-use crate::lookup::{LOOKUP_IMAGES, by_id};
+use super::record_folder::{images_in_other_records, lock_records, read_stamp, record_file, replace};
+use crate::ids::{container_id, file_id};
+use crate::lookup::{MAX_LOOKUP_IMAGES, by_id};
 use crate::observer::Observer;
-use crate::sources::picture_file::PictureFile;
+use crate::sources::listing::PictureFile;
 use crate::sources::stamp::{Stamp, nanos};
 use crate::tally::Tally;
 
-/// First line of the file; another version is ignored. The version must also change with the way pictures are scaled
-/// down, as that changes their digests.
+/// The first line of the file. Records of other versions are ignored. Increase the version when downscaling changes,
+/// because that changes the digests.
 const HEADER: &str = "omma indexed 2";
-/// Beginning of the lines of containers.
-const VIDEO: &str = "video ";
-/// Beginning of the third line, which has the prefix of the ids.
-pub(crate) const PREFIX: &str = "prefix ";
-/// Beginning of the fourth line, which names the folder.
-pub(crate) const FOLDER: &str = "folder ";
-/// Beginning of the last line, which has the hash of all others.
-const CHECKSUM: &str = "checksum ";
+/// Starts each line that describes a container.
+const CONTAINER_TAG: &str = "video ";
+/// Starts the third line, which holds the ID prefix.
+pub(crate) const PREFIX_TAG: &str = "prefix ";
+/// Starts the fourth line, which holds the folder's path.
+pub(crate) const FOLDER_TAG: &str = "folder ";
+/// Starts the last line, which holds the hash of all other lines.
+const CHECKSUM_TAG: &str = "checksum ";
 
-/// Files that were indexed, by id. Some of them may be gone.
+/// The files that were indexed from one folder, including files that have since disappeared.
 #[derive(Debug, Default)]
 pub(crate) struct IndexRecord {
-    /// Is told if the record of another folder is damaged.
+    /// Receives a warning if another folder's record is damaged.
     pub(crate) observer: Option<Arc<dyn Observer>>,
     file: Option<PathBuf>,
-    /// The folder; empty if there is none.
+    /// The indexed folder, or an empty path if there is none.
     folder: PathBuf,
     prefix: String,
-    /// Digest of the collection when all these images were known to be stored; empty if unknown.
+    /// The collection's digest when all recorded images were last known to be stored. Empty if unknown.
     collection_digest: Vec<u8>,
     pub(crate) indexed: HashMap<String, IndexedFile>,
-    /// The collection's attribute that says when images expire; empty if they never do.
+    /// The collection's expiry attribute. Empty if its images never expire.
     pub(crate) expiry_attribute: String,
-    /// Videos that were decoded, each with its number of frames.
+    /// The stamp and part count of each container that was read completely.
     containers: HashMap<String, (Stamp, u64)>,
-    /// Size and time of the file when it was last read or written. Other runs over the folder write it, too.
-    on_disk: Option<Stamp>,
-    /// Ids that this run has changed in `indexed` since then.
+    /// The record file's stamp when this run last read or wrote it. Detects writes by concurrent runs.
+    file_stamp: Option<Stamp>,
+    /// The IDs in `indexed` that have unsaved changes.
     changed: HashSet<String>,
     pub(crate) journal: Journal,
-    /// Ids and digests in the records of other folders. They are only read when they are needed. `None` if one of the
-    /// records is damaged.
-    others: OnceCell<Option<HashSet<(String, blake3::Hash)>>>,
+    /// The IDs and digests in other folders' records, loaded on first use. `None` if one of these records is damaged.
+    other_folders: OnceCell<Option<HashSet<(String, blake3::Hash)>>>,
 }
 
 pub(crate) type PartsByContainer = HashMap<String, Vec<(String, blake3::Hash)>>;
 
 impl IndexRecord {
-    /// Reads the record of `folder` in `collection`; an empty one without a folder. Blocks.
+    /// Loads the record of `folder` for `collection`. Returns an empty record if `folder` is `None`. Blocks.
     pub(crate) fn open(collection: &Collection, folder: Option<&Path>, prefix: &str) -> Self {
         let file = folder.and_then(|folder| record_file(collection, folder, prefix));
         let folder = folder.unwrap_or(Path::new("")).to_owned();
@@ -85,19 +84,22 @@ impl IndexRecord {
         record
     }
 
-    /// Takes over what other runs have written, except for the ids that this one has changed. Returns the collection's
-    /// digest in the file; `None` if there is nothing new. Blocks.
+    /// Merges the changes that other runs have saved, keeping this run's unsaved changes. Returns the collection digest
+    /// in the file, or `None` if the file is unchanged or unreadable. Blocks.
     fn reload(&mut self) -> Option<Vec<u8>> {
         let file = self.file.as_ref()?;
-        let on_disk = stamp_of(file).filter(|stamp| Some(*stamp) != self.on_disk)?;
-        let mut theirs = parse(&std::fs::read_to_string(file).ok()?)?;
-        theirs.indexed.retain(|id, _| !self.changed.contains(id));
-        theirs
+        let file_stamp = read_stamp(file).filter(|stamp| Some(*stamp) != self.file_stamp)?;
+        let mut saved = parse(&std::fs::read_to_string(file).ok()?)?;
+
+        saved.indexed.retain(|id, _| !self.changed.contains(id));
+        saved
             .indexed
             .extend(self.indexed.extract_if(|id, _| self.changed.contains(id)));
-        theirs.containers.extend(self.containers.drain());
-        (self.indexed, self.containers, self.on_disk) = (theirs.indexed, theirs.containers, Some(on_disk));
-        Some(theirs.collection_digest)
+        saved.containers.extend(self.containers.drain());
+        self.indexed = saved.indexed;
+        self.containers = saved.containers;
+        self.file_stamp = Some(file_stamp);
+        Some(saved.collection_digest)
     }
 
     /// Adds or replaces files.
@@ -108,7 +110,7 @@ impl IndexRecord {
         }
     }
 
-    /// Changes what is known of a file, if the record has it.
+    /// Modifies the entry for `id`, if there is one.
     fn update(&mut self, id: &str, change: impl FnOnce(&mut IndexedFile)) {
         if let Some(file) = self.indexed.get_mut(id) {
             change(file);
@@ -116,14 +118,16 @@ impl IndexRecord {
         }
     }
 
-    /// Prepares a run. Asks the collection which of the images that an interrupted run has sent are stored.
+    /// Prepares the record for a pass. Looks up which unacknowledged uploads of an interrupted run were stored.
     pub(crate) async fn begin(&mut self, omma: &Omma, collection: &Collection) -> Result<(), ClientError> {
-        (self.expiry_attribute, self.others) = (collection.expiry_attribute.clone(), OnceCell::new());
+        self.expiry_attribute.clone_from(&collection.expiry_attribute);
+        self.other_folders = OnceCell::new();
         if self.reload().is_some() {
             self.collection_digest.clear();
         }
-        for sent in self.journal.unanswered.clone().chunks(LOOKUP_IMAGES) {
-            let ids: HashSet<String> = sent.iter().map(|(id, _)| id.clone()).collect();
+
+        for uploads in self.journal.unacknowledged.clone().chunks(MAX_LOOKUP_IMAGES) {
+            let ids: HashSet<String> = uploads.iter().map(|(id, _)| id.clone()).collect();
             let ids = ids.into_iter().collect();
             let stored = by_id(
                 omma.batch_get_images(&collection.name, ids, &ReadOptions::default())
@@ -134,31 +138,33 @@ impl IndexRecord {
                     .get(id)
                     .is_some_and(|image| image.content_digest == file.digest.as_bytes())
             };
-            self.set(sent.iter().filter(is_stored).cloned());
+            self.set(uploads.iter().filter(is_stored).cloned());
             self.collection_digest.clear();
         }
-        self.journal.unanswered.clear();
+        self.journal.unacknowledged.clear();
         Ok(())
     }
 
-    /// The nearest folder at or above `folder` that has a record. Its pictures may be those of `folder`, too.
+    /// Returns `folder` or its nearest ancestor that has a record.
     pub(crate) fn nearest(collection: &Collection, folder: &Path, prefix: &str) -> Option<PathBuf> {
         let has_record = |folder: &&Path| record_file(collection, folder, prefix).is_some_and(|file| file.exists());
         folder.ancestors().find(has_record).map(Path::to_owned)
     }
 
-    /// Whether the collection, with the digest `now`, is the same as after the last run.
-    pub(crate) fn is_current(&self, now: &[u8]) -> bool {
-        !now.is_empty() && self.collection_digest == now
+    /// Returns whether the collection is unchanged since the last run, given its current digest.
+    pub(crate) fn is_current(&self, current_digest: &[u8]) -> bool {
+        !current_digest.is_empty() && self.collection_digest == current_digest
     }
 
-    /// Whether another folder of this machine had this picture under this id, or may have had it.
+    /// Returns whether another folder's record lists this ID and digest. Also returns `true` if such a record is
+    /// damaged.
     pub(crate) async fn other_folder_has(&self, id: &str, digest: &[u8]) -> bool {
-        let (Some(own), Ok(digest)) = (&self.file, blake3::Hash::from_slice(digest)) else {
+        let (Some(path), Ok(digest)) = (&self.file, blake3::Hash::from_slice(digest)) else {
             return false;
         };
+
         let read = || {
-            let own = own.clone();
+            let path = path.clone();
             let prefix = self.prefix.clone();
             let observer = self.observer.clone();
             let warn = move |damaged: &PathBuf| {
@@ -169,52 +175,58 @@ impl IndexRecord {
                     damaged.display()
                 ));
             };
-            tokio::task::spawn_blocking(move || images_of_others(&own, &prefix).inspect_err(warn).ok())
+            tokio::task::spawn_blocking(move || images_in_other_records(&path, &prefix).inspect_err(warn).ok())
         };
         // Reading only fails while the runtime shuts down.
-        let others = self.others.get_or_try_init(read).await.ok().and_then(Option::as_ref);
-        others.is_none_or(|others| others.contains(&(id.to_owned(), digest)))
+        let other_folders = self
+            .other_folders
+            .get_or_try_init(read)
+            .await
+            .ok()
+            .and_then(Option::as_ref);
+        other_folders.is_none_or(|other_folders| other_folders.contains(&(id.to_owned(), digest)))
     }
 
-    /// The parts of all containers that were indexed completely.
+    /// Returns the IDs and digests of the parts of all completely indexed containers.
     pub(crate) fn parts(&self) -> PartsByContainer {
-        let mut frames = PartsByContainer::new();
+        let mut parts = PartsByContainer::new();
         for (id, indexed) in &self.indexed {
-            if let Some(video) = container_of(id).filter(|_| indexed.is_reliable())
+            if let Some(container) = container_id(id).filter(|_| indexed.is_reliable())
                 && self
                     .containers
-                    .get(video)
+                    .get(container)
                     .is_some_and(|(stamp, _)| *stamp == indexed.stamp)
             {
-                frames
-                    .entry(video.to_owned())
+                parts
+                    .entry(container.to_owned())
                     .or_default()
                     .push((id.clone(), indexed.digest));
             }
         }
-        frames.retain(|video, frames| {
+
+        parts.retain(|container, parts| {
             self.containers
-                .get(video)
-                .is_some_and(|(_, count)| *count == frames.len() as u64)
+                .get(container)
+                .is_some_and(|(_, count)| *count == parts.len() as u64)
         });
-        frames
+        parts
     }
 
-    /// The number of parts that a container had when it was read to its end.
+    /// Returns the number of parts that a container had when it was last read completely.
     pub(crate) fn part_count(&self, id: &str) -> Option<u64> {
         self.containers.get(id).map(|(_, count)| *count)
     }
 
-    /// Whether a container has not changed since it was recorded.
-    pub(crate) fn has_container(&self, video: &PictureFile) -> bool {
-        video.stamp.modified != 0
+    /// Returns whether a container is recorded and unchanged.
+    pub(crate) fn has_container(&self, container: &PictureFile) -> bool {
+        container.stamp.modified != 0
             && self
                 .containers
-                .get(&video.id)
-                .is_some_and(|(stamp, _)| *stamp == video.stamp)
+                .get(&container.id)
+                .is_some_and(|(stamp, _)| *stamp == container.stamp)
     }
 
-    /// Size and time of a picture or video when it was indexed.
+    /// Returns the size and modification time that a file had when it was indexed.
     pub(crate) fn stamp(&self, id: &str) -> Option<Stamp> {
         self.indexed
             .get(id)
@@ -222,95 +234,105 @@ impl IndexRecord {
             .or_else(|| self.containers.get(id).map(|(stamp, _)| *stamp))
     }
 
-    /// Digest of a file, if the file has not changed since it was recorded.
+    /// Returns the recorded digest of a file, if the file is unchanged.
     pub(crate) fn digest(&self, file: &PictureFile) -> Option<blake3::Hash> {
         let indexed = self.indexed.get(&file.id)?;
         (indexed.stamp == file.stamp && indexed.stamp.modified != 0 && indexed.is_reliable()).then_some(indexed.digest)
     }
 
-    /// Whether this folder once had this picture under this id.
+    /// Returns whether `id` is recorded with this digest.
     pub(crate) fn has_digest(&self, id: &str, digest: &[u8]) -> bool {
         self.indexed
             .get(id)
             .is_some_and(|indexed| indexed.digest.as_bytes() == digest)
     }
 
-    /// Whether an image has expired, as far as is known.
+    /// Returns whether an image is recorded as expired.
     pub(crate) fn has_expired(&self, id: &str) -> bool {
         !self.expiry_attribute.is_empty() && self.indexed.get(id).is_some_and(|file| file.is_expired)
     }
 
-    /// Whether the picture of this id has gone to another one.
-    pub(crate) fn is_leftover(&self, id: &str) -> bool {
-        self.indexed.get(id).is_some_and(|file| file.is_leftover)
+    /// Returns whether the file that had this ID has been renamed.
+    pub(crate) fn is_renamed(&self, id: &str) -> bool {
+        self.indexed.get(id).is_some_and(|file| file.is_renamed)
     }
 
-    /// Notes that the pictures of these ids have gone to other ones.
-    pub(crate) fn mark_leftovers<'a>(&mut self, ids: impl IntoIterator<Item = &'a String>) {
+    /// Records that the files that had these IDs have been renamed.
+    pub(crate) fn mark_renamed<'a>(&mut self, ids: impl IntoIterator<Item = &'a String>) {
         for id in ids {
-            self.update(id, |file| file.is_leftover = true);
+            self.update(id, |file| file.is_renamed = true);
         }
     }
 
-    /// The numbers of files, of leftovers, and of those to read again. A run that stores nothing changes no more than these.
+    /// Counts all files, renamed files, and files that must be read again. A pass that stores nothing compares these
+    /// counts to decide whether the record must be saved.
     pub(crate) fn counts(&self) -> [usize; 3] {
-        let count = |is_so: fn(&&IndexedFile) -> bool| self.indexed.values().filter(is_so).count();
+        let count = |predicate: fn(&&IndexedFile) -> bool| self.indexed.values().filter(predicate).count();
         [
             self.indexed.len(),
-            count(|file| file.is_leftover),
-            count(|file| file.is_recent),
+            count(|file| file.is_renamed),
+            count(|file| file.must_reread),
         ]
     }
 
-    /// Makes the next run read a file, whatever its stamp says.
-    pub(crate) fn read_again(&mut self, id: &str) {
-        self.update(id, |file| file.is_recent = true);
+    /// Forces the next run to read a file, even if its stamp is unchanged.
+    pub(crate) fn force_reread(&mut self, id: &str) {
+        self.update(id, |file| file.must_reread = true);
     }
 
-    /// Takes over what a run has found out.
-    pub(crate) fn take(&mut self, tally: &mut Tally) {
+    /// Moves the results of a pass into the record.
+    pub(crate) fn apply_results(&mut self, tally: &mut Tally) {
         self.forget(tally.old_parts.iter().chain(&tally.conflicts));
         let now = nanos(SystemTime::now());
-        self.set(tally.indexed.drain(..).map(|(id, file)| (id, file.seen(now))));
-        self.journal
-            .unanswered
-            .extend(tally.unanswered.drain().map(|(id, file)| (id, file.seen(now))));
+        self.set(tally.indexed.drain(..).map(|(id, file)| (id, file.flag_if_recent(now))));
+        self.journal.unacknowledged.extend(
+            tally
+                .unacknowledged
+                .drain()
+                .map(|(id, file)| (id, file.flag_if_recent(now))),
+        );
         let decoded = tally
             .containers
             .iter()
-            .filter_map(|(id, video)| Some((id.clone(), (video.decoded?, video.parts))));
+            .filter_map(|(id, container)| Some((id.clone(), (container.decoded?, container.parts))));
         self.containers.extend(decoded);
+
         for failure in &tally.failures {
-            self.read_again(&failure.id);
-            self.containers.remove(file_of(&failure.id));
+            self.force_reread(&failure.id);
+            self.containers.remove(file_id(&failure.id));
         }
     }
 
-    /// Takes over the files of the record that this folder had under another path, and deletes that record. Blocks.
-    pub(crate) fn merge(&mut self, mut former: Self) -> std::io::Result<()> {
-        former.indexed.retain(|id, _| !self.indexed.contains_key(id));
-        self.set(former.indexed);
-        former.containers.extend(self.containers.drain());
-        self.containers = former.containers;
-        self.journal.unanswered.append(&mut former.journal.unanswered);
+    /// Merges the record of the folder's previous path into this one, and deletes the old record. Blocks.
+    pub(crate) fn merge(&mut self, mut old_record: Self) -> std::io::Result<()> {
+        old_record.indexed.retain(|id, _| !self.indexed.contains_key(id));
+        self.set(old_record.indexed);
+        old_record.containers.extend(self.containers.drain());
+        self.containers = old_record.containers;
+        self.journal
+            .unacknowledged
+            .append(&mut old_record.journal.unacknowledged);
+
         self.write(Vec::new())?;
-        former
+        old_record
             .file
             .iter()
-            .chain(&former.journal.file)
+            .chain(&old_record.journal.file)
             .try_for_each(|file| replace(file, ""))
     }
 
-    /// Forgets the attributes of replaced images, except those for whose files' stamps `is_needed` holds.
+    /// Drops replaced images from the journal, unless `is_needed` accepts the stamp of their file.
     pub(crate) fn retain_replaced(&mut self, is_needed: impl Fn(Stamp) -> bool) {
         self.journal.retain_replaced(is_needed);
     }
 
-    /// Notes that both a file and its image are gone. If the file returns, it must still count as expired.
-    pub(crate) fn lose(&mut self, id: &String) {
-        match self.expiry_attribute.is_empty() {
-            true => self.forget([id]),
-            false => self.update(id, |file| file.is_expired = true),
+    /// Records that a file and its image are both gone. If images can expire, the entry is kept, so that the file still
+    /// counts as expired if it returns.
+    pub(crate) fn mark_gone(&mut self, id: &String) {
+        if self.expiry_attribute.is_empty() {
+            self.forget([id])
+        } else {
+            self.update(id, |file| file.is_expired = true)
         }
     }
 
@@ -319,69 +341,77 @@ impl IndexRecord {
         for id in ids {
             self.indexed.remove(id);
             self.changed.insert(id.clone());
-            // Without one of its parts it is not complete.
-            self.containers.remove(file_of(id));
+            // A container that lacks one of its parts is no longer completely indexed.
+            self.containers.remove(file_id(id));
         }
     }
 
-    /// Writes the record; blocks. `collection_digest`: digest of the collection if it has all images of the recorded
-    /// files, else empty.
+    /// Saves the record. `collection_digest` must be empty unless the collection is known to contain all recorded
+    /// images. Blocks.
     pub(crate) fn write(&mut self, collection_digest: Vec<u8>) -> std::io::Result<()> {
         self.collection_digest = collection_digest;
         let (Some(file), Some(journal)) = (self.file.clone(), self.journal.file.clone()) else {
             return Ok(());
         };
-        let _turn = lock_beside(&file)?;
+
+        let _lock = lock_records(&file)?;
         if self.reload().is_some() {
             self.collection_digest.clear();
         }
-        replace(&file, &self.print())?;
-        (self.on_disk, self.changed) = (stamp_of(&file), HashSet::new());
-        replace(&journal, &self.journal.print())
+        replace(&file, &self.serialize())?;
+        self.file_stamp = read_stamp(&file);
+        self.changed = HashSet::new();
+        replace(&journal, &self.journal.serialize())
     }
 
-    /// The header, the digest of the collection, the prefix, the folder, a line for each video and file, and a checksum. Ids contain
-    /// no line breaks.
-    fn print(&self) -> String {
-        let mut text = format!("{HEADER}\n{}\n{PREFIX}{}\n", hex(&self.collection_digest), self.prefix);
+    /// Formats the record as lines: the header, the collection digest, the ID prefix, the folder, each container and
+    /// file, and a checksum. IDs never contain line breaks.
+    fn serialize(&self) -> String {
+        let mut text = format!(
+            "{HEADER}\n{}\n{PREFIX_TAG}{}\n",
+            hex(&self.collection_digest),
+            self.prefix
+        );
         if let Some(folder) = self.folder.to_str().filter(|folder| !folder.contains('\n')) {
-            text += &format!("{FOLDER}{folder}\n");
+            text += &format!("{FOLDER_TAG}{folder}\n");
         }
-        for (id, (Stamp { bytes, modified }, frames)) in &self.containers {
-            text += &format!("{VIDEO}{bytes} {modified} {frames} {id}\n");
+        for (id, (Stamp { bytes, modified }, part_count)) in &self.containers {
+            text += &format!("{CONTAINER_TAG}{bytes} {modified} {part_count} {id}\n");
         }
-        text.extend(self.indexed.iter().map(|(id, indexed)| indexed.print(id)));
+        text.extend(self.indexed.iter().map(|(id, indexed)| indexed.serialize(id)));
         let checksum = blake3::hash(text.as_bytes());
-        text + &format!("{CHECKSUM}{checksum}\n")
+        text + &format!("{CHECKSUM_TAG}{checksum}\n")
     }
 }
 
-/// Whether the text of a record is as it was written.
-pub(crate) fn has_checksum(text: &str) -> bool {
-    let is_right =
+/// Returns whether the checksum in the last line of a record is valid.
+pub(crate) fn has_valid_checksum(text: &str) -> bool {
+    let is_valid =
         |(lines, checksum): (&str, &str)| blake3::hash(lines.as_bytes()).to_hex().as_str() == checksum.trim_end();
-    text.rsplit_once(CHECKSUM).is_some_and(is_right)
+    text.rsplit_once(CHECKSUM_TAG).is_some_and(is_valid)
 }
 
-fn video_line(line: &str) -> Option<(String, (Stamp, u64))> {
-    let mut parts = line.strip_prefix(VIDEO)?.splitn(4, ' ');
+fn parse_container_line(line: &str) -> Option<(String, (Stamp, u64))> {
+    let mut parts = line.strip_prefix(CONTAINER_TAG)?.splitn(4, ' ');
     let stamp = Stamp {
         bytes: parts.next()?.parse().ok()?,
         modified: parts.next()?.parse().ok()?,
     };
-    let frames = parts.next()?.parse().ok()?;
-    Some((parts.next()?.to_owned(), (stamp, frames)))
+    let part_count = parts.next()?.parse().ok()?;
+    Some((parts.next()?.to_owned(), (stamp, part_count)))
 }
 
 fn parse(text: &str) -> Option<IndexRecord> {
     let (digest, lines) = text.strip_prefix(HEADER)?.strip_prefix('\n')?.split_once('\n')?;
-    let byte = |at: usize| u8::from_str_radix(digest.get(at..at + 2)?, 16).ok();
+    let byte = |index: usize| u8::from_str_radix(digest.get(index..index + 2)?, 16).ok();
     let collection_digest = (0..digest.len()).step_by(2).map(byte).collect::<Option<Vec<u8>>>();
     Some(IndexRecord {
-        // Without this digest, the next run checks the lines that are left, and writes the record again.
-        collection_digest: collection_digest.filter(|_| has_checksum(text)).unwrap_or_default(),
+        // Dropping the digest of a damaged record makes the next run verify the remaining entries and save it again.
+        collection_digest: collection_digest
+            .filter(|_| has_valid_checksum(text))
+            .unwrap_or_default(),
         indexed: lines.lines().filter_map(IndexedFile::parse).collect(),
-        containers: lines.lines().filter_map(video_line).collect(),
+        containers: lines.lines().filter_map(parse_container_line).collect(),
         ..IndexRecord::default()
     })
 }

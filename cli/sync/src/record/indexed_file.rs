@@ -1,28 +1,29 @@
-//! An indexed file, and its line in the record.
+//! An entry of the index record, and its text format.
 
 use crate::sources::stamp::Stamp;
 
-/// Nanoseconds. A file that was changed this shortly before it was read may change again and keep its time.
-const SETTLED: u64 = 2_000_000_000;
-/// Stands behind the time of a file that must be read again.
-const RECENT: &str = "~";
-/// Stands behind the digest of an image that has expired.
-const EXPIRED: &str = "!";
-/// Stands behind the size of a file whose picture has got another id.
-const LEFTOVER: &str = ">";
+/// The coarsest resolution of modification times. A file that is younger may change again without getting a new time.
+const MTIME_RESOLUTION_NANOS: u64 = 2_000_000_000;
+/// Follows the modification time of a file that must be read again.
+const REREAD_FLAG: &str = "~";
+/// Follows the digest of an expired image.
+const EXPIRED_FLAG: &str = "!";
+/// Follows the size of a file that has been renamed.
+const RENAMED_FLAG: &str = ">";
 
-/// A file that was sent.
+/// A file that was uploaded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct IndexedFile {
     pub(crate) stamp: Stamp,
-    /// Digest of the bytes that were sent.
+    /// The digest of the uploaded bytes.
     pub(crate) digest: blake3::Hash,
-    /// The stamp may not show the next change of the file.
-    pub(crate) is_recent: bool,
-    /// Its image is gone from a collection whose images expire.
+    /// Whether the next run must read the file even if its stamp is unchanged.
+    pub(crate) must_reread: bool,
+    /// Whether the image has disappeared from a collection with an expiry attribute.
     pub(crate) is_expired: bool,
-    /// Its picture has gone to another id, and has taken the attributes along. Those of its image may be out of date.
-    pub(crate) is_leftover: bool,
+    /// Whether the file has been renamed. Its attributes were copied to the new ID, so those under this ID may be
+    /// stale.
+    pub(crate) is_renamed: bool,
 }
 
 impl IndexedFile {
@@ -30,66 +31,68 @@ impl IndexedFile {
         Self {
             stamp,
             digest,
-            is_recent: false,
+            must_reread: false,
             is_expired: false,
-            is_leftover: false,
+            is_renamed: false,
         }
     }
 
-    /// Whether a file with the same stamp need not be read.
+    /// Returns whether an unchanged stamp proves that the entry is up to date.
     pub(crate) fn is_reliable(&self) -> bool {
-        !self.is_recent && !self.is_leftover
+        !self.must_reread && !self.is_renamed
     }
 
-    /// Marks it if it was changed shortly before `now`, in nanoseconds since 1970.
-    pub(crate) fn seen(mut self, now: u64) -> Self {
-        self.is_recent |= self.stamp.modified.saturating_add(SETTLED) > now;
+    /// Sets `must_reread` if the file was modified shortly before `now`, in nanoseconds since the Unix epoch.
+    pub(crate) fn flag_if_recent(mut self, now: u64) -> Self {
+        self.must_reread |= self.stamp.modified.saturating_add(MTIME_RESOLUTION_NANOS) > now;
         self
     }
 
-    /// The line of an image: `SIZE TIME DIGEST ID`, with marks behind the size, the time and the digest.
-    pub(crate) fn print(&self, id: &str) -> String {
+    /// Formats the entry as `SIZE TIME DIGEST ID`. Each of the first three may be followed by a flag.
+    pub(crate) fn serialize(&self, id: &str) -> String {
         let Self {
             stamp,
             digest,
-            is_recent,
+            must_reread,
             is_expired,
-            is_leftover,
+            is_renamed,
         } = self;
-        let leftover = if *is_leftover { LEFTOVER } else { "" };
-        let recent = if *is_recent { RECENT } else { "" };
-        let expired = if *is_expired { EXPIRED } else { "" };
+        let renamed = if *is_renamed { RENAMED_FLAG } else { "" };
+        let reread = if *must_reread { REREAD_FLAG } else { "" };
+        let expired = if *is_expired { EXPIRED_FLAG } else { "" };
         format!(
-            "{}{leftover} {}{recent} {}{expired} {id}\n",
+            "{}{renamed} {}{reread} {}{expired} {id}\n",
             stamp.bytes,
             stamp.modified,
             digest.to_hex()
         )
     }
 
-    /// The id of an image and what is known of its file; `None` if the line says something else.
+    /// Parses a line into an ID and its entry. Returns `None` for other kinds of lines.
     pub(crate) fn parse(line: &str) -> Option<(String, Self)> {
         let mut words = line.splitn(4, ' ');
         let bytes = words.next()?;
         let modified = words.next()?;
         let digest = words.next()?;
-        let is_recent = modified.ends_with(RECENT);
-        let is_expired = digest.ends_with(EXPIRED);
-        let is_leftover = bytes.ends_with(LEFTOVER);
-        let bytes = bytes.trim_end_matches(LEFTOVER).parse().ok()?;
+
+        let must_reread = modified.ends_with(REREAD_FLAG);
+        let is_expired = digest.ends_with(EXPIRED_FLAG);
+        let is_renamed = bytes.ends_with(RENAMED_FLAG);
+
+        let bytes = bytes.trim_end_matches(RENAMED_FLAG).parse().ok()?;
         let stamp = Stamp {
             bytes,
-            modified: modified.trim_end_matches(RECENT).parse().ok()?,
+            modified: modified.trim_end_matches(REREAD_FLAG).parse().ok()?,
         };
-        let digest = blake3::Hash::from_hex(digest.trim_end_matches(EXPIRED)).ok()?;
+        let digest = blake3::Hash::from_hex(digest.trim_end_matches(EXPIRED_FLAG)).ok()?;
         Some((
             words.next()?.to_owned(),
             Self {
                 stamp,
                 digest,
-                is_recent,
+                must_reread,
                 is_expired,
-                is_leftover,
+                is_renamed,
             },
         ))
     }
@@ -100,18 +103,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_read_back() {
+    fn entries_round_trip() {
         let stamp = Stamp { bytes: 5, modified: 7 };
         let digest = blake3::hash(b"1");
         let plain = IndexedFile::new(stamp, digest);
         let marked = IndexedFile {
-            is_recent: true,
+            must_reread: true,
             is_expired: true,
-            is_leftover: true,
+            is_renamed: true,
             ..plain.clone()
         };
         for file in [plain, marked] {
-            let line = file.print("a b.jpg");
+            let line = file.serialize("a b.jpg");
             assert_eq!(
                 IndexedFile::parse(line.trim_end()),
                 Some(("a b.jpg".into(), file)),

@@ -1,4 +1,4 @@
-//! What a run notes before it sends something, so that it may be killed at any moment.
+//! A write-ahead journal of uploads, which makes it safe to kill a run at any time.
 
 use std::collections::HashMap;
 use std::io::Write;
@@ -13,27 +13,27 @@ use prost::Message;
 use super::indexed_file::IndexedFile;
 use crate::sources::stamp::Stamp;
 
-/// Beginning of the line of a replaced image.
-const REPLACED: &str = "replaced ";
+/// Starts each line that describes a replaced image.
+const REPLACED_TAG: &str = "replaced ";
 
-/// An image as it was before it got another picture, and the stamp that its file had.
-type Replaced = (Stamp, Image);
+/// The file stamp and the state of an image before its content was replaced.
+type ReplacedImage = (Stamp, Image);
 
-/// A file beside the record, to which a run only adds.
+/// An append-only file next to the index record.
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
     pub(crate) file: Option<PathBuf>,
-    /// Images that were sent without an answer. Only the collection knows whether they are stored.
-    pub(crate) unanswered: Vec<(String, IndexedFile)>,
-    /// By their digests. A file that was renamed still needs their attributes.
-    replaced: Mutex<HashMap<Vec<u8>, Vec<Replaced>>>,
+    /// Uploads that got no response, and may or may not have been stored.
+    pub(crate) unacknowledged: Vec<(String, IndexedFile)>,
+    /// Replaced images, by content digest. If a file was renamed, its new ID inherits the attributes from here.
+    replaced: Mutex<HashMap<Vec<u8>, Vec<ReplacedImage>>>,
 }
 
 impl Journal {
     /// Reads the journal of a record. Blocks.
     pub(crate) fn open(record: Option<&Path>) -> Self {
         let file = record.map(|record| record.with_extension("sent"));
-        // A run that was killed may have left half a character.
+        // A killed run may have left an incomplete UTF-8 sequence.
         let bytes = file
             .as_ref()
             .and_then(|file| std::fs::read(file).ok())
@@ -41,20 +41,23 @@ impl Journal {
         let text = String::from_utf8_lossy(&bytes);
         let journal = Self {
             file,
-            unanswered: text.lines().filter_map(IndexedFile::parse).collect(),
+            unacknowledged: text.lines().filter_map(IndexedFile::parse).collect(),
             ..Self::default()
         };
-        text.lines()
-            .filter_map(parse_replaced)
-            .for_each(|replaced| journal.remember(replaced));
+        for image in text.lines().filter_map(parse_replaced) {
+            journal.remember(image);
+        }
         journal
     }
 
-    /// Notes images that are about to be sent, and those that they replace.
-    pub(crate) async fn note(&self, sent: &[(String, IndexedFile)], replaced: Vec<Replaced>) {
-        // The first line break ends a line that a killed run has left.
-        let text = format!("\n{}", print(sent, replaced.iter()));
-        replaced.into_iter().for_each(|replaced| self.remember(replaced));
+    /// Appends the images that are about to be uploaded, and the images that they replace.
+    pub(crate) async fn append(&self, uploads: &[(String, IndexedFile)], replaced: Vec<ReplacedImage>) {
+        // The leading line break terminates any incomplete line from a killed run.
+        let text = format!("\n{}", serialize(uploads, replaced.iter()));
+        for image in replaced {
+            self.remember(image);
+        }
+
         let Some(file) = self.file.clone() else { return };
         let append = move || {
             std::fs::create_dir_all(file.parent().unwrap_or(Path::new(".")))?;
@@ -63,11 +66,11 @@ impl Journal {
             std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
             options.create(true).append(true).open(file)?.write_all(text.as_bytes())
         };
-        // If this fails, so will the writing of the record, which is reported.
+        // Ignore errors: saving the record will fail for the same reason, and report it.
         let _ = tokio::task::spawn_blocking(append).await;
     }
 
-    fn remember(&self, replaced: Replaced) {
+    fn remember(&self, replaced: ReplacedImage) {
         self.replaced
             .lock()
             .entry(replaced.1.content_digest.clone())
@@ -75,39 +78,39 @@ impl Journal {
             .push(replaced);
     }
 
-    /// The replaced images that had this picture, the latest last.
-    pub(crate) fn replaced(&self, digest: &blake3::Hash) -> Vec<Replaced> {
+    /// Returns the replaced images with this content digest, oldest first.
+    pub(crate) fn replaced(&self, digest: &blake3::Hash) -> Vec<ReplacedImage> {
         self.replaced.lock().get(digest.as_slice()).cloned().unwrap_or_default()
     }
 
-    /// Forgets replaced images, except those for whose stamps `is_needed` holds.
+    /// Drops replaced images, unless `is_needed` accepts the stamp of their file.
     pub(crate) fn retain_replaced(&mut self, is_needed: impl Fn(Stamp) -> bool) {
         self.replaced
             .get_mut()
             .retain(|_, images| images.iter().any(|(stamp, _)| is_needed(*stamp)));
     }
 
-    /// What the next run must know; empty if there is nothing.
-    pub(crate) fn print(&self) -> String {
-        print(&self.unanswered, self.replaced.lock().values().flatten())
+    /// Formats the entries that the next run needs. The result is empty if there are none.
+    pub(crate) fn serialize(&self) -> String {
+        serialize(&self.unacknowledged, self.replaced.lock().values().flatten())
     }
 }
 
-fn print<'a>(sent: &[(String, IndexedFile)], replaced: impl Iterator<Item = &'a Replaced>) -> String {
-    let line = |(Stamp { bytes, modified }, image): &Replaced| {
+fn serialize<'a>(uploads: &[(String, IndexedFile)], replaced: impl Iterator<Item = &'a ReplacedImage>) -> String {
+    let line = |(Stamp { bytes, modified }, image): &ReplacedImage| {
         format!(
-            "{REPLACED}{bytes} {modified} {}\n",
+            "{REPLACED_TAG}{bytes} {modified} {}\n",
             STANDARD.encode(image.encode_to_vec())
         )
     };
     replaced
         .map(line)
-        .chain(sent.iter().map(|(id, indexed)| indexed.print(id)))
+        .chain(uploads.iter().map(|(id, indexed)| indexed.serialize(id)))
         .collect()
 }
 
-fn parse_replaced(line: &str) -> Option<Replaced> {
-    let mut words = line.strip_prefix(REPLACED)?.split(' ');
+fn parse_replaced(line: &str) -> Option<ReplacedImage> {
+    let mut words = line.strip_prefix(REPLACED_TAG)?.split(' ');
     let stamp = Stamp {
         bytes: words.next()?.parse().ok()?,
         modified: words.next()?.parse().ok()?,
@@ -126,7 +129,7 @@ mod tests {
     use crate::attributes::Attributes;
 
     #[tokio::test]
-    async fn the_next_run_knows_what_a_killed_one_has_noted() {
+    async fn journal_survives_a_killed_run() {
         let folder = tempfile::tempdir().unwrap();
         let record = folder.path().join("record");
         std::fs::write(record.with_extension("sent"), b"5 7 half a line \xC3").unwrap();
@@ -145,17 +148,17 @@ mod tests {
                 },
             )
         };
-        let sent = [("a b.jpg".to_owned(), IndexedFile::new(stamp, new))];
+        let uploads = [("a b.jpg".to_owned(), IndexedFile::new(stamp, new))];
         Journal::open(Some(&record))
-            .note(&sent, vec![image("a b.jpg", 1), image("copy.jpg", 2)])
+            .append(&uploads, vec![image("a b.jpg", 1), image("copy.jpg", 2)])
             .await;
 
         let mut journal = Journal::open(Some(&record));
-        assert_eq!(journal.unanswered, sent);
+        assert_eq!(journal.unacknowledged, uploads);
         assert_eq!(journal.replaced(&old), [image("a b.jpg", 1), image("copy.jpg", 2)]);
         assert_eq!(journal.replaced(&new), []);
-        journal.unanswered.clear();
+        journal.unacknowledged.clear();
         journal.retain_replaced(|_| false);
-        assert_eq!(journal.print(), "");
+        assert_eq!(journal.serialize(), "");
     }
 }

@@ -1,4 +1,4 @@
-//! What this machine remembers of earlier runs, in files that survive a killed run.
+//! The local, crash-safe record of earlier runs.
 
 pub(crate) mod index_record;
 pub(crate) mod indexed_file;

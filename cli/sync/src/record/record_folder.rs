@@ -1,4 +1,4 @@
-//! The records of a collection's folders: where they are, and which of them concern a folder.
+//! Locates the index records of a collection in the cache folder.
 
 use std::collections::HashSet;
 use std::fs::File;
@@ -7,29 +7,29 @@ use std::path::{Path, PathBuf};
 
 use omma_client::proto::Collection;
 
-use super::index_record::{FOLDER, IndexRecord, PREFIX, has_checksum};
+use super::index_record::{FOLDER_TAG, IndexRecord, PREFIX_TAG, has_valid_checksum};
 use super::indexed_file::IndexedFile;
-use crate::ids::{container_of, id_of};
-use crate::sources::picture_file::real_parent;
+use crate::ids::{container_id, path_id};
+use crate::sources::listing::canonical_parent;
 use crate::sources::source::Source;
 use crate::sources::stamp::Stamp;
 
-/// The folder with the records of a collection; `None` without a cache folder. A collection that was deleted and
-/// created again has another one, and so has one of another cluster.
+/// Returns the folder that holds a collection's records, or `None` if there is no cache folder. A collection with the
+/// same name that was recreated, or is in another cluster, gets a different folder.
 pub(crate) fn records_folder(collection: &Collection) -> Option<PathBuf> {
     let created = collection.create_time.unwrap_or_default();
-    let made = format!(
+    let key = format!(
         "{}\n{}\n{}.{}",
         collection.name, collection.uid, created.seconds, created.nanos
     );
     Some(
         omma_common::cache::folder()?
             .join("indexed")
-            .join(file_name(made.as_bytes())),
+            .join(file_name(key.as_bytes())),
     )
 }
 
-/// File of a record; `None` without a cache folder.
+/// Returns the path of a record, or `None` if there is no cache folder.
 pub(crate) fn record_file(collection: &Collection, folder: &Path, prefix: &str) -> Option<PathBuf> {
     let key = [prefix.as_bytes(), b"\n", folder.as_os_str().as_encoded_bytes()].concat();
     Some(records_folder(collection)?.join(file_name(&key)))
@@ -39,8 +39,8 @@ fn file_name(key: &[u8]) -> String {
     blake3::hash(key).to_hex()[..32].to_owned()
 }
 
-/// The records and journals in a folder. The lock and temporary files begin with a dot.
-fn files(folder: Option<&Path>) -> Vec<PathBuf> {
+/// Lists the records and journals in a folder. Skips the lock and temporary files, whose names start with a dot.
+fn list_records(folder: Option<&Path>) -> Vec<PathBuf> {
     let entries = folder
         .and_then(|folder| std::fs::read_dir(folder).ok())
         .into_iter()
@@ -61,22 +61,23 @@ pub(crate) fn replace(file: &Path, text: &str) -> std::io::Result<()> {
             Ok(())
         };
     }
+
     let mut temporary = tempfile::NamedTempFile::new_in(file.parent().unwrap_or(Path::new(".")))?;
     temporary.write_all(text.as_bytes())?;
     temporary.as_file().sync_data()?;
     temporary.persist(file).map(drop).map_err(|error| error.error)
 }
 
-/// Creates the folder of a record, and waits until no other run writes there. Others wait until the result is dropped.
-pub(crate) fn lock_beside(record: &Path) -> std::io::Result<File> {
+/// Creates a record's folder, and locks it against other runs until the returned file is dropped.
+pub(crate) fn lock_records(record: &Path) -> std::io::Result<File> {
     std::fs::create_dir_all(record.parent().unwrap_or(Path::new(".")))?;
     let lock = File::create(record.with_file_name(".lock"))?;
-    // Some network drives have no locks.
+    // Some network drives do not support locks.
     let _ = lock.lock();
     Ok(lock)
 }
 
-pub(crate) fn stamp_of(file: &Path) -> Option<Stamp> {
+pub(crate) fn read_stamp(file: &Path) -> Option<Stamp> {
     Some(Stamp::from(&file.metadata().ok()?))
 }
 
@@ -89,38 +90,46 @@ fn lines(file: &Path) -> impl Iterator<Item = String> + use<> {
         .map(|line| String::from_utf8_lossy(&line).into_owned())
 }
 
-/// The prefix and the folder that a record names.
-fn heading(record: &Path) -> Option<(String, PathBuf)> {
+/// Reads the ID prefix and the indexed folder from a record.
+fn read_header(record: &Path) -> Option<(String, PathBuf)> {
     let mut lines = lines(record).skip(2);
     Some((
-        lines.next()?.strip_prefix(PREFIX)?.to_owned(),
-        lines.next()?.strip_prefix(FOLDER)?.into(),
+        lines.next()?.strip_prefix(PREFIX_TAG)?.to_owned(),
+        lines.next()?.strip_prefix(FOLDER_TAG)?.into(),
     ))
 }
 
-/// The folders that this machine has indexed into a collection, each after the prefix of its ids. Blocks.
+/// Returns the ID prefix and path of each folder that this machine has indexed into a collection. Blocks.
 pub(crate) fn indexed_folders(collection: &Collection) -> Vec<(String, PathBuf)> {
-    files(records_folder(collection).as_deref())
+    list_records(records_folder(collection).as_deref())
         .iter()
-        .filter_map(|file| heading(file))
+        .filter_map(|file| read_header(file))
         .collect()
 }
 
-/// Ids that begin with `prefix`, with their digests, in all records of a collection except `own`. Fails with the path of
-/// a damaged record, which may have had any image. Blocks.
-pub(crate) fn images_of_others(own: &Path, prefix: &str) -> Result<HashSet<(String, blake3::Hash)>, PathBuf> {
-    let may_share = |file: &PathBuf| {
-        file.file_stem() != own.file_stem()
-            && heading(file).is_none_or(|(other, _)| other.starts_with(prefix) || prefix.starts_with(&other))
+/// Returns the IDs that start with `prefix`, and their digests, from all of the collection's records except
+/// `record_path`. If one of them is damaged, returns its path as the error. Blocks.
+pub(crate) fn images_in_other_records(
+    record_path: &Path,
+    prefix: &str,
+) -> Result<HashSet<(String, blake3::Hash)>, PathBuf> {
+    let may_overlap = |file: &PathBuf| {
+        file.file_stem() != record_path.file_stem()
+            && read_header(file).is_none_or(|(other, _)| other.starts_with(prefix) || prefix.starts_with(&other))
     };
-    let others: Vec<_> = files(own.parent()).into_iter().filter(may_share).collect();
+    let others: Vec<_> = list_records(record_path.parent())
+        .into_iter()
+        .filter(may_overlap)
+        .collect();
+
     // Journals have an extension, and no checksum.
     let is_damaged = |file: &&PathBuf| {
-        file.extension().is_none() && !std::fs::read_to_string(file).is_ok_and(|text| has_checksum(&text))
+        file.extension().is_none() && !std::fs::read_to_string(file).is_ok_and(|text| has_valid_checksum(&text))
     };
     if let Some(damaged) = others.iter().find(is_damaged) {
         return Err(damaged.clone());
     }
+
     let images = others
         .iter()
         .flat_map(|file| lines(file))
@@ -131,82 +140,78 @@ pub(crate) fn images_of_others(own: &Path, prefix: &str) -> Result<HashSet<(Stri
         .collect())
 }
 
-/// The indexed folder that contains `source`, so that its pictures keep the ids that they have there. `None` if the
-/// source has a record of its own, or none. Blocks.
+/// Returns the previously indexed folder that contains `source`, so that its files can keep their IDs. Returns `None`
+/// if there is no such folder, or the source has its own record. Blocks.
 pub(crate) fn base_folder(collection: &Collection, source: &Source, prefix: &str) -> Option<PathBuf> {
     let folder = source.common_folder()?;
     let base = IndexRecord::nearest(collection, &folder, prefix)?;
     if source.folder().as_ref() == Some(&base) {
         return None;
     }
+
     let record = IndexRecord::open(collection, Some(&base), prefix);
-    let start = format!("{}/", id_of(prefix, folder.strip_prefix(&base).ok()?));
-    let is_part = match source {
-        Source::Folder(_) => record.indexed.keys().any(|id| id.starts_with(&start)),
+    let id_prefix = format!("{}/", path_id(prefix, folder.strip_prefix(&base).ok()?));
+    let was_indexed = match source {
+        Source::Folder(_) => record.indexed.keys().any(|id| id.starts_with(&id_prefix)),
         _ => !record.indexed.is_empty(),
     };
-    is_part.then_some(base)
+    was_indexed.then_some(base)
 }
 
-/// The prefix of the ids in earlier runs over `source`, or over a folder around it, if none was with `prefix`. Blocks.
-pub(crate) fn former_prefix(collection: &Collection, source: &Source, prefix: &str) -> Option<String> {
-    // Single URLs do not belong together.
+/// Returns the ID prefix of earlier runs over `source` or a parent folder, unless one of them used `prefix`. Blocks.
+pub(crate) fn previous_prefix(collection: &Collection, source: &Source, prefix: &str) -> Option<String> {
+    // URLs from the command line have no folder that links them to earlier runs.
     let folder = source
         .common_folder()
-        .or_else(|| source.folder().filter(|_| source.is_whole()))?;
-    let own = record_file(collection, &folder, prefix).filter(|own| !own.exists())?;
-    let former = |record: PathBuf| {
-        let (former, indexed) = heading(&record).filter(|(former, _)| former != prefix)?;
-        let (is_same, depth) = match folder.starts_with(&indexed) {
-            true if indexed == folder => (true, indexed.components().count()),
-            true => (
-                base_folder(collection, source, &former)? == indexed,
-                indexed.components().count(),
-            ),
-            false if indexed.exists() => return None,
-            false => (
-                looks_moved_to(
-                    &IndexRecord::open(collection, Some(&indexed), &former),
-                    &former,
-                    &folder,
-                ),
-                0,
-            ),
+        .or_else(|| source.folder().filter(|_| source.is_exhaustive()))?;
+    let record_path = record_file(collection, &folder, prefix).filter(|record_path| !record_path.exists())?;
+
+    let to_candidate = |record: PathBuf| {
+        let (old_prefix, old_folder) = read_header(&record).filter(|(old_prefix, _)| old_prefix != prefix)?;
+        let (is_same, depth) = if folder.starts_with(&old_folder) {
+            let is_same = old_folder == folder || base_folder(collection, source, &old_prefix)? == old_folder;
+            (is_same, old_folder.components().count())
+        } else if old_folder.exists() {
+            return None;
+        } else {
+            let old_record = IndexRecord::open(collection, Some(&old_folder), &old_prefix);
+            (looks_moved_to(&old_record, &old_prefix, &folder), 0)
         };
-        let time = record.metadata().and_then(|metadata| metadata.modified()).ok();
-        is_same.then_some((depth, time, former))
+        let modified = record.metadata().and_then(|metadata| metadata.modified()).ok();
+        is_same.then_some((depth, modified, old_prefix))
     };
-    // The nearest folder, and its last run.
-    files(own.parent())
+
+    // Prefer the nearest folder, and then the latest run.
+    let (_, _, old_prefix) = list_records(record_path.parent())
         .into_iter()
-        .filter_map(former)
-        .max()
-        .map(|(_, _, former)| former)
+        .filter_map(to_candidate)
+        .max()?;
+    Some(old_prefix)
 }
 
-/// Whether at least half of the files of a record are in `folder`, unchanged. This only chooses the prefix: a copy of
-/// some files looks the same, and must not get the right to delete the others.
+/// Returns whether at least half of a record's files exist unchanged in `folder`. This is only used to choose the
+/// prefix: a partial copy looks the same, and must not be allowed to prune the other images.
 fn looks_moved_to(record: &IndexRecord, prefix: &str, folder: &Path) -> bool {
-    let stamp = |id: &str| stamp_of(&folder.join(id.strip_prefix(prefix)?));
-    let same = record
+    let stamp = |id: &str| read_stamp(&folder.join(id.strip_prefix(prefix)?));
+    let unchanged = record
         .indexed
         .iter()
         .filter(|(id, file)| stamp(id) == Some(file.stamp))
         .count();
-    same > 0 && same * 2 >= record.indexed.keys().filter(|id| container_of(id).is_none()).count()
+    unchanged > 0 && unchanged * 2 >= record.indexed.keys().filter(|id| container_id(id).is_none()).count()
 }
 
-/// Gives the records of the folder `from`, which need not exist any more, to the folder `to`. Returns whether there
-/// were any. Blocks.
-pub(crate) fn take_over(collection: &Collection, from: &Path, to: &Path) -> std::io::Result<bool> {
-    // `from` itself may be a link to the new place now.
-    let real = std::path::absolute(real_parent(from).join(from.file_name().unwrap_or_default()))?;
+/// Transfers the records of the folder `from`, which need not exist, to the folder `to`. Returns whether there were
+/// any. Blocks.
+pub(crate) fn transfer_records(collection: &Collection, from: &Path, to: &Path) -> std::io::Result<bool> {
+    // Resolve only the parent, because `from` may now be a link to the new location.
+    let canonical = std::path::absolute(canonical_parent(from).join(from.file_name().unwrap_or_default()))?;
     let records = indexed_folders(collection).into_iter();
-    let mut has_found = false;
-    for (prefix, folder) in records.filter(|(_, folder)| (folder == from || *folder == real) && folder != to) {
-        let former = IndexRecord::open(collection, Some(&folder), &prefix);
-        IndexRecord::open(collection, Some(to), &prefix).merge(former)?;
-        has_found = true;
+    let mut has_records = false;
+    for (prefix, folder) in records.filter(|(_, folder)| (folder == from || *folder == canonical) && folder != to) {
+        let old_record = IndexRecord::open(collection, Some(&folder), &prefix);
+        IndexRecord::open(collection, Some(to), &prefix).merge(old_record)?;
+        has_records = true;
     }
-    Ok(has_found)
+    Ok(has_records)
 }

@@ -1,7 +1,7 @@
-//! Images that have expired. Their files stay in the folder, but are not stored again unless they change.
+//! Detects expired images, whose files are not uploaded again unless they change.
 //!
-//! Any client may set the time at which an image expires, and nothing is left of the image afterwards. So in a
-//! collection with an expiry attribute, every image that was stored and is gone counts as expired.
+//! Any client can set an image's expiry time, and an expired image leaves no trace. In a collection with an expiry
+//! attribute, every recorded image that no longer exists therefore counts as expired.
 
 use std::collections::HashMap;
 use std::time::SystemTime;
@@ -9,34 +9,36 @@ use std::time::SystemTime;
 use omma_client::proto::Image;
 use omma_client::proto::attribute_value::Kind;
 
-use super::feed::Feed;
-use crate::ids::file_of;
+use super::uploader::Uploader;
+use crate::ids::file_id;
 
-impl Feed<'_> {
-    /// Whether a picture is not in the collection because it has expired. `former`: the ids that it may have had
-    /// before it was renamed. `stored`: images as they were looked up.
+impl Uploader<'_> {
+    /// Returns whether a file is absent from `stored` because its image has expired. `previous_ids` are the IDs that it
+    /// may have had before a rename.
     pub(super) async fn has_expired(
         &self,
         id: &str,
         digest: &blake3::Hash,
-        former: &[String],
+        previous_ids: &[String],
         stored: &HashMap<String, Image>,
     ) -> bool {
         let record = self.settings.record;
         if record.expiry_attribute.is_empty() || stored.contains_key(id) {
             return false;
         }
-        let given = self
+
+        let expiry_time = self
             .settings
-            .given
-            .get(file_of(id))
-            .and_then(|given| given.get(&record.expiry_attribute));
-        if let Some(Kind::TimestampValue(time)) = given.and_then(|value| value.kind.as_ref()) {
+            .user_attributes
+            .get(file_id(id))
+            .and_then(|user_attributes| user_attributes.get(&record.expiry_attribute));
+        if let Some(Kind::TimestampValue(time)) = expiry_time.and_then(|value| value.kind.as_ref()) {
             return SystemTime::try_from(*time).is_ok_and(|time| time <= SystemTime::now());
         }
+
         let is_gone = |id: &str| !stored.contains_key(id) && record.has_digest(id, digest.as_bytes());
-        let was_gone = !former.is_empty() && former.iter().all(|id| is_gone(id));
+        let expired_before_rename = !previous_ids.is_empty() && previous_ids.iter().all(|id| is_gone(id));
         !self.settings.include_expired
-            && (is_gone(id) || was_gone || record.other_folder_has(id, digest.as_bytes()).await)
+            && (is_gone(id) || expired_before_rename || record.other_folder_has(id, digest.as_bytes()).await)
     }
 }

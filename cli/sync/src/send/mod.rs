@@ -1,14 +1,14 @@
 //! Reads files, and sends those that the collection does not have yet.
 
+mod attribute_updates;
+mod containers;
 mod expiry;
-mod feed;
-mod feed_containers;
-mod feed_renamed;
-mod feed_surroundings;
-mod feed_updates;
+mod file_metadata;
 mod near_duplicate;
 mod plan;
 pub(crate) mod rename_token;
+mod renames;
+mod uploader;
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -25,50 +25,49 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::attributes::AttributesById;
-use crate::changes::former_ids::FormerIds;
-use crate::ids::file_of;
+use crate::changes::renames::RenameDetector;
+use crate::ids::file_id;
 use crate::kind::may_have_pages;
 use crate::record::index_record::IndexRecord;
 use crate::sources::failure::Failure;
-use crate::sources::left_out::Exclude;
+use crate::sources::listing::{Inputs, PictureFile};
 use crate::sources::origin::Origin;
-use crate::sources::picture::Limits;
-use crate::sources::picture_file::{Inputs, PictureFile};
+use crate::sources::prepare::Limits;
+use crate::sources::skipped::Exclude;
 use crate::sources::videos::Ffmpeg;
 use crate::tally::Tally;
 
-/// Pictures that wait between reading and sending, in addition to those in the ingest stream.
-const QUEUE: usize = 4;
+/// The maximum number of images queued between the file readers and the ingest stream.
+const QUEUE_CAPACITY: usize = 4;
 
-/// How often a refused picture is sent again.
-const REPEATS: usize = 10;
+/// The maximum number of retry passes for rejected images.
+const MAX_RETRY_PASSES: usize = 10;
 
-/// How long a run waits for a server that does not answer.
+/// The time that a run waits for an unresponsive server.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Settings<'a> {
-    pub(crate) given: &'a AttributesById,
+    /// The attributes from the attribute file.
+    pub(crate) user_attributes: &'a AttributesById,
     pub(crate) collection: &'a Collection,
-    /// What is left out of archives.
+    /// The patterns to skip inside archives.
     pub(crate) exclude: &'a Exclude,
     /// Delete the images of members that an archive no longer has.
     pub(crate) prune: bool,
     /// Replace the attributes that images have, instead of adding to them.
     pub(crate) replace_attributes: bool,
-    /// Have pictures encoded again that are stored already.
+    /// Encode images again even if they are already stored.
     pub(crate) reencode: bool,
-    /// Replace images that may be another folder's.
+    /// Replace images that may belong to another folder.
     pub(crate) replace: bool,
     pub(crate) if_stored: IfStored,
-    /// Store pictures again whose images have expired.
+    /// Upload expired images again.
     pub(crate) include_expired: bool,
     pub(crate) record: &'a IndexRecord,
-    /// How far `record` is trusted.
     pub(crate) trust: RecordTrust,
     pub(crate) origin: &'a Origin,
-    /// Ids of pictures that may have been renamed.
-    pub(crate) former: &'a FormerIds,
+    pub(crate) renames: &'a RenameDetector,
     pub(crate) ffmpeg: Ffmpeg,
 }
 
@@ -81,19 +80,19 @@ pub(crate) enum IfStored {
     Keep,
 }
 
-/// How far the record of earlier runs is trusted, for files with unchanged size and time.
+/// How far the record of earlier runs is trusted for files whose size and modification time are unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RecordTrust {
-    /// Not at all: the files are read again.
+    /// The files are read again.
     Nothing,
-    /// Their digests are right, but the collection is asked whether it has them.
+    /// The recorded digests are trusted, but the images are looked up in the collection.
     Digests,
-    /// They are stored: the cluster's content has not changed.
+    /// The images are assumed to be stored, because the collection has not changed.
     Stored,
 }
 
-/// Sends those of `inputs` that the collection does not have yet, until `stop`. The tally collects errors of single
-/// files. An error that concerns all files, such as a full disk, ends the run.
+/// Uploads the new and changed files in `inputs`, until done or `stop` completes. Errors of individual files are
+/// collected in the tally. An error that affects all files, such as a full disk, ends the pass.
 pub(crate) async fn index(
     omma: &Omma,
     collection: &str,
@@ -104,63 +103,67 @@ pub(crate) async fn index(
 ) -> Tally {
     let started = Instant::now();
     let omma = &omma.with_unlimited_retries(SERVER_TIMEOUT);
-    // New files come first: they show which pictures were moved before others take their ids.
+
+    // Process new files first, so that renames are detected before other files overwrite the old IDs.
     let is_known = |file: &PictureFile| settings.record.indexed.contains_key(&file.id);
-    let (known, mut files): (Vec<_>, Vec<_>) = inputs.files.into_iter().partition(is_known);
-    files.extend(known);
-    // A first page is the file's own picture, and the others are its parts.
-    let paged = files
+    let (known_files, mut files): (Vec<_>, Vec<_>) = inputs.files.into_iter().partition(is_known);
+    files.extend(known_files);
+    // A multi-page file is indexed twice: as an image for its first page, and as a container for the others.
+    let multipage = files
         .iter()
         .filter(|file| may_have_pages(&file.name) && !matches!(settings.origin, Origin::Web(_)));
     let inputs = Inputs {
-        containers: paged.cloned().chain(inputs.containers).collect(),
+        containers: multipage.cloned().chain(inputs.containers).collect(),
         files,
     };
+
     let tally = Mutex::new(Tally::default());
     let work = async {
-        let first = feed::Feed {
+        let first_pass = uploader::Uploader {
             omma,
             collection,
             settings,
             limits: Limits::default(),
-            again: None,
+            retry_ids: None,
             tally: &tally,
             progress,
         };
-        pass(&first, inputs.clone()).await?;
+        run_pass(&first_pass, inputs.clone()).await?;
+
         let Inputs {
             mut files,
             mut containers,
         } = inputs;
         let mut limits = Limits::default();
-        // Pictures are scaled down if the server has lower limits than usual, and changed images are looked up again.
+        // Retry images that exceeded the server's size limits, or that another client changed concurrently.
         let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
-        for _ in 0..REPEATS {
-            let errors: Vec<_> = tally.lock().to_repeat.iter().map(|(_, error)| error.clone()).collect();
+        for _ in 0..MAX_RETRY_PASSES {
+            let errors: Vec<_> = tally.lock().to_retry.iter().map(|(_, error)| error.clone()).collect();
             let is_changed = |error: &ClientError| error.reason() == Some(Reason::ImageChanged);
-            let lower = if errors.iter().all(is_changed) {
+            let new_limits = if errors.iter().all(is_changed) {
                 limits
             } else {
                 Limits::from_errors(errors.iter())
             };
             if errors.iter().any(is_changed) {
-                // Writers that have met must not meet again.
+                // Back off, so that concurrent writers do not conflict again.
                 tokio::time::sleep(backoff.next_wait()).await;
-            } else if lower == limits {
+            } else if new_limits == limits {
                 break;
             }
-            limits = lower;
-            let again: HashSet<String> = tally.lock().to_repeat.drain(..).map(|(id, _)| id).collect();
-            let of_files: HashSet<&str> = again.iter().map(|id| file_of(id)).collect();
-            files.retain(|file| again.contains(&file.id));
-            containers.retain(|file| of_files.contains(file.id.as_str()));
-            let feed = feed::Feed {
-                again: Some(&again),
+
+            limits = new_limits;
+            let retry_ids: HashSet<String> = tally.lock().to_retry.drain(..).map(|(id, _)| id).collect();
+            let retry_files: HashSet<&str> = retry_ids.iter().map(|id| file_id(id)).collect();
+            files.retain(|file| retry_ids.contains(&file.id));
+            containers.retain(|file| retry_files.contains(file.id.as_str()));
+            let uploader = uploader::Uploader {
+                retry_ids: Some(&retry_ids),
                 limits,
-                ..first
+                ..first_pass
             };
-            pass(
-                &feed,
+            run_pass(
+                &uploader,
                 Inputs {
                     files: files.clone(),
                     containers: containers.clone(),
@@ -170,28 +173,33 @@ pub(crate) async fn index(
         }
         Ok(())
     };
-    let ended = tokio::select! {
-        ended = work => Some(ended),
+
+    let result = tokio::select! {
+        result = work => Some(result),
         () = stop => None,
     };
+
     let mut tally = tally.into_inner();
-    let refused = std::mem::take(&mut tally.to_repeat);
-    tally.failures.extend(refused.into_iter().map(|(id, error)| Failure {
+    let rejected = std::mem::take(&mut tally.to_retry);
+    tally.failures.extend(rejected.into_iter().map(|(id, error)| Failure {
         id,
         reason: error.to_string(),
     }));
-    (tally.took, tally.interrupted) = (started.elapsed(), ended.is_none());
-    tally.fatal_error = ended.and_then(Result::err);
+    tally.took = started.elapsed();
+    tally.interrupted = result.is_none();
+    tally.fatal_error = result.and_then(Result::err);
     tally
 }
 
-/// Stores pictures of this machine with the attributes `given`, and keeps no record. Replaces images with the same ids.
-/// The tally names files that failed; an error concerns all files.
+/// Uploads local image files with `user_attributes`, replacing images with the same IDs. Keeps no index record.
+///
+/// # Errors
+/// Fails if an error affects all files, such as a full disk. Errors of individual files are listed in the tally.
 pub async fn store_pictures(
     omma: &Omma,
     collection: &str,
     files: Vec<PictureFile>,
-    given: &AttributesById,
+    user_attributes: &AttributesById,
     progress: &ProgressBar,
 ) -> Result<Tally, ClientError> {
     let collection = Collection {
@@ -205,7 +213,7 @@ pub async fn store_pictures(
             files,
             containers: Vec::new(),
         },
-        given,
+        user_attributes,
         IfStored::Update,
         Ffmpeg::default(),
         progress,
@@ -218,14 +226,14 @@ pub(crate) async fn store(
     omma: &Omma,
     collection: &Collection,
     inputs: Inputs,
-    given: &AttributesById,
+    user_attributes: &AttributesById,
     if_stored: IfStored,
     ffmpeg: Ffmpeg,
     progress: &ProgressBar,
 ) -> Result<Tally, ClientError> {
     let record = IndexRecord::default();
     let settings = Settings {
-        given,
+        user_attributes,
         collection,
         exclude: &Exclude::default(),
         prune: false,
@@ -237,7 +245,7 @@ pub(crate) async fn store(
         include_expired: false,
         trust: RecordTrust::Nothing,
         origin: &Origin::Disk,
-        former: &FormerIds::default(),
+        renames: &RenameDetector::default(),
         ffmpeg,
     };
     let mut tally = index(
@@ -253,20 +261,22 @@ pub(crate) async fn store(
 }
 
 /// Sends all files and frames once.
-async fn pass(feed: &feed::Feed<'_>, inputs: Inputs) -> Result<(), ClientError> {
+async fn run_pass(uploader: &uploader::Uploader<'_>, inputs: Inputs) -> Result<(), ClientError> {
     if inputs.files.is_empty() && inputs.containers.is_empty() {
         return Ok(());
     }
-    let (sender, receiver) = mpsc::channel(QUEUE);
+
+    let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
     let options = IngestOptions {
         answer_timeout: SERVER_TIMEOUT,
         retry_when_full: false,
         ..IngestOptions::default()
     };
-    let mut outcomes = feed
+    let mut outcomes = uploader
         .omma
-        .ingest(feed.collection, ReceiverStream::new(receiver), options);
-    let collecting = async {
+        .ingest(uploader.collection, ReceiverStream::new(receiver), options);
+
+    let collect_results = async {
         while let Some(outcome) = outcomes.next().await {
             let Ingested {
                 id,
@@ -275,12 +285,12 @@ async fn pass(feed: &feed::Feed<'_>, inputs: Inputs) -> Result<(), ClientError> 
                 ..
             } = outcome?;
             for field in dropped_fields {
-                feed.tally.lock().dropped_fields.entry(field).or_default().add(&id);
+                uploader.tally.lock().dropped_fields.entry(field).or_default().add(&id);
             }
-            feed.tally.lock().answered(id, result)?;
-            feed.progress.inc(1);
+            uploader.tally.lock().record_result(id, result)?;
+            uploader.progress.inc(1);
         }
         Ok::<(), ClientError>(())
     };
-    tokio::try_join!(feed.run(inputs, sender), collecting).map(|_| ())
+    tokio::try_join!(uploader.run(inputs, sender), collect_results).map(|_| ())
 }

@@ -1,4 +1,4 @@
-//! Tells a new version of a picture from another picture.
+//! Distinguishes an edited version of an image from an unrelated image.
 
 use bytes::Bytes;
 use omma_client::proto::{Collection, Hit, Query};
@@ -7,46 +7,47 @@ use omma_common::schema::Schema;
 
 use crate::error::is_unavailable;
 
-/// Least score of a picture that was recompressed, brightened, or cropped a little. Relevance alone cannot tell: for a model
-/// whose scores spread widely, it is near 1 for other pictures of the same things, too.
+/// The minimum score of an image that was recompressed, brightened or slightly cropped. Relevance alone is not enough:
+/// with some models, it is also near 1 for different images of the same subject.
 const MIN_SCORE: f32 = 0.85;
-/// The relevance of that score with the built-in model. It raises the limit for models whose scores are all high.
+/// The relevance that corresponds to [`MIN_SCORE`] with the built-in model. It raises the threshold for models whose
+/// scores are all high.
 const MIN_RELEVANCE: f32 = 0.967;
-/// Hits among which the old version is looked for.
-const HITS: u32 = 100;
+/// The number of search hits in which to look for the old version.
+const SEARCH_LIMIT: u32 = 100;
 
-/// Whether a picture looks like the one that the collection has under this id.
+/// Returns whether `content` is a near-duplicate of the image stored under `id`.
 pub(super) async fn is_near_duplicate(
     omma: &Omma,
     collection: &str,
     id: &str,
-    picture: Bytes,
+    content: Bytes,
 ) -> Result<bool, ClientError> {
-    let vector = surest_model(&omma.get_collection(collection).await?).map(|name| (name, 1.0));
+    let vector = most_complete_field(&omma.get_collection(collection).await?).map(|name| (name, 1.0));
     let query = Query {
         without_regions: true,
-        ..query::using(query::picture(picture, HITS), vector)
+        ..query::using(query::picture(content, SEARCH_LIMIT), vector)
     };
     match omma.search(collection, query, &SearchOptions::default()).await {
-        Ok(answer) => Ok(answer.hits.iter().any(|hit| hit.id == id && is_version(hit))),
+        Ok(response) => Ok(response.hits.iter().any(|hit| hit.id == id && is_edited_version(hit))),
         Err(error) if is_unavailable(&error) => Err(error),
-        // The picture is damaged, or the key does not permit searches.
+        // The image is damaged, or the API key has no permission to search.
         Err(_) => Ok(false),
     }
 }
 
-/// The field of the model that has seen most images; of several, the default. The default may have no model, or may not
-/// have seen the old version yet.
-fn surest_model(collection: &Collection) -> Option<String> {
-    let with_models = Schema::from(collection)
+/// Returns the model field that covers the most images, preferring the default field on a tie. The default field alone
+/// is not enough, because it may have no model or may still be backfilling.
+fn most_complete_field(collection: &Collection) -> Option<String> {
+    let model_fields = Schema::from(collection)
         .added()
         .filter(|field| field.is_vector() && field.has_model());
-    with_models
+    model_fields
         .max_by_key(|field| (field.image_count(), field.name == collection.default_field))
         .map(|field| field.name.clone())
 }
 
-fn is_version(hit: &Hit) -> bool {
+fn is_edited_version(hit: &Hit) -> bool {
     hit.score >= MIN_SCORE && hit.relevance.is_none_or(|relevance| relevance >= MIN_RELEVANCE)
 }
 
@@ -57,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions_are_compared_by_a_model_that_has_seen_them() {
+    fn uses_the_field_that_covers_the_most_images() {
         let fields = [
             ("own", "supplied", 9),
             ("a", "model", 9),
@@ -71,31 +72,35 @@ mod tests {
             image_count: Some(n),
             ..Field::default()
         });
-        for (default, surest) in [("a", "a"), ("own", "b"), ("slow", "b")] {
+        for (default, expected) in [("a", "a"), ("own", "b"), ("slow", "b")] {
             let fields = fields.to_vec();
             let default_field = default.into();
             assert_eq!(
-                surest_model(&Collection {
+                most_complete_field(&Collection {
                     fields,
                     default_field,
                     ..Collection::default()
                 })
                 .unwrap(),
-                surest
+                expected
             );
         }
     }
 
     #[test]
-    fn a_version_needs_a_high_score_and_any_relevance_must_agree() {
-        let is_version = |score, relevance| {
-            is_version(&Hit {
+    fn edited_version_needs_high_score_and_relevance() {
+        let is_edited_version = |score, relevance| {
+            is_edited_version(&Hit {
                 score,
                 relevance,
                 ..Hit::default()
             })
         };
-        assert!(is_version(0.92, Some(0.97)) && !is_version(0.87, Some(0.94)) && !is_version(0.8, Some(0.98)));
-        assert!(is_version(0.87, None) && !is_version(0.8, None));
+        assert!(
+            is_edited_version(0.92, Some(0.97))
+                && !is_edited_version(0.87, Some(0.94))
+                && !is_edited_version(0.8, Some(0.98))
+        );
+        assert!(is_edited_version(0.87, None) && !is_edited_version(0.8, None));
     }
 }

@@ -1,23 +1,25 @@
-//! Decides which pictures are sent, and with which attributes. Pure.
+//! Decides whether an image must be sent, and with which attributes.
 
 use omma_client::proto::Image;
 
 use crate::attributes::Attributes;
 
-/// The attributes with which a picture is sent. `None`: the collection has the same picture with the same attributes
-/// under its id. The attributes of `given` are added to those that an image has, or replace them all with `replace`. An
-/// image that was stored as an embedding has no digest, so its picture is sent; so is one that a model needs.
-pub(super) fn decide(
+/// Returns the attributes to send, or `None` if the `stored` image already has the same content and attributes.
+///
+/// `user_attributes` are merged into the stored attributes, or replace them if `replace` is set. The file is always
+/// sent if a model needs it, or if the image was stored as an embedding and thus has no digest.
+pub(super) fn attributes_to_send(
     digest: &[u8],
     stored: Option<&Image>,
-    given: Option<&Attributes>,
+    user_attributes: Option<&Attributes>,
     replace: bool,
 ) -> Option<Attributes> {
-    let kept = stored.filter(|_| given.is_none() || !replace);
-    let mut attributes = kept.map(|image| image.attributes.clone()).unwrap_or_default();
-    attributes.extend(given.cloned().unwrap_or_default());
+    let merge_base = stored.filter(|_| user_attributes.is_none() || !replace);
+    let mut attributes = merge_base.map(|image| image.attributes.clone()).unwrap_or_default();
+    attributes.extend(user_attributes.cloned().unwrap_or_default());
+
     let is_same =
-        |known: &Image| known.content_digest == digest && known.attributes == attributes && !known.needs_content;
+        |image: &Image| image.content_digest == digest && image.attributes == attributes && !image.needs_content;
     if stored.is_some_and(is_same) {
         None
     } else {
@@ -30,7 +32,7 @@ mod tests {
     use super::*;
     use omma_client::attributes::integer;
 
-    fn of(pairs: &[(&str, i64)]) -> Attributes {
+    fn attributes(pairs: &[(&str, i64)]) -> Attributes {
         pairs
             .iter()
             .map(|(name, n)| ((*name).to_owned(), integer(*n)))
@@ -38,40 +40,52 @@ mod tests {
     }
 
     #[test]
-    fn only_the_same_bytes_and_attributes_are_left_out() {
+    fn skips_only_identical_content_and_attributes() {
         let image = Image {
             content_digest: b"1".to_vec(),
-            attributes: of(&[("n", 1)]),
+            attributes: attributes(&[("n", 1)]),
             ..Image::default()
         };
         let embedding = Image {
             content_digest: vec![],
             ..image.clone()
         };
-        assert_eq!(decide(b"1", Some(&image), None, false), None);
-        let needed = Image {
+        assert_eq!(attributes_to_send(b"1", Some(&image), None, false), None);
+        let incomplete = Image {
             needs_content: true,
             ..image.clone()
         };
-        assert_eq!(decide(b"1", Some(&needed), None, true), Some(of(&[("n", 1)])));
-        assert_eq!(decide(b"2", Some(&image), None, false), Some(of(&[("n", 1)])));
-        assert_eq!(decide(b"2", Some(&embedding), None, true), Some(of(&[("n", 1)])));
-        assert_eq!(decide(b"2", None, None, false), Some(of(&[])));
-        assert_eq!(decide(b"2", None, Some(&of(&[("n", 3)])), false), Some(of(&[("n", 3)])));
+        assert_eq!(
+            attributes_to_send(b"1", Some(&incomplete), None, true),
+            Some(attributes(&[("n", 1)]))
+        );
+        assert_eq!(
+            attributes_to_send(b"2", Some(&image), None, false),
+            Some(attributes(&[("n", 1)]))
+        );
+        assert_eq!(
+            attributes_to_send(b"2", Some(&embedding), None, true),
+            Some(attributes(&[("n", 1)]))
+        );
+        assert_eq!(attributes_to_send(b"2", None, None, false), Some(attributes(&[])));
+        assert_eq!(
+            attributes_to_send(b"2", None, Some(&attributes(&[("n", 3)])), false),
+            Some(attributes(&[("n", 3)]))
+        );
     }
 
     #[test]
-    fn a_second_table_adds_unless_it_is_to_replace() {
+    fn attributes_are_merged_unless_replace_is_set() {
         let image = Image {
             content_digest: b"1".to_vec(),
-            attributes: of(&[("a", 1), ("b", 1)]),
+            attributes: attributes(&[("a", 1), ("b", 1)]),
             ..Image::default()
         };
-        let same = of(&[("a", 1)]);
-        let other = of(&[("b", 2), ("c", 2)]);
-        assert_eq!(decide(b"1", Some(&image), Some(&same), false), None);
-        assert_eq!(decide(b"1", Some(&image), Some(&same), true), Some(same));
-        let both = of(&[("a", 1), ("b", 2), ("c", 2)]);
-        assert_eq!(decide(b"1", Some(&image), Some(&other), false), Some(both));
+        let same = attributes(&[("a", 1)]);
+        let other = attributes(&[("b", 2), ("c", 2)]);
+        assert_eq!(attributes_to_send(b"1", Some(&image), Some(&same), false), None);
+        assert_eq!(attributes_to_send(b"1", Some(&image), Some(&same), true), Some(same));
+        let both = attributes(&[("a", 1), ("b", 2), ("c", 2)]);
+        assert_eq!(attributes_to_send(b"1", Some(&image), Some(&other), false), Some(both));
     }
 }

@@ -1,6 +1,7 @@
-//! Reads the pictures of a ZIP or tar file, one member after the other. Nothing is written to the disk.
+//! Streams the images of a ZIP or tar archive, without extracting them to disk.
 //!
-//! As in WebDataset, neighbors whose names agree up to the first dot are one `sample`, whose other files describe its pictures.
+//! As in WebDataset, adjacent members whose names match up to the first dot form a `sample`. The other files of a
+//! sample provide attributes for its images.
 
 mod sample;
 
@@ -13,46 +14,55 @@ use flate2::bufread::MultiGzDecoder;
 use sample::Sample;
 
 use super::container::Emit;
-use super::picture_file::PictureFile;
+use super::listing::PictureFile;
 use super::sidecars;
 
-/// An archive may unpack to so many times its size, and [`SPARE_BYTES`] more. Pictures hardly shrink; bombs do a thousandfold.
-const MAX_RATIO: u64 = 100;
-const SPARE_BYTES: u64 = 256 << 20;
+/// An archive may expand to this multiple of its size, plus [`EXTRA_BUDGET_BYTES`]. Images barely compress, whereas
+/// decompression bombs expand a thousandfold.
+const MAX_EXPANSION_RATIO: u64 = 100;
+const EXTRA_BUDGET_BYTES: u64 = 256 << 20;
 const MAX_MEMBERS: usize = 10_000_000;
-/// Most memory for sidecars, roughly, in bytes. It holds those of 250,000 pictures.
+/// The approximate memory limit for sidecars, which is enough for 250,000 images.
 const MAX_SIDECAR_BYTES: usize = 256 << 20;
-/// Most bytes between two members of a tar file: its headers, with long names.
+/// The maximum size of the headers between two tar members, including long names.
 const MAX_HEADER_BYTES: u64 = 1 << 20;
-/// A tar file ends with blocks of zeros. More than these bytes are room for what a download has not written yet.
-const END_BYTES: std::ops::Range<u64> = 512..128 << 10;
-const BOMB: &str = "it unpacks to over 100 times its size, as a bomb does; unpack it yourself if you trust it";
+/// The valid sizes of the zero padding that ends a tar file. More padding indicates a preallocated, incomplete
+/// download.
+const TRAILER_BYTES: std::ops::Range<u64> = 512..128 << 10;
+const BOMB_MESSAGE: &str = "it unpacks to over 100 times its size, like a zip bomb; unpack it yourself if you trust it";
 
-/// Gets the name and the content of a member.
-type Visit<'a> = &'a mut dyn FnMut(&str, &mut dyn Read) -> io::Result<()>;
+/// A callback that receives the name and content of each member.
+type Visitor<'a> = &'a mut dyn FnMut(&str, &mut dyn Read) -> io::Result<()>;
 
-/// Blocks. An error says why the rest cannot be read.
+/// Passes the images of an archive to `emit`. Blocks, and fails if the archive cannot be read to its end.
 pub(super) fn read(file: &PictureFile, path: &Path, emit: Emit<'_>) -> Result<(), String> {
-    let budget = file.stamp.bytes.saturating_mul(MAX_RATIO).saturating_add(SPARE_BYTES);
-    // Takeout scatters its sidecars. Reading twice costs little beside encoding, and the second time reports the errors.
-    let mut found = HashMap::new();
-    let mut held = 0;
+    let budget = file
+        .stamp
+        .bytes
+        .saturating_mul(MAX_EXPANSION_RATIO)
+        .saturating_add(EXTRA_BUDGET_BYTES);
+
+    // Google Takeout does not store sidecars next to their images, so collect them first. Reading the archive twice is
+    // cheap compared to encoding. Errors are reported by the second pass.
+    let mut sidecars_by_path = HashMap::new();
+    let mut sidecar_bytes = 0;
     let _ = visit(path, budget, &mut |name, content| {
         let mut bytes = Vec::new();
-        if sidecars::may_be_one(Path::new(name))
-            && held < MAX_SIDECAR_BYTES
+        if sidecars::has_sidecar_extension(Path::new(name))
+            && sidecar_bytes < MAX_SIDECAR_BYTES
             && content.take(sidecars::MAX_BYTES).read_to_end(&mut bytes).is_ok()
-            && let Some(of_file) = sidecars::parse(Path::new(name), &bytes)
+            && let Some(file_metadata) = sidecars::parse(Path::new(name), &bytes)
         {
-            held += name.len() + bytes.len().clamp(1 << 10, 8 << 10);
-            found.insert(name.into(), of_file);
+            sidecar_bytes += name.len() + bytes.len().clamp(1 << 10, 8 << 10);
+            sidecars_by_path.insert(name.into(), file_metadata);
         }
         Ok(())
     });
-    let mut sample = Sample::new(&file.id, found, emit);
-    let read = visit(path, budget, &mut |name, content| sample.add(name, content));
-    // A library's message may quote the file.
-    let told = |error: io::Error| {
+
+    let mut sample = Sample::new(&file.id, sidecars_by_path, emit);
+    let result = visit(path, budget, &mut |name, content| sample.add(name, content));
+    // Error messages of the archive libraries may quote the file's content.
+    let sanitize = |error: io::Error| {
         error
             .to_string()
             .chars()
@@ -60,44 +70,48 @@ pub(super) fn read(file: &PictureFile, path: &Path, emit: Emit<'_>) -> Result<()
             .take(200)
             .collect::<String>()
     };
-    read.and_then(|()| sample.finish())
-        .map_err(|error| format!("cannot be read as an archive: {}", told(error)))
+    result
+        .and_then(|()| sample.finish())
+        .map_err(|error| format!("cannot be read as an archive: {}", sanitize(error)))
 }
 
-fn visit(path: &Path, budget: u64, each: Visit<'_>) -> io::Result<()> {
+fn visit(path: &Path, budget: u64, visitor: Visitor<'_>) -> io::Result<()> {
     let mut archive = BufReader::with_capacity(256 << 10, File::open(path)?);
-    let each =
-        &mut |name: &str, content: &mut dyn Read| each(name.trim_start_matches("./").trim_start_matches('/'), content);
+    let visitor = &mut |name: &str, content: &mut dyn Read| {
+        visitor(name.trim_start_matches("./").trim_start_matches('/'), content)
+    };
     match archive.fill_buf()? {
-        [b'P', b'K', 1..=8, ..] => visit_zip(archive, budget, each),
-        [0x1F, 0x8B, ..] => visit_tar(MultiGzDecoder::new(archive), budget, each),
-        _ => visit_tar(archive, budget, each),
+        [b'P', b'K', 1..=8, ..] => visit_zip(archive, budget, visitor),
+        [0x1F, 0x8B, ..] => visit_tar(MultiGzDecoder::new(archive), budget, visitor),
+        _ => visit_tar(archive, budget, visitor),
     }
 }
 
-fn visit_zip(archive: BufReader<File>, budget: u64, each: Visit<'_>) -> io::Result<()> {
+fn visit_zip(archive: BufReader<File>, budget: u64, visitor: Visitor<'_>) -> io::Result<()> {
     let mut archive = zip::ZipArchive::new(archive)?;
-    let left = Budget::new(budget);
-    let named = |at| Some((archive.name_for_index(at)?.ok()?.into_owned(), at));
-    let mut names: Vec<_> = (0..archive.len()).filter_map(named).collect();
+    let total_budget = Budget::new(budget);
+    let name_and_index = |index| Some((archive.name_for_index(index)?.ok()?.into_owned(), index));
+    let mut names: Vec<_> = (0..archive.len()).filter_map(name_and_index).collect();
     names.sort_unstable();
-    for (name, at) in names.into_iter().filter(|(name, _)| !name.ends_with('/')) {
-        match archive.by_index(at) {
+
+    for (name, index) in names.into_iter().filter(|(name, _)| !name.ends_with('/')) {
+        match archive.by_index(index) {
             Ok(member) if member.is_symlink() => {}
-            Ok(member) => each(&name, &mut Counted(member, &left))?,
-            // It is encrypted, or packed in a rare way.
-            Err(error) => each(&name, &mut Failing(error.to_string()))?,
+            Ok(member) => visitor(&name, &mut total_budget.limit(member))?,
+            // The member is encrypted, or uses an unsupported compression method.
+            Err(error) => visitor(&name, &mut FailingReader(error.to_string()))?,
         }
-        left.check()?;
+        total_budget.check()?;
     }
     Ok(())
 }
 
-fn visit_tar(archive: impl Read, budget: u64, each: Visit<'_>) -> io::Result<()> {
-    let left = Budget::new(budget);
-    let ahead = Budget::new(MAX_HEADER_BYTES);
+fn visit_tar(archive: impl Read, budget: u64, visitor: Visitor<'_>) -> io::Result<()> {
+    let total_budget = Budget::new(budget);
+    let member_budget = Budget::new(MAX_HEADER_BYTES);
     let mut count = 0;
-    let mut archive = tar::Archive::new(Counted(Counted(archive, &left), &ahead));
+    let mut archive = tar::Archive::new(member_budget.limit(total_budget.limit(archive)));
+
     for member in archive.entries()? {
         let mut member = member?;
         count += 1;
@@ -105,26 +119,32 @@ fn visit_tar(archive: impl Read, budget: u64, each: Visit<'_>) -> io::Result<()>
             return Err(io::Error::other(format!("it has more than {MAX_MEMBERS} members")));
         }
         let size = member.size();
-        ahead.0.set(size.saturating_add(MAX_HEADER_BYTES));
+        member_budget.0.set(size.saturating_add(MAX_HEADER_BYTES));
         if member.header().entry_type().is_file() {
-            let latin = |error: std::string::FromUtf8Error| error.into_bytes().into_iter().map(char::from).collect();
-            each(
-                &String::from_utf8(member.path_bytes().into_owned()).unwrap_or_else(latin),
-                &mut Exact(&mut member, size),
+            let decode_latin1 =
+                |error: std::string::FromUtf8Error| error.into_bytes().into_iter().map(char::from).collect();
+            visitor(
+                &String::from_utf8(member.path_bytes().into_owned()).unwrap_or_else(decode_latin1),
+                &mut ExactReader {
+                    inner: &mut member,
+                    remaining: size,
+                },
             )?;
         }
-        io::copy(&mut Counted(member, &Budget::new(budget)), &mut io::sink())?;
-        ahead.0.set(MAX_HEADER_BYTES);
+        io::copy(&mut Budget::new(budget).limit(member), &mut io::sink())?;
+        member_budget.0.set(MAX_HEADER_BYTES);
     }
-    // This also makes gzip compare its checksum.
-    io::copy(&mut archive.into_inner().take(END_BYTES.end), &mut io::sink())?;
-    match END_BYTES.contains(&(MAX_HEADER_BYTES - ahead.0.get())) && count > 0 {
-        true => Ok(()),
-        false => Err(io::Error::other("it is cut off, or not completely written")),
+
+    // Reading to the end also makes gzip verify its checksum.
+    io::copy(&mut archive.into_inner().take(TRAILER_BYTES.end), &mut io::sink())?;
+    if TRAILER_BYTES.contains(&(MAX_HEADER_BYTES - member_budget.0.get())) && count > 0 {
+        Ok(())
+    } else {
+        Err(io::Error::other("it is cut off, or not completely written"))
     }
 }
 
-/// Bytes that may still be read.
+/// The number of bytes that may still be read.
 struct Budget(std::cell::Cell<u64>);
 
 impl Budget {
@@ -132,45 +152,55 @@ impl Budget {
         Self(bytes.into())
     }
 
+    fn limit<R>(&self, inner: R) -> LimitedReader<'_, R> {
+        LimitedReader { inner, budget: self }
+    }
+
     fn check(&self) -> io::Result<()> {
         if self.0.get() == 0 {
-            Err(io::Error::other(BOMB))
+            Err(io::Error::other(BOMB_MESSAGE))
         } else {
             Ok(())
         }
     }
 }
 
-/// Fails once its budget is used up.
-struct Counted<'a, R>(R, &'a Budget);
+/// A reader that fails once its budget is exhausted.
+struct LimitedReader<'a, R> {
+    inner: R,
+    budget: &'a Budget,
+}
 
-impl<R: Read> Read for Counted<'_, R> {
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        let read = self.0.read(into)?;
-        self.1.0.update(|left| left.saturating_sub(read as u64));
-        self.1.check().map(|()| read)
+impl<R: Read> Read for LimitedReader<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.inner.read(buffer)?;
+        self.budget.0.update(|remaining| remaining.saturating_sub(count as u64));
+        self.budget.check()?;
+        Ok(count)
     }
 }
 
-/// Fails if it ends before this number of bytes.
-struct Exact<R>(R, u64);
+/// A reader that fails if its input ends before the expected number of bytes.
+struct ExactReader<R> {
+    inner: R,
+    remaining: u64,
+}
 
-impl<R: Read> Read for Exact<R> {
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        let read = self.0.read(into)?;
-        self.1 = self.1.saturating_sub(read as u64);
-        if read == 0 && self.1 > 0 && !into.is_empty() {
-            Err(io::Error::other("it is cut off"))
-        } else {
-            Ok(read)
+impl<R: Read> Read for ExactReader<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.inner.read(buffer)?;
+        self.remaining = self.remaining.saturating_sub(count as u64);
+        if count == 0 && self.remaining > 0 && !buffer.is_empty() {
+            return Err(io::Error::other("it is cut off"));
         }
+        Ok(count)
     }
 }
 
-/// Fails with this message.
-struct Failing(String);
+/// A reader that always fails with this message.
+struct FailingReader(String);
 
-impl Read for Failing {
+impl Read for FailingReader {
     fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
         Err(io::Error::other(self.0.clone()))
     }

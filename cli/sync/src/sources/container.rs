@@ -1,4 +1,4 @@
-//! Files with several pictures, which are read one after the other: videos, archives, and files with pages.
+//! Reads containers, which are files with several images ("parts"): videos, archives and multi-page files.
 
 use std::path::{Path, PathBuf};
 
@@ -10,32 +10,32 @@ use tokio::sync::mpsc;
 
 use super::archive;
 use super::failure::Failure;
-use super::left_out::LeftOutReason;
-use super::picture::{Limits, file_digest};
-use super::picture_file::PictureFile;
-use super::stamp::digest_of;
+use super::listing::PictureFile;
+use super::prepare::{Limits, file_digest};
+use super::skipped::LeftOutReason;
+use super::stamp::hash_file;
 use super::videos::{Ffmpeg, Video};
 use crate::attributes::Attributes;
-use crate::ids::{frame_of, id_of_frame, id_of_page};
+use crate::ids::{frame_id, page_id, parse_frame_id};
 use crate::kind::{self, Kind, extension};
 
-/// After so many pages in a row that cannot be read, a file is given up.
-const MAX_FAILURES: u32 = 8;
+/// The maximum number of consecutive unreadable pages before the rest of a file is skipped.
+const MAX_CONSECUTIVE_FAILURES: u32 = 8;
 
-/// What the parts of a file are.
+/// The kind of a file that contains several images.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ContainerKind {
-    /// Frames.
+    /// A video, whose parts are frames.
     Video,
-    /// The pictures among its members.
+    /// An archive, whose parts are its image files.
     Archive,
-    /// The pages of a PDF or TIFF, or the frames of a DICOM file, from the second on.
+    /// A PDF, TIFF or DICOM file, whose parts are all pages or frames after the first.
     Pages,
 }
 
 impl ContainerKind {
-    pub(crate) fn of(file: &PictureFile) -> Self {
-        match kind::of_name(&file.name) {
+    pub(crate) fn from_file(file: &PictureFile) -> Self {
+        match kind::classify_name(&file.name) {
             Kind::Archive => Self::Archive,
             kind if kind == Kind::Video || extension(&file.name) == "ts" => Self::Video,
             _ => Self::Pages,
@@ -43,42 +43,42 @@ impl ContainerKind {
     }
 }
 
-/// One picture of a container.
+/// One image of a container.
 #[derive(Debug, Default)]
 pub(crate) struct Part {
     pub(crate) id: String,
     pub(crate) bytes: Bytes,
-    /// Its ordinary attributes.
-    pub(crate) own: Attributes,
-    /// What its file knows, and `bytes` do not.
-    pub(crate) of_file: Attributes,
+    /// Regular attributes, such as the time of a frame or a WebDataset caption.
+    pub(crate) attributes: Attributes,
+    /// File metadata that the server cannot extract from `bytes`.
+    pub(crate) file_metadata: Attributes,
 }
 
 #[derive(Debug)]
 pub(crate) enum Item {
     Part(Part),
     Failed(Failure),
-    /// With its id.
-    LeftOut(LeftOutReason, String),
+    /// A part that was skipped, with its ID.
+    Skipped(LeftOutReason, String),
 }
 
-/// Hands on an item. An error means that nobody wants more.
+/// A callback that receives each item. It fails if the receiver has been dropped.
 pub(super) type Emit<'a> = &'a mut dyn FnMut(Item) -> Result<(), String>;
 
-/// A container that is being read. That ends when this is dropped.
+/// An open container. Dropping it stops the reader.
 pub(crate) enum Container {
     Video(Box<Frames>),
-    /// A thread reads it, one item ahead. `None` marks its end.
+    /// An archive or multi-page file, which a thread reads one item ahead. `None` marks the end.
     Other(mpsc::Receiver<Result<Option<Item>, String>>),
 }
 
-/// The frames of a video, each with what its file knows.
+/// Reads the frames of a video, and attaches the video's metadata to each.
 pub(crate) struct Frames {
     video: Video,
     file: PictureFile,
-    /// Has its bytes.
+    /// The local path of the video, which may be a temporary copy.
     path: PathBuf,
-    of_file: Attributes,
+    file_metadata: Attributes,
     count: i64,
 }
 
@@ -87,37 +87,39 @@ impl Frames {
         let Some(frame) = self.video.next().await? else {
             return Ok(None);
         };
+
         if self.count == 0 {
             let path = self.path.clone();
             let file = &self.file;
-            let digest = tokio::task::spawn_blocking(move || digest_of(&path))
+            let digest = tokio::task::spawn_blocking(move || hash_file(&path))
                 .await
                 .map_err(|error| error.to_string())?;
             let format = string(extension(&file.name).to_uppercase());
             let bytes = integer(file.stamp.bytes as i64);
-            self.of_file = from_json(&self.video.facts());
-            self.of_file
+            self.file_metadata = from_json(&self.video.metadata());
+            self.file_metadata
                 .extend([("format".to_owned(), format), ("bytes".to_owned(), bytes)]);
-            self.of_file
+            self.file_metadata
                 .extend([file_digest(digest.map_err(|error| format!("cannot be read: {error}"))?)]);
         }
+
         self.count += 1;
-        let id = id_of_frame(&self.file.id, frame.second);
-        let mut of_file = self.of_file.clone();
-        of_file.insert("page".to_owned(), integer(self.count));
+        let id = frame_id(&self.file.id, frame.second);
+        let mut file_metadata = self.file_metadata.clone();
+        file_metadata.insert("page".to_owned(), integer(self.count));
         Ok(Some(Item::Part(Part {
-            own: frame_attributes(&id),
+            attributes: frame_attributes(&id),
             id,
             bytes: frame.jpeg,
-            of_file,
+            file_metadata,
         })))
     }
 }
 
 impl Container {
-    /// `path` has the bytes of `file`.
+    /// Opens `file`, whose content is at the local `path`.
     pub(crate) fn open(file: &PictureFile, path: &Path, ffmpeg: Ffmpeg) -> Result<Self, String> {
-        let read = match ContainerKind::of(file) {
+        let read = match ContainerKind::from_file(file) {
             ContainerKind::Video => {
                 let video = ffmpeg.open(path)?;
                 let file = file.clone();
@@ -126,29 +128,30 @@ impl Container {
                     video,
                     file,
                     path,
-                    of_file: Attributes::new(),
+                    file_metadata: Attributes::new(),
                     count: 0,
                 })));
             }
             ContainerKind::Archive => archive::read,
             ContainerKind::Pages => read_pages,
         };
+
         let (sender, receiver) = mpsc::channel(1);
         let file = file.clone();
         let path = path.to_owned();
         tokio::task::spawn_blocking(move || {
-            let ended = read(&file, &path, &mut |item| {
+            let result = read(&file, &path, &mut |item| {
                 sender.blocking_send(Ok(Some(item))).map_err(|e| e.to_string())
             });
-            let _ = sender.blocking_send(ended.map(|()| None));
+            let _ = sender.blocking_send(result.map(|()| None));
         });
         Ok(Self::Other(receiver))
     }
 
-    /// `None` at the end. An error says why the rest cannot be read.
+    /// Returns the next item, or `None` at the end. Fails if the rest of the container cannot be read.
     pub(crate) async fn next(&mut self) -> Result<Option<Item>, String> {
         match self {
-            // Without the mark, the missing parts would count as deleted.
+            // A reader that stops without the end marker must be an error, or the unread parts would count as deleted.
             Self::Other(items) => items
                 .recv()
                 .await
@@ -158,16 +161,15 @@ impl Container {
     }
 }
 
-/// The attributes of the frame with this id; none for other parts.
+/// Returns the `video` and `second` attributes for a frame's ID. The result is empty for other IDs.
 pub(crate) fn frame_attributes(id: &str) -> Attributes {
-    let both = |(video, second)| {
-        [
-            ("video".to_owned(), string(video)),
-            ("second".to_owned(), float(second)),
-        ]
-        .into()
+    let Some((video, second)) = parse_frame_id(id) else {
+        return Attributes::new();
     };
-    frame_of(id).map(both).unwrap_or_default()
+    Attributes::from([
+        ("video".to_owned(), string(video)),
+        ("second".to_owned(), float(second)),
+    ])
 }
 
 fn read_pages(file: &PictureFile, path: &Path, emit: Emit<'_>) -> Result<(), String> {
@@ -175,28 +177,33 @@ fn read_pages(file: &PictureFile, path: &Path, emit: Emit<'_>) -> Result<(), Str
     let mut renderer = Renderer::default();
     let limits = Limits::default().into();
     let pages = renderer.inspect(&bytes, limits).1.ok_or("cannot be read any more")?;
+
     let mut failures = 0;
     let digest = file_digest(blake3::hash(&bytes));
     for page in 1..pages.min(MAX_PAGES) {
-        let id = id_of_page(&file.id, page + 1);
-        let read = renderer.render(&bytes, true, page, limits);
-        failures = if read.is_ok() { 0 } else { failures + 1 };
-        emit(match read {
-            Ok(read) => {
-                let of_file = from_json(&read.metadata).into_iter().chain([digest.clone()]).collect();
+        let id = page_id(&file.id, page + 1);
+        let rendition = renderer.render(&bytes, true, page, limits);
+        failures = if rendition.is_ok() { 0 } else { failures + 1 };
+        emit(match rendition {
+            Ok(rendition) => {
+                let file_metadata = from_json(&rendition.metadata)
+                    .into_iter()
+                    .chain([digest.clone()])
+                    .collect();
                 Item::Part(Part {
                     id,
-                    bytes: read.jpeg.into(),
-                    of_file,
+                    bytes: rendition.jpeg.into(),
+                    file_metadata,
                     ..Part::default()
                 })
             }
-            Err(_) if failures > MAX_FAILURES => {
+            Err(_) if failures > MAX_CONSECUTIVE_FAILURES => {
                 return Err(format!("is not read from page {} of {pages} on", page + 1));
             }
             Err(reason) => Item::Failed(Failure { id, reason }),
         })?;
     }
+
     if pages > MAX_PAGES {
         Err(format!("has more than {MAX_PAGES} pages; the others are left out"))
     } else {

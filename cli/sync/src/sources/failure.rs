@@ -1,19 +1,19 @@
 //! Files that cannot be indexed.
 
-/// A file that is not in the collection.
+/// A file that could not be indexed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// The id that its image would have.
+    /// The ID that its image would have.
     pub id: String,
-    /// Why it failed, in words.
+    /// The error message.
     pub reason: String,
 }
 
-/// A picture in a format that Omma cannot decode.
+/// An image in a format that Omma cannot decode.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unreadable {
-    /// The id that its image would have.
+    /// The ID that its image would have.
     pub id: String,
-    /// Name of the format.
+    /// The name of the format.
     pub format: &'static str,
 }

@@ -1,67 +1,68 @@
-//! Videos of live photos. Phones save the seconds around a photo as a video with the same name; its frames would all be
-//! like the photo.
+//! Detects the videos of live photos. Phones save the seconds around a photo as a video with the same name, whose
+//! frames would all be near-duplicates of the photo.
 
 use std::fs::File;
 use std::io::{Read, Result, Seek, SeekFrom};
 use std::path::Path;
 
-use super::picture_file::PictureFile;
+use super::listing::PictureFile;
 use crate::kind::extension;
 
-/// Largest such video, in bytes.
-const MOST_BYTES: u64 = 30 << 20;
-/// Longest such video, in seconds. Most have three.
-const LONGEST: f64 = 6.0;
-/// Most parts of a file to look at.
-const PARTS: usize = 64;
+const MAX_VIDEO_BYTES: u64 = 30 << 20;
+/// Most live photos last three seconds.
+const MAX_VIDEO_SECONDS: f64 = 6.0;
+/// The maximum number of MP4 boxes to scan for the movie header.
+const MAX_BOXES: usize = 64;
 
-/// Whether a video that has the name of a photo belongs to it; a `.mov` also if its length cannot be read.
-pub(crate) fn is_video_of_one(video: &PictureFile) -> bool {
+/// Returns whether a video that shares its name with a photo is part of a live photo. A `.mov` file of unknown duration
+/// is assumed to be one.
+pub(crate) fn is_live_photo_video(video: &PictureFile) -> bool {
     let extension = extension(&video.name);
-    // Google Takeout has the second form.
+    // Google Takeout exports them as .mp4.
     ["mov", "mp4"].contains(&extension.as_str())
-        && video.stamp.bytes < MOST_BYTES
-        && seconds(&video.path)
+        && video.stamp.bytes < MAX_VIDEO_BYTES
+        && read_duration(&video.path)
             .ok()
             .flatten()
-            .map_or(extension == "mov", |seconds| seconds <= LONGEST)
+            .map_or(extension == "mov", |seconds| seconds <= MAX_VIDEO_SECONDS)
 }
 
-/// Reads the length of a video. The file consists of parts, each with its size and its kind.
-fn seconds(path: &Path) -> Result<Option<f64>> {
+/// Reads the duration in seconds from the movie header (`mvhd` box) of an MP4 or QuickTime file.
+fn read_duration(path: &Path) -> Result<Option<f64>> {
     let mut file = File::open(path)?;
-    let mut at = 0u64;
-    for _ in 0..PARTS {
-        file.seek(SeekFrom::Start(at))?;
-        let size = number(&mut file, 4)?;
-        let kind = number(&mut file, 4)? as u32;
+    let mut offset = 0u64;
+    for _ in 0..MAX_BOXES {
+        file.seek(SeekFrom::Start(offset))?;
+        let size = read_uint(&mut file, 4)?;
+        let kind = read_uint(&mut file, 4)? as u32;
         match &kind.to_be_bytes() {
-            // The next part is inside it.
-            b"moov" => at += 8,
+            // Descend into this box.
+            b"moov" => offset += 8,
             b"mvhd" => {
-                let version = number(&mut file, 4)? >> 24;
+                let version = read_uint(&mut file, 4)? >> 24;
                 let width = if version == 1 { 8 } else { 4 };
-                let _times = (number(&mut file, width)?, number(&mut file, width)?);
-                let a_second = number(&mut file, 4)?;
-                let length = number(&mut file, width)?;
-                return Ok((a_second > 0).then(|| length as f64 / a_second as f64));
+                let _times = (read_uint(&mut file, width)?, read_uint(&mut file, width)?);
+                let timescale = read_uint(&mut file, 4)?;
+                let duration = read_uint(&mut file, width)?;
+                return Ok((timescale > 0).then(|| duration as f64 / timescale as f64));
             }
             _ => {
-                let size = if size == 1 { number(&mut file, 8)? } else { size };
+                let size = if size == 1 { read_uint(&mut file, 8)? } else { size };
                 if size < 8 {
                     return Ok(None);
                 }
-                at = at.saturating_add(size);
+                offset = offset.saturating_add(size);
             }
         }
     }
     Ok(None)
 }
 
-fn number(file: &mut File, bytes: usize) -> Result<u64> {
-    let mut all = [0; 8];
-    file.read_exact(&mut all[8 - bytes..])?;
-    Ok(u64::from_be_bytes(all))
+/// Reads a big-endian integer of up to 8 bytes.
+fn read_uint(file: &mut File, bytes: usize) -> Result<u64> {
+    let mut buffer = [0; 8];
+    file.read_exact(&mut buffer[8 - bytes..])?;
+    Ok(u64::from_be_bytes(buffer))
 }
 
 #[cfg(test)]
@@ -69,12 +70,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_video_belongs_to_no_photo() {
+    fn long_video_is_not_a_live_photo() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("a.MOV");
         let is_live = |bytes: &[u8]| {
             std::fs::write(&path, bytes).unwrap();
-            is_video_of_one(&PictureFile {
+            is_live_photo_video(&PictureFile {
                 path: path.clone(),
                 name: "a.MOV".into(),
                 ..PictureFile::default()

@@ -1,68 +1,77 @@
-//! Guesses when a picture was taken from its name. Chats, screenshots and many videos have their date nowhere else. Pure.
+//! Infers the capture time from a file name. Chat images, screenshots and many videos have no other date.
 
 use omma_common::file_attributes::{GUESSED, SOURCE, TAKEN, from_json};
 use omma_decode::FileMetadata;
 
 use crate::attributes::Attributes;
 
-/// Eight digits without a sign between them may be any number, so they count only for the years of digital pictures.
-const YEARS: (u32, u32, u32) = (1900, 1995, 2039);
+const MIN_YEAR: u32 = 1900;
+/// Eight digits without separators could be any number, so they only count as a date in the era of digital cameras.
+const MIN_YEAR_WITHOUT_SEPARATORS: u32 = 1995;
+const MAX_YEAR: u32 = 2039;
 
-/// Reads `IMG-20190714-WA0007.jpg`, `Screenshot 2019-07-14 at 9.25.30 PM.png` and their like. Empty for other names.
+/// Returns the capture time in a name such as `IMG-20190714-WA0007.jpg` or `Screenshot 2019-07-14 at 9.25.30 PM.png`.
+/// The result is empty if the name contains no date.
 pub(crate) fn guess(name: &str) -> Attributes {
-    // Hashes have digits after small letters and digits.
-    let may_begin = |at: &usize| !name[..*at].ends_with(|c: char| c.is_ascii_digit() || ('a'..='f').contains(&c));
+    // Digits that follow a hexadecimal digit are probably part of a hash.
+    let may_begin = |index: &usize| !name[..*index].ends_with(|c: char| c.is_ascii_digit() || ('a'..='f').contains(&c));
     let times = name
         .char_indices()
-        .map(|(at, _)| at)
+        .map(|(index, _)| index)
         .filter(may_begin)
-        .filter_map(|at| time(&name[at..]).or_else(|| day_first(&name[at..])));
-    let facts = times
+        .filter_map(|index| parse_year_first(&name[index..]).or_else(|| parse_day_first(&name[index..])));
+    let metadata = times
         .map(|time| FileMetadata::from_iter([(TAKEN.to_owned(), time.into()), (SOURCE.to_owned(), GUESSED.into())]));
-    facts
-        .map(|facts| from_json(&facts))
-        .find(|found| !found.is_empty())
+    metadata
+        .map(|metadata| from_json(&metadata))
+        .find(|attributes| !attributes.is_empty())
         .unwrap_or_default()
 }
 
-/// In the form of RFC 3339, if `text` begins with a date.
-fn time(mut text: &str) -> Option<String> {
-    let year = number(&mut text, 4)?;
-    let sign = text
+/// Parses a date and an optional time at the start of `text`, and formats them as RFC 3339.
+fn parse_year_first(mut text: &str) -> Option<String> {
+    let year = take_number(&mut text, 4)?;
+    let separator = text
         .get(..1)
-        .filter(|sign| ["-", "_", "."].contains(sign))
+        .filter(|separator| ["-", "_", "."].contains(separator))
         .unwrap_or_default();
     let mut next = || {
-        text = text.strip_prefix(sign)?;
-        number(&mut text, 2)
+        text = text.strip_prefix(separator)?;
+        take_number(&mut text, 2)
     };
     let month = next()?;
     let day = next()?;
-    let clock = clock(text);
+
+    let clock = parse_time_of_day(text);
     let has_ended = clock.is_some() || !text.starts_with(|c: char| c.is_ascii_alphanumeric());
     let [hour, minute, second] = clock.unwrap_or_default();
-    let first = if sign.is_empty() { YEARS.1 } else { YEARS.0 };
-    (has_ended && (first..=YEARS.2).contains(&year))
+    let min_year = if separator.is_empty() {
+        MIN_YEAR_WITHOUT_SEPARATORS
+    } else {
+        MIN_YEAR
+    };
+    (has_ended && (min_year..=MAX_YEAR).contains(&year))
         .then(|| format!("{year}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z"))
 }
 
-/// "14.07.2019". With other signs, the month may come first.
-fn day_first(text: &str) -> Option<String> {
-    let &[day, month, year] = &Vec::from_iter(text.get(..10)?.split('.'))[..] else {
+/// Parses a date such as "14.07.2019". Other separators are ambiguous, because the month may come first.
+fn parse_day_first(text: &str) -> Option<String> {
+    let parts: Vec<_> = text.get(..10)?.split('.').collect();
+    let [day, month, year] = parts[..] else {
         return None;
     };
-    time(&format!("{year}-{month}-{day}{}", &text[10..]))
+    parse_year_first(&format!("{year}-{month}-{day}{}", &text[10..]))
 }
 
-fn clock(text: &str) -> Option<[u32; 3]> {
+fn parse_time_of_day(text: &str) -> Option<[u32; 3]> {
     let mut text = [" at ", " um ", " à ", "_", "-", " ", "T", ""]
         .iter()
-        .find_map(|sign| text.strip_prefix(sign))?;
+        .find_map(|separator| text.strip_prefix(separator))?;
     let digits = if text.get(1..2) == Some(".") { 1 } else { 2 };
-    let hour = number(&mut text, digits)?;
+    let hour = take_number(&mut text, digits)?;
     let [minute, second] = [(); 2].map(|()| {
         text = text.strip_prefix(['.', '-', ':', '_']).unwrap_or(text);
-        number(&mut text, 2).filter(|number| *number < 60)
+        take_number(&mut text, 2).filter(|number| *number < 60)
     });
     let hour = match text.trim_start().get(..2) {
         Some("AM") => hour % 12,
@@ -72,8 +81,8 @@ fn clock(text: &str) -> Option<[u32; 3]> {
     Some([hour, minute?, second?]).filter(|_| hour < 24)
 }
 
-/// Takes so many digits off the front.
-fn number(text: &mut &str, digits: usize) -> Option<u32> {
+/// Consumes a number with exactly `digits` digits from the start of `text`.
+fn take_number(text: &mut &str, digits: usize) -> Option<u32> {
     let (number, rest) = text
         .split_at_checked(digits)
         .filter(|(number, _)| number.bytes().all(|b| b.is_ascii_digit()))?;
@@ -86,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates_are_found_and_other_numbers_are_none() {
+    fn parses_dates_and_ignores_other_numbers() {
         for (name, expected) in [
             ("IMG-20190714-WA0007.jpg", "00:00:00"),
             ("Screenshot_20190714-212530.png", "21:25:30"),

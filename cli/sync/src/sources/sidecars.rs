@@ -1,4 +1,4 @@
-//! Finds and reads the files that describe a picture beside it: XMP, and the JSON of Google Takeout.
+//! Finds and parses sidecar files: XMP, and the JSON files of Google Takeout.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -12,14 +12,14 @@ use serde_json::Value;
 use crate::attributes::Attributes;
 use crate::kind::extension;
 
-/// Most bytes that are read of a sidecar.
+/// The maximum number of bytes that are read from a sidecar.
 pub(super) const MAX_BYTES: u64 = 1 << 20;
-/// Takeout cuts names to so many characters, before the number of a copy and the extension.
-const TAKEOUT_CHARACTERS: usize = 46;
-const SUPPLEMENT: &str = ".supplemental-metadata";
+/// Takeout truncates names to this length, not counting the copy number and the extension.
+const MAX_TAKEOUT_NAME_CHARS: usize = 46;
+const SUPPLEMENT_SUFFIX: &str = ".supplemental-metadata";
 
-/// What Takeout adds to the name of an edited picture, in the language of its owner.
-const EDITED: [&str; 16] = [
+/// The localized suffixes that Takeout appends to the name of an edited image.
+const EDITED_SUFFIXES: [&str; 16] = [
     "-edited",
     "-bearbeitet",
     "-modifié",
@@ -38,47 +38,55 @@ const EDITED: [&str; 16] = [
     "-已修改",
 ];
 
-pub(super) fn may_be_one(name: &Path) -> bool {
+pub(super) fn has_sidecar_extension(name: &Path) -> bool {
     ["xmp", "json"].contains(&extension(name).as_str())
 }
 
-/// The paths that the sidecars of a picture may have. Later ones win.
-pub(crate) fn candidates(picture: &Path) -> Vec<PathBuf> {
-    let name = picture.file_name().unwrap_or_default().to_string_lossy();
+/// Returns the possible sidecar paths of an image, in ascending order of precedence.
+pub(crate) fn candidates(image: &Path) -> Vec<PathBuf> {
+    let name = image.file_name().unwrap_or_default().to_string_lossy();
     let (stem, extension) = name.split_at(name.rfind('.').unwrap_or(name.len()));
-    // The sidecar of "a(1).jpg" is "a.jpg(1).json", and an edited picture shares that of its original.
+    // The sidecar of "a(1).jpg" is "a.jpg(1).json". An edited image shares the sidecar of its original.
     let (original, number) = stem.split_at(stem.rfind('(').filter(|_| stem.ends_with(')')).unwrap_or(stem.len()));
-    let original = EDITED
+    let original = EDITED_SUFFIXES
         .iter()
         .find_map(|suffix| original.strip_suffix(suffix))
         .unwrap_or(original);
     let mut originals = vec![(original, number), (stem, "")];
     originals.dedup();
+
     let takeout = originals.iter().flat_map(|(original, number)| {
-        // A picture that was uploaded without an extension has got one, and its sidecar has not.
-        [("", ""), ("", SUPPLEMENT), (extension, ""), (extension, SUPPLEMENT)].map(|(extension, suffix)| {
+        // Takeout adds an extension to an image that was uploaded without one, but not to its sidecar.
+        [
+            ("", ""),
+            ("", SUPPLEMENT_SUFFIX),
+            (extension, ""),
+            (extension, SUPPLEMENT_SUFFIX),
+        ]
+        .map(|(extension, suffix)| {
             let start: String = format!("{original}{extension}{suffix}")
                 .chars()
-                .take(TAKEOUT_CHARACTERS)
+                .take(MAX_TAKEOUT_NAME_CHARS)
                 .collect();
             format!("{start}{number}.json")
         })
     });
-    // These are exact also if the name is no UTF-8.
-    let whole = ["XMP", "xmp"].map(|end| picture.with_added_extension(end));
+
+    // Build these from the path, so that they are also correct for names that are not valid UTF-8.
+    let appended_xmp = ["XMP", "xmp"].map(|extension| image.with_added_extension(extension));
     let xmp = ["XMP", "xmp"]
-        .map(|end| picture.with_extension(end))
+        .map(|extension| image.with_extension(extension))
         .into_iter()
-        .chain(whole);
-    let json = picture.to_str().is_none().then(|| picture.with_added_extension("json"));
+        .chain(appended_xmp);
+    let json = image.to_str().is_none().then(|| image.with_added_extension("json"));
     takeout
-        .map(|name| picture.with_file_name(name))
+        .map(|name| image.with_file_name(name))
         .chain(json)
         .chain(xmp)
         .collect()
 }
 
-/// What the sidecars say. One that cannot be read says nothing. Blocks.
+/// Reads and merges the metadata of sidecars, ignoring unreadable ones. Blocks.
 pub(crate) fn read(paths: &[PathBuf]) -> Attributes {
     let read = |path: &PathBuf| {
         let mut bytes = Vec::new();
@@ -89,34 +97,39 @@ pub(crate) fn read(paths: &[PathBuf]) -> Attributes {
             .ok()?;
         parse(path, &bytes)
     };
-    merged(paths.iter().filter_map(read))
+    merge(paths.iter().filter_map(read))
 }
 
-/// Later ones win, unless they know less well when the picture was taken.
-pub(crate) fn merged(all: impl IntoIterator<Item = Attributes>) -> Attributes {
-    all.into_iter().fold(Attributes::new(), |mut known, more| {
-        let notes = [File(&known).texts(SIDECAR_NOTES), File(&more).texts(SIDECAR_NOTES)].concat();
-        add(&mut known, more);
-        known.extend((!notes.is_empty()).then(|| (SIDECAR_NOTES.to_owned(), strings(notes))));
-        known
-    })
+/// Merges file metadata. Later values take precedence, except for a less reliable capture time.
+pub(crate) fn merge(sources: impl IntoIterator<Item = Attributes>) -> Attributes {
+    let mut merged = Attributes::new();
+    for source in sources {
+        let notes = [File(&merged).texts(SIDECAR_NOTES), File(&source).texts(SIDECAR_NOTES)].concat();
+        add(&mut merged, source);
+        if !notes.is_empty() {
+            merged.insert(SIDECAR_NOTES.to_owned(), strings(notes));
+        }
+    }
+    merged
 }
 
-/// `None` if it is no sidecar.
+/// Parses a sidecar. Returns `None` if the file is not one.
 pub(super) fn parse(name: &Path, bytes: &[u8]) -> Option<Attributes> {
-    let mut facts = match extension(name).as_str() {
+    let mut metadata = match extension(name).as_str() {
         "xmp" => read_xmp(bytes),
-        "json" => takeout(&serde_json::from_slice(bytes).ok()?)?,
+        "json" => parse_takeout(&serde_json::from_slice(bytes).ok()?)?,
         _ => return None,
     };
-    // It names the program that wrote the sidecar, which has not touched the picture.
-    facts.remove("software");
-    let notes = facts.remove(DIGESTS_ATTRIBUTE);
-    facts.extend(notes.map(|notes| (SIDECAR_NOTES.to_owned(), notes)));
-    Some(from_json(&facts))
+
+    // This is the software that wrote the sidecar, which did not edit the image.
+    metadata.remove("software");
+    if let Some(notes) = metadata.remove(DIGESTS_ATTRIBUTE) {
+        metadata.insert(SIDECAR_NOTES.to_owned(), notes);
+    }
+    Some(from_json(&metadata))
 }
 
-fn takeout(json: &Value) -> Option<FileMetadata> {
+fn parse_takeout(json: &Value) -> Option<FileMetadata> {
     let seconds = &json.get("photoTakenTime")?["timestamp"];
     let seconds = seconds
         .as_i64()
@@ -126,18 +139,20 @@ fn takeout(json: &Value) -> Option<FileMetadata> {
         .as_str()
         .map(str::trim)
         .filter(|text| !text.is_empty());
-    let facts = [
+
+    let metadata = [
         (TAKEN, seconds.into()),
         (SOURCE, UTC.into()),
         ("caption", caption.into()),
     ];
-    let mut facts = FileMetadata::from_iter(facts.map(|(name, value): (&str, Value)| (name.to_owned(), value)));
+    let mut metadata = FileMetadata::from_iter(metadata.map(|(name, value): (&str, Value)| (name.to_owned(), value)));
     for name in ["geoDataExif", "geoData"] {
-        facts.extend(location_metadata(
+        metadata.extend(location_metadata(
             json[name]["latitude"].as_f64(),
             json[name]["longitude"].as_f64(),
         ));
     }
+
     let mut notes = MetadataDigests::default();
     for name in ["people", "favorited", "sharedAlbumComments"]
         .into_iter()
@@ -145,8 +160,8 @@ fn takeout(json: &Value) -> Option<FileMetadata> {
     {
         notes.add(name, json[name].to_string().as_bytes());
     }
-    facts.extend(notes.into_metadata());
-    Some(facts)
+    metadata.extend(notes.into_metadata());
+    Some(metadata)
 }
 
 #[cfg(test)]
@@ -154,8 +169,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sidecars_are_found_under_the_names_that_programs_give_them() {
-        for (picture, sidecar) in [
+    fn candidates_cover_common_naming_schemes() {
+        for (image, sidecar) in [
             ("a.CR3", "a.xmp"),
             ("a.jpg", "a.jpg.xmp"),
             ("a.jpg", "a.jpg.json"),
@@ -171,22 +186,22 @@ mod tests {
         ] {
             let folder = Path::new("x");
             assert!(
-                candidates(&folder.join(picture)).contains(&folder.join(sidecar)),
-                "{picture}"
+                candidates(&folder.join(image)).contains(&folder.join(sidecar)),
+                "{image}"
             );
         }
         assert!(!candidates(Path::new("a(1).jpg")).contains(&"a.jpg.json".into()));
     }
 
     #[test]
-    fn only_takeouts_json_is_a_sidecar() {
+    fn only_takeout_json_is_a_sidecar() {
         let names =
             |json: &str| parse(Path::new("a.json"), json.as_bytes()).map(|all| all.into_keys().collect::<Vec<_>>());
         let taken = r#"{"photoTakenTime": {"timestamp": "1714566600"}, "geoData": {"latitude": 0.0, "longitude": 0.0}"#;
         assert_eq!(names(&format!("{taken}}}")).unwrap(), ["taken", "taken_source"]);
-        let with_place = format!(r#"{taken}, "geoDataExif": {{"latitude": 48.1, "longitude": 11}}}}"#);
+        let with_location = format!(r#"{taken}, "geoDataExif": {{"latitude": 48.1, "longitude": 11}}}}"#);
         assert_eq!(
-            names(&with_place).unwrap(),
+            names(&with_location).unwrap(),
             [
                 "has_place",
                 "place.latitude",

@@ -1,4 +1,4 @@
-//! What the file system knows of a file.
+//! File system metadata for change detection.
 
 use std::fs::Metadata;
 use std::io::Result;
@@ -6,12 +6,12 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Size and time of a file. They show whether it has changed.
+/// The size and modification time of a file, which are compared to detect changes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Stamp {
-    /// Size of the file.
+    /// The file size.
     pub bytes: u64,
-    /// Nanoseconds since 1970; 0 if unknown.
+    /// The modification time in nanoseconds since the Unix epoch, or 0 if unknown.
     pub modified: u64,
 }
 
@@ -24,19 +24,19 @@ impl From<&Metadata> for Stamp {
     }
 }
 
-/// Nanoseconds since 1970; 0 for what is before.
+/// Converts a time to nanoseconds since the Unix epoch. Earlier times become 0.
 pub(crate) fn nanos(time: SystemTime) -> u64 {
-    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_nanos()).unwrap_or_default()
+    let since_epoch = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since_epoch.as_nanos()).unwrap_or_default()
 }
 
-/// The same for all names of one file, also after its disk was mounted again, which may change the device's number.
+/// Returns an identifier that all links to a file share. It omits the device number, which may change on a remount.
 pub(crate) fn identity(metadata: &Metadata) -> u64 {
     metadata.ino().rotate_left(32) ^ metadata.created().map_or(0, nanos)
 }
 
-/// Of all its bytes. Blocks.
-pub(crate) fn digest_of(path: &Path) -> Result<blake3::Hash> {
+/// Hashes the content of a file. Blocks.
+pub(crate) fn hash_file(path: &Path) -> Result<blake3::Hash> {
     Ok(blake3::Hasher::new()
         .update_reader(std::fs::File::open(path)?)?
         .finalize())

@@ -1,5 +1,4 @@
-//! Fetches pictures from web servers. A picture that was fetched before is only sent again if the server says that it
-//! has changed since.
+//! Downloads images over HTTP. Images that were downloaded before are requested with `If-Modified-Since`.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -15,19 +14,20 @@ use url::{Position, Url};
 
 use super::stamp::{Stamp, nanos};
 use crate::error::SyncError;
-use crate::kind::{Kind, of_bytes};
+use crate::kind::{Kind, classify_bytes};
 
-const MOST_BYTES: usize = 128 << 20;
-/// Time limit of a whole picture. There is no second attempt after it.
-const WHOLE: Duration = Duration::from_secs(300);
-/// A download ends early if it has lasted for `GRACE`, and one more second for each `LEAST_RATE` bytes that have come.
-const GRACE: Duration = Duration::from_secs(20);
-const LEAST_RATE: usize = 4 << 10;
-/// Further attempts after errors that may pass.
-const RETRIES: u32 = 3;
-/// Pause before the second attempt, which doubles with each further one, and the longest that a server may ask for.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+const MAX_DOWNLOAD_BYTES: usize = 128 << 20;
+/// The timeout for downloading one image. A download that times out is not retried.
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(300);
+/// A download is aborted once it has taken `GRACE_PERIOD`, plus one second per `MIN_BYTES_PER_SECOND` bytes received.
+const GRACE_PERIOD: Duration = Duration::from_secs(20);
+const MIN_BYTES_PER_SECOND: usize = 4 << 10;
+/// The maximum number of retries after transient errors.
+const MAX_RETRIES: u32 = 3;
+/// The delay before the first retry. It doubles with each retry.
+const INITIAL_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// If `Retry-After` exceeds this delay, the download fails instead.
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub(crate) struct WebClient {
@@ -36,28 +36,28 @@ pub(crate) struct WebClient {
     grace: Duration,
 }
 
-/// Why a picture was not fetched. The texts are the same for all pictures, so that a report can count them.
+/// A failed download. Messages do not contain the URL, so that the summary can group identical failures.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FetchError {
     /// Another attempt may succeed.
     #[error("{0}")]
-    Passing(String),
+    Transient(String),
     #[error("{0}")]
-    Lasting(String),
+    Permanent(String),
 }
 
 impl From<RequestError> for FetchError {
     fn from(error: RequestError) -> Self {
         match error {
-            RequestError::Unreachable(reason) => Self::Passing(reason),
-            lasting => Self::Lasting(lasting.to_string()),
+            RequestError::Unreachable(reason) => Self::Transient(reason),
+            other => Self::Permanent(other.to_string()),
         }
     }
 }
 
 impl WebClient {
     pub(crate) fn new() -> Result<Self, SyncError> {
-        // The user has chosen plaintext with the URL.
+        // Allow plaintext, since the user chose the URL's scheme.
         let client = HttpClient::new(Settings {
             plaintext: Plaintext::Anywhere,
             ..Settings::default()
@@ -65,120 +65,140 @@ impl WebClient {
         client
             .map(|http| Self {
                 http,
-                time_limit: WHOLE,
-                grace: GRACE,
+                time_limit: DOWNLOAD_TIMEOUT,
+                grace: GRACE_PERIOD,
             })
             .map_err(|error| SyncError::Failed(error.to_string()))
     }
 
-    /// Fetches a picture. `known`: its stamp when it was fetched before. `None`: it has not changed since.
-    pub(crate) async fn get(&self, url: &str, known: Option<Stamp>) -> Result<Option<(Bytes, Stamp)>, FetchError> {
-        let url = Url::parse(url).map_err(|e| FetchError::Lasting(format!("the URL cannot be used: {e}")))?;
-        let slow = |_| FetchError::Lasting(format!("the server took more than {} s", self.time_limit.as_secs()));
+    /// Downloads an image. Returns `None` if it has not been modified since `previous_stamp`.
+    pub(crate) async fn get(
+        &self,
+        url: &str,
+        previous_stamp: Option<Stamp>,
+    ) -> Result<Option<(Bytes, Stamp)>, FetchError> {
+        let url = Url::parse(url).map_err(|e| FetchError::Permanent(format!("the URL cannot be used: {e}")))?;
+        let timeout_error =
+            |_| FetchError::Permanent(format!("the server took more than {} s", self.time_limit.as_secs()));
+
         let mut attempt = 0;
         loop {
-            let mut pause = FIRST_PAUSE * (1 << attempt);
-            let got = timeout(self.time_limit, self.attempt(url.clone(), known, &mut pause)).await;
-            match got.map_err(slow).flatten() {
-                Err(FetchError::Passing(_)) if attempt < RETRIES && pause <= LONGEST_PAUSE => {
-                    sleep(pause).await;
+            let mut retry_delay = INITIAL_RETRY_DELAY * (1 << attempt);
+            let result = timeout(
+                self.time_limit,
+                self.attempt(url.clone(), previous_stamp, &mut retry_delay),
+            )
+            .await;
+            match result.map_err(timeout_error).flatten() {
+                Err(FetchError::Transient(_)) if attempt < MAX_RETRIES && retry_delay <= MAX_RETRY_DELAY => {
+                    sleep(retry_delay).await;
                     attempt += 1;
                 }
-                got => return got,
+                result => return result,
             }
         }
     }
 
-    /// Sets `pause` if the server asks for one.
+    /// Makes one attempt, and increases `retry_delay` if the server sends `Retry-After`.
     async fn attempt(
         &self,
         url: Url,
-        known: Option<Stamp>,
-        pause: &mut Duration,
+        previous_stamp: Option<Stamp>,
+        retry_delay: &mut Duration,
     ) -> Result<Option<(Bytes, Stamp)>, FetchError> {
         let mut headers = HeaderMap::from_iter([(header::ACCEPT, HeaderValue::from_static("image/*, */*;q=0.5"))]);
-        if let Some(stamp) = known.filter(|stamp| stamp.modified > 0) {
+        if let Some(stamp) = previous_stamp.filter(|stamp| stamp.modified > 0) {
             let time = httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_nanos(stamp.modified));
             headers.extend(HeaderValue::try_from(time).map(|time| (header::IF_MODIFIED_SINCE, time)));
         }
-        let mut answer = self.http.get(url.clone(), &headers).await?;
-        // The time may be that of another file, to which a redirect led before.
-        let place = Position::BeforeHost..Position::AfterQuery;
-        if answer.status() == StatusCode::NOT_MODIFIED && answer.url()[place.clone()] != url[place] {
+
+        let mut response = self.http.get(url.clone(), &headers).await?;
+        // Do not trust a 304 after a redirect: the URL may have redirected to a different file last time.
+        let host_to_query = Position::BeforeHost..Position::AfterQuery;
+        if response.status() == StatusCode::NOT_MODIFIED && response.url()[host_to_query.clone()] != url[host_to_query]
+        {
             headers.remove(header::IF_MODIFIED_SINCE);
-            answer = self.http.get(url, &headers).await?;
+            response = self.http.get(url, &headers).await?;
         }
-        if let Some(seconds) = text(&answer, header::RETRY_AFTER).and_then(|text| text.parse().ok()) {
-            *pause = Duration::from_secs(seconds).max(*pause);
+
+        if let Some(seconds) = header_value(&response, header::RETRY_AFTER).and_then(|text| text.parse().ok()) {
+            *retry_delay = Duration::from_secs(seconds).max(*retry_delay);
         }
-        match answer.status() {
-            StatusCode::NOT_MODIFIED if known.is_some() => Ok(None),
+        match response.status() {
+            StatusCode::NOT_MODIFIED if previous_stamp.is_some() => Ok(None),
             status if status.is_success() => {
-                // A task goes on while the caller waits for the cluster, so that time does not count against the server.
-                let mut task = JoinSet::from_iter([picture(answer, self.grace)]);
-                let read = task.join_next().await.and_then(Result::ok);
-                read.unwrap_or_else(|| Err(FetchError::Lasting("its download crashed".into())))
+                // Download in a separate task, so that time the caller spends waiting for the cluster does not count
+                // against the web server.
+                let mut task = JoinSet::from_iter([read_image(response, self.grace)]);
+                let result = task.join_next().await.and_then(Result::ok);
+                result
+                    .unwrap_or_else(|| Err(FetchError::Permanent("its download crashed".into())))
                     .map(Some)
             }
             status => {
                 let is_retryable = status == StatusCode::TOO_MANY_REQUESTS || status.is_server_error();
                 let error = if is_retryable {
-                    FetchError::Passing
+                    FetchError::Transient
                 } else {
-                    FetchError::Lasting
+                    FetchError::Permanent
                 };
                 Err(error(format!(
-                    "the server answered {status}{}",
-                    self.http.route(answer.url())
+                    "the server returned {status}{}",
+                    self.http.route(response.url())
                 )))
             }
         }
     }
 }
 
-fn text(answer: &Response, name: HeaderName) -> Option<&str> {
-    answer.headers().get(name)?.to_str().ok()
+fn header_value(response: &Response, name: HeaderName) -> Option<&str> {
+    response.headers().get(name)?.to_str().ok()
 }
 
-async fn body(answer: &mut Response, grace: Duration) -> Result<Bytes, FetchError> {
+async fn read_body(response: &mut Response, grace: Duration) -> Result<Bytes, FetchError> {
     let mut body = BytesMut::new();
-    let begun = Instant::now();
-    let cut_off = |e: reqwest::Error| FetchError::Passing(format!("the answer was cut off: {}", innermost(&e)));
-    while let Some(chunk) = answer.chunk().await.map_err(cut_off)? {
-        if body.len() + chunk.len() > MOST_BYTES {
-            return Err(FetchError::Lasting(format!("is larger than {} MiB", MOST_BYTES >> 20)));
+    let started_at = Instant::now();
+    let truncated_error =
+        |e: reqwest::Error| FetchError::Transient(format!("the response was truncated: {}", innermost(&e)));
+    while let Some(chunk) = response.chunk().await.map_err(truncated_error)? {
+        if body.len() + chunk.len() > MAX_DOWNLOAD_BYTES {
+            return Err(FetchError::Permanent(format!(
+                "is larger than {} MiB",
+                MAX_DOWNLOAD_BYTES >> 20
+            )));
         }
         body.extend_from_slice(&chunk);
-        if begun.elapsed() > grace + Duration::from_secs((body.len() / LEAST_RATE) as u64) {
-            return Err(FetchError::Lasting(format!(
+        if started_at.elapsed() > grace + Duration::from_secs((body.len() / MIN_BYTES_PER_SECOND) as u64) {
+            return Err(FetchError::Permanent(format!(
                 "the server sent less than {} KiB/s",
-                LEAST_RATE >> 10
+                MIN_BYTES_PER_SECOND >> 10
             )));
         }
     }
     Ok(body.freeze())
 }
 
-async fn picture(mut answer: Response, grace: Duration) -> Result<(Bytes, Stamp), FetchError> {
-    let bytes = body(&mut answer, grace).await?;
-    // Many servers answer a page that says that there is no such picture.
-    if of_bytes(&bytes) == Kind::Other {
-        // Answers that were decompressed have lost this header.
-        if let Some(coding) = text(&answer, header::CONTENT_ENCODING).filter(|coding| *coding != "identity") {
-            return Err(FetchError::Lasting(format!(
+async fn read_image(mut response: Response, grace: Duration) -> Result<(Bytes, Stamp), FetchError> {
+    let bytes = read_body(&mut response, grace).await?;
+    // Many servers respond to a missing image with an HTML page and status 200.
+    if classify_bytes(&bytes) == Kind::Other {
+        // This header is removed when a response is decompressed, so any remaining encoding is unsupported.
+        if let Some(coding) = header_value(&response, header::CONTENT_ENCODING).filter(|coding| *coding != "identity") {
+            return Err(FetchError::Permanent(format!(
                 "has the Content-Encoding {coding:?}, which is not supported"
             )));
         }
         let is_page = bytes.trim_ascii_start().starts_with(b"<");
-        // Servers go by the name, too.
-        let kind = match text(&answer, header::CONTENT_TYPE).filter(|kind| !kind.starts_with("image/")) {
+        // Ignore an image content type, which servers derive from the file name.
+        let kind = match header_value(&response, header::CONTENT_TYPE).filter(|kind| !kind.starts_with("image/")) {
             Some(kind) => kind,
             None if is_page => "a web page",
             None => "something else",
         };
-        return Err(FetchError::Lasting(format!("is not a picture, but {kind}")));
+        return Err(FetchError::Permanent(format!("is not an image, but {kind}")));
     }
-    let modified = text(&answer, header::LAST_MODIFIED).and_then(|text| httpdate::parse_http_date(text).ok());
+
+    let modified = header_value(&response, header::LAST_MODIFIED).and_then(|text| httpdate::parse_http_date(text).ok());
     let stamp = Stamp {
         bytes: bytes.len() as u64,
         modified: modified.map_or(0, nanos),

@@ -3,7 +3,7 @@ use omma_client::proto::AttributeValue;
 
 use super::*;
 
-fn of(pairs: &[(&str, AttributeValue)]) -> Attributes {
+fn attributes(pairs: &[(&str, AttributeValue)]) -> Attributes {
     pairs
         .iter()
         .map(|(name, value)| ((*name).to_owned(), value.clone()))
@@ -11,19 +11,19 @@ fn of(pairs: &[(&str, AttributeValue)]) -> Attributes {
 }
 
 fn parse(text: &str) -> Result<Table, String> {
-    super::parse(text, &AsText::new())
+    super::parse(text, &StringColumns::new())
 }
 
-/// Attributes of one picture, and how the table was understood.
-fn one(text: &str, id: &str) -> (Attributes, String) {
+/// Returns the attributes of one image, and the summary of how the table was parsed.
+fn parse_row(text: &str, id: &str) -> (Attributes, String) {
     let table = parse(text).unwrap();
     let attributes = table
-        .named
+        .rows
         .into_iter()
         .find(|(name, _)| name == id)
         .unwrap_or_default()
         .1;
-    (attributes, table.understood.unwrap_or_default())
+    (attributes, table.summary.unwrap_or_default())
 }
 
 #[test]
@@ -48,55 +48,58 @@ fn columns_have_the_types_of_their_cells() {
         ("code", string("8")),
     ];
     assert_eq!(
-        parse(text).unwrap().named,
-        [("a.jpg".to_owned(), of(&a)), ("b,1.jpg".to_owned(), of(&b))]
+        parse(text).unwrap().rows,
+        [
+            ("a.jpg".to_owned(), attributes(&a)),
+            ("b,1.jpg".to_owned(), attributes(&b))
+        ]
     );
 }
 
 #[test]
-fn tables_of_spreadsheets_and_programs() {
-    let (house, understood) = one("id;color;price\nhouse.png;red;1,5\nboat.png;white;2\n;;\n", "house.png");
-    assert_eq!(house, of(&[("color", string("red")), ("price", float(1.5))]));
+fn parses_spreadsheet_and_dataframe_exports() {
+    let (house, summary) = parse_row("id;color;price\nhouse.png;red;1,5\nboat.png;white;2\n;;\n", "house.png");
+    assert_eq!(house, attributes(&[("color", string("red")), ("price", float(1.5))]));
     let expected = "columns separated by semicolons; color is string; price is float (with a decimal comma)";
-    assert_eq!(understood, expected);
+    assert_eq!(summary, expected);
 
-    let (house, understood) = one(",id,price\n0,house.png,5\n1,boat.png,n/a\n", "house.png");
-    assert_eq!(house, of(&[("price", integer(5))]));
+    let (house, summary) = parse_row(",id,price\n0,house.png,5\n1,boat.png,n/a\n", "house.png");
+    assert_eq!(house, attributes(&[("price", integer(5))]));
     assert!(
-        understood.ends_with("a column without a name is left out; empty: 1 cell: \"n/a\""),
-        "{understood}"
+        summary.ends_with("a column without a name is left out; empty: 1 cell: \"n/a\""),
+        "{summary}"
     );
 
-    let (house, understood) = one(
+    let (house, summary) = parse_row(
         "id,sku,land:string\nhouse.png,00417,NA\nboat.png,00418,FR\n",
         "house.png",
     );
-    assert_eq!(house, of(&[("sku", string("00417")), ("land", string("NA"))]));
+    assert_eq!(house, attributes(&[("sku", string("00417")), ("land", string("NA"))]));
     assert!(
-        understood.contains("sku is string (as \"00417\" begins with a zero)"),
-        "{understood}"
+        summary.contains("sku is string (as \"00417\" begins with a zero)"),
+        "{summary}"
     );
 
-    let (house, understood) = one("Nr;Datei;Preis\n1;house.png;5\n2;BOAT.JPG;6\n", "house.png");
-    assert_eq!(house, of(&[("Nr", integer(1)), ("Preis", integer(5))]));
+    let (house, summary) = parse_row("Nr;Datei;Preis\n1;house.png;5\n2;BOAT.JPG;6\n", "house.png");
+    assert_eq!(house, attributes(&[("Nr", integer(1)), ("Preis", integer(5))]));
     assert!(
-        understood.ends_with("Preis is integer; Datei names the pictures"),
-        "{understood}"
+        summary.ends_with("Preis is integer; Datei names the images"),
+        "{summary}"
     );
 
-    let (house, _) = one("id\tFileName\t\"Price\n(EUR)\"\n1\thouse.png\t5\n", "house.png");
-    assert_eq!(house, of(&[("id", integer(1)), ("Price (EUR)", integer(5))]));
+    let (house, _) = parse_row("id\tFileName\t\"Price\n(EUR)\"\n1\thouse.png\t5\n", "house.png");
+    assert_eq!(house, attributes(&[("id", integer(1)), ("Price (EUR)", integer(5))]));
 }
 
 #[test]
 fn rows_may_end_early() {
-    let (boat, _) = one("id,color,note\nhouse.png,red,x\nboat.png,blue\n", "boat.png");
-    assert_eq!(boat, of(&[("color", string("blue"))]));
+    let (boat, _) = parse_row("id,color,note\nhouse.png,red,x\nboat.png,blue\n", "boat.png");
+    assert_eq!(boat, attributes(&[("color", string("blue"))]));
 }
 
 #[test]
 fn errors_name_their_line() {
-    for (text, says) in [
+    for (text, expected) in [
         (
             "name,price\na,1\n",
             "there is no column \"id\" or \"file\", only: name, price",
@@ -110,12 +113,12 @@ fn errors_name_their_line() {
         ("id,price,price:float\na,1,2\n", "two columns are called \"price\""),
     ] {
         let error = parse(text).unwrap_err();
-        assert!(error.contains(says), "{error}");
+        assert!(error.contains(expected), "{error}");
     }
 }
 
 #[test]
-fn one_odd_cell_is_left_out() {
+fn invalid_cell_is_skipped() {
     for (text, line) in [
         ("id,price:integer\na,1\nb,x\n", 3),
         ("id,price:integer\r\na,1\r\nb,x\r\n", 3),
@@ -124,32 +127,36 @@ fn one_odd_cell_is_left_out() {
     ] {
         let table = parse(text).unwrap();
         assert_eq!(
-            (table.named[0].1["price"].clone(), table.named.len(), table.odd.count),
+            (
+                table.rows[0].1["price"].clone(),
+                table.rows.len(),
+                table.invalid_values.count
+            ),
             (integer(1), 2, 1)
         );
         assert_eq!(
-            table.odd.example,
+            table.invalid_values.example,
             format!("line {line}, price: \"x\" is not of type Integer")
         );
     }
 }
 
 #[test]
-fn one_odd_row_is_left_out() {
+fn row_without_id_is_skipped() {
     let table = parse("id,price,size\na,1,\nb,2,\n,3,\n").unwrap();
-    assert_eq!(table.named.len(), 2);
+    assert_eq!(table.rows.len(), 2);
     let expected =
-        "columns separated by commas; price is integer; size has no values; left out: 1 row without an id: line 4";
-    assert_eq!(table.understood.unwrap(), expected);
+        "columns separated by commas; price is integer; size has no values; left out: 1 row without an ID: line 4";
+    assert_eq!(table.summary.unwrap(), expected);
 }
 
 #[test]
-fn a_column_may_be_text_because_it_was() {
+fn column_can_be_forced_to_strings() {
     let table = super::parse(
         "id,sku\na,417\nb,n/a\n",
         &[("sku".to_owned(), "as it was".to_owned())].into(),
     )
     .unwrap();
-    assert_eq!(table.named[0].1, of(&[("sku", string("417"))]));
-    assert!(table.named[1].1.is_empty() && table.understood.unwrap().contains("sku is string (as it was)"));
+    assert_eq!(table.rows[0].1, attributes(&[("sku", string("417"))]));
+    assert!(table.rows[1].1.is_empty() && table.summary.unwrap().contains("sku is string (as it was)"));
 }

@@ -2,7 +2,7 @@ use super::*;
 use crate::sources::failure::Failure;
 use crate::tally::ContainerOutcome;
 
-fn picture_file(id: &str, bytes: u64, modified: u64) -> PictureFile {
+fn source_file(id: &str, bytes: u64, modified: u64) -> PictureFile {
     PictureFile {
         id: id.into(),
         stamp: Stamp { bytes, modified },
@@ -18,7 +18,7 @@ fn indexed(id: &str, modified: u64) -> (String, IndexedFile) {
 }
 
 #[test]
-fn only_a_file_with_the_same_size_and_time_is_known() {
+fn digest_is_reused_only_for_an_unchanged_stamp() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("sub/record");
     let mut record = IndexRecord {
@@ -28,14 +28,14 @@ fn only_a_file_with_the_same_size_and_time_is_known() {
     };
     let digest = blake3::hash(b"1");
     let future = u64::MAX / 2;
-    record.take(&mut Tally {
+    record.apply_results(&mut Tally {
         indexed: vec![
             indexed("a b.jpg", 7),
             indexed("new", future),
             indexed("gone", 7),
             indexed("failed", 7),
         ],
-        unanswered: [indexed("sent", 7)].into(),
+        unacknowledged: [indexed("sent", 7)].into(),
         failures: vec![Failure {
             id: "failed".into(),
             reason: String::new(),
@@ -44,12 +44,12 @@ fn only_a_file_with_the_same_size_and_time_is_known() {
     });
     record.forget(&["gone".to_owned()]);
     record.write(vec![1, 255]).unwrap();
-    assert_eq!(Journal::open(Some(&file)).unanswered, [indexed("sent", 7)]);
+    assert_eq!(Journal::open(Some(&file)).unacknowledged, [indexed("sent", 7)]);
 
     let text = std::fs::read_to_string(file).unwrap();
     let record = parse(&text).unwrap();
     assert!(record.is_current(&[1, 255]) && !record.is_current(&[]) && !record.is_current(&[2]));
-    assert_eq!(record.digest(&picture_file("a b.jpg", 5, 7)), Some(digest));
+    assert_eq!(record.digest(&source_file("a b.jpg", 5, 7)), Some(digest));
     let others = [
         ("a b.jpg", 6, 7),
         ("a b.jpg", 5, 8),
@@ -58,20 +58,20 @@ fn only_a_file_with_the_same_size_and_time_is_known() {
         ("failed", 5, 7),
     ];
     for (id, bytes, modified) in others {
-        assert_eq!(record.digest(&picture_file(id, bytes, modified)), None, "{id}");
+        assert_eq!(record.digest(&source_file(id, bytes, modified)), None, "{id}");
     }
     assert_eq!(
         ["new", "gone", "sent"].map(|id| record.has_digest(id, digest.as_bytes())),
         [true, false, false]
     );
     assert!(!record.has_digest("new", b"2"));
-    // Neither a damaged line is believed nor another version.
+    // Damaged lines and records of other versions are ignored.
     assert_eq!(parse(&text.replace("5 7 ", "5 x ")).unwrap().indexed.len(), 2);
     assert!(parse(&text.replace(HEADER, "omma indexed 1")).is_none());
 }
 
 #[test]
-fn runs_that_overlap_keep_the_changes_of_both() {
+fn concurrent_runs_merge_their_changes() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("record");
     let open = || {
@@ -103,8 +103,8 @@ fn runs_that_overlap_keep_the_changes_of_both() {
 }
 
 #[test]
-fn a_video_is_known_with_all_its_frames() {
-    let video = picture_file("a.mp4", 5, 7);
+fn video_is_complete_only_with_all_its_frames() {
+    let video = source_file("a.mp4", 5, 7);
     let videos = |frames| {
         [(
             "a.mp4".to_owned(),
@@ -118,19 +118,19 @@ fn a_video_is_known_with_all_its_frames() {
     };
     let mut record = IndexRecord::default();
     let frames = vec![indexed("a.mp4#t=0.0", 7), indexed("a.mp4#t=2.0", 7)];
-    record.take(&mut Tally {
+    record.apply_results(&mut Tally {
         indexed: frames,
         containers: videos(2),
         ..Tally::default()
     });
-    let mut record = parse(&record.print()).unwrap();
+    let mut record = parse(&record.serialize()).unwrap();
     assert!(record.has_container(&video) && record.parts()["a.mp4"].len() == 2);
-    assert!(!record.has_container(&picture_file("a.mp4", 6, 7)));
-    record.take(&mut Tally {
+    assert!(!record.has_container(&source_file("a.mp4", 6, 7)));
+    record.apply_results(&mut Tally {
         containers: videos(3),
         ..Tally::default()
     });
-    assert!(record.parts().is_empty(), "one was not sent any more");
+    assert!(record.parts().is_empty(), "the third frame was never sent");
     record.forget(["a.mp4#t=2.0".to_owned()].iter());
     assert!(!record.has_container(&video));
 }

@@ -1,4 +1,4 @@
-//! Collects the neighbors in an archive that belong together, and hands on their pictures with what the others say.
+//! Groups adjacent archive members into WebDataset samples, and emits their images with attributes.
 
 use std::collections::HashMap;
 use std::io::{self, Read};
@@ -10,17 +10,17 @@ use omma_common::limits::MAX_ATTRIBUTE_NAME_BYTES;
 use serde_json::{Map, Value};
 
 use crate::attributes::Attributes;
-use crate::ids::id_of_member;
+use crate::ids::member_id;
 use crate::kind::{self, Kind, extension};
 use crate::sources::container::{Emit, Item, Part};
 use crate::sources::failure::Failure;
-use crate::sources::left_out::LeftOutReason;
 use crate::sources::sidecars;
+use crate::sources::skipped::LeftOutReason;
 
-/// Most bytes of a picture. A sample with more is handed on in parts.
+/// The maximum size of an image. A sample whose images exceed it in total is split.
 const MAX_IMAGE_BYTES: u64 = 256 << 20;
 const MAX_IMAGES: usize = 64;
-/// With these, a sample leaves room for the user's attributes, within what an image may have.
+/// This limit and the following ones leave room for the user's attributes within the per-image limits.
 const MAX_ATTRIBUTES: usize = 32;
 const MAX_TEXT_BYTES: usize = 1024;
 const MAX_LIST_STRINGS: usize = 64;
@@ -29,12 +29,12 @@ const MAX_LIST_STRING_BYTES: usize = 256;
 pub(super) struct Sample<'a> {
     archive: &'a str,
     emit: Emit<'a>,
-    /// The path of its members, up to the first dot of their names.
+    /// The path that the members share, up to the first dot of the file name.
     key: String,
-    pictures: Vec<(String, Part)>,
-    /// The other members: their paths without the last extension, and what they say.
+    images: Vec<(String, Part)>,
+    /// The attributes from the other members, with their paths without the last extension.
     descriptions: Vec<(PathBuf, Attributes)>,
-    /// What the sidecars of the whole archive say, by their paths.
+    /// The metadata from all sidecars in the archive, by path.
     sidecars: HashMap<PathBuf, Attributes>,
 }
 
@@ -44,29 +44,29 @@ impl<'a> Sample<'a> {
             archive,
             emit,
             key: String::new(),
-            pictures: Vec::new(),
+            images: Vec::new(),
             descriptions: Vec::new(),
             sidecars,
         }
     }
 
-    /// Reads a member, as far as it is needed. An error means that nobody wants more.
+    /// Adds a member to the sample. Fails only if the receiver has been dropped.
     pub(super) fn add(&mut self, name: &str, content: impl Read) -> io::Result<()> {
-        let start = name.rfind('/').map_or(0, |at| at + 1);
-        let key = &name[..name[start..].find('.').map_or(name.len(), |at| start + at)];
-        let held: u64 = self
-            .pictures
-            .iter()
-            .map(|(_, picture)| picture.bytes.len() as u64)
-            .sum();
-        if key != self.key || held > MAX_IMAGE_BYTES || self.pictures.len().max(self.descriptions.len()) >= MAX_IMAGES {
+        let start = name.rfind('/').map_or(0, |index| index + 1);
+        let key = &name[..name[start..].find('.').map_or(name.len(), |index| start + index)];
+        let buffered_bytes: u64 = self.images.iter().map(|(_, image)| image.bytes.len() as u64).sum();
+        if key != self.key
+            || buffered_bytes > MAX_IMAGE_BYTES
+            || self.images.len().max(self.descriptions.len()) >= MAX_IMAGES
+        {
             self.finish()?;
             key.clone_into(&mut self.key);
         }
-        let id = id_of_member(self.archive, name);
+
+        let id = member_id(self.archive, name);
         match self.read(name, &id, content) {
             Ok(None) => Ok(()),
-            Ok(Some(why)) => self.emit(Item::LeftOut(why, id)),
+            Ok(Some(reason)) => self.emit(Item::Skipped(reason, id)),
             Err(error) => self.emit(Item::Failed(Failure {
                 id,
                 reason: format!("cannot be read: {error}"),
@@ -74,7 +74,7 @@ impl<'a> Sample<'a> {
         }
     }
 
-    /// Returns why the member is left out, if it is.
+    /// Reads a member. Returns the reason if it is skipped.
     fn read(&mut self, name: &str, id: &str, mut content: impl Read) -> io::Result<Option<LeftOutReason>> {
         let path = Path::new(name);
         let mut bytes = Vec::new();
@@ -86,13 +86,14 @@ impl<'a> Sample<'a> {
             content.take(sidecars::MAX_BYTES).read_to_end(&mut bytes)?;
             self.descriptions.push((
                 path.with_extension(""),
-                describe(&extension, &String::from_utf8_lossy(&bytes)),
+                parse_attributes(&extension, &String::from_utf8_lossy(&bytes)),
             ));
             return Ok(None);
         }
-        match kind::of_content(path, || Ok(&mut content), &mut bytes)? {
-            Kind::Picture => {}
-            Kind::Unreadable(format) => return Err(io::Error::other(format!("Omma does not decode {format}"))),
+
+        match kind::classify_reader(path, || Ok(&mut content), &mut bytes)? {
+            Kind::Image => {}
+            Kind::Unsupported(format) => return Err(io::Error::other(format!("Omma does not decode {format}"))),
             Kind::Video | Kind::Archive => return Ok(Some(LeftOutReason::InArchive)),
             Kind::Other => return Ok(Some(LeftOutReason::NoPicture)),
         }
@@ -102,7 +103,7 @@ impl<'a> Sample<'a> {
                 MAX_IMAGE_BYTES >> 20
             )));
         }
-        self.pictures.push((
+        self.images.push((
             name.to_owned(),
             Part {
                 id: id.to_owned(),
@@ -113,32 +114,33 @@ impl<'a> Sample<'a> {
         Ok(None)
     }
 
-    /// Hands on the pictures so far.
+    /// Emits the images collected so far.
     pub(super) fn finish(&mut self) -> io::Result<()> {
-        let pictures = std::mem::take(&mut self.pictures);
+        let images = std::mem::take(&mut self.images);
         let descriptions = std::mem::take(&mut self.descriptions);
-        let is_about = |stem: &Path, name: &str| Path::new(name) == stem || Path::new(name).with_extension("") == stem;
-        // One with the whole name of a picture is only about that one.
-        let is_common: Vec<_> = descriptions
+        let describes = |stem: &Path, name: &str| Path::new(name) == stem || Path::new(name).with_extension("") == stem;
+        // A description that is named after one image applies only to that image. The others apply to all.
+        let is_shared: Vec<_> = descriptions
             .iter()
-            .map(|(stem, _)| pictures.iter().all(|(name, _)| !is_about(stem, name)))
+            .map(|(stem, _)| images.iter().items(|(name, _)| !describes(stem, name)))
             .collect();
-        for (name, picture) in pictures {
-            let its = descriptions
+
+        for (name, image) in images {
+            let matching = descriptions
                 .iter()
-                .zip(&is_common)
-                .filter(|((stem, _), is_common)| **is_common || is_about(stem, &name));
-            let mut own: Attributes = its
+                .zip(&is_shared)
+                .filter(|((stem, _), is_shared)| **is_shared || describes(stem, &name));
+            let mut attributes: Attributes = matching
                 .flat_map(|((_, attributes), _)| attributes.clone())
                 .take(MAX_ATTRIBUTES + 2)
                 .collect();
-            own.insert("archive".to_owned(), string(self.archive));
+            attributes.insert("archive".to_owned(), string(self.archive));
             let candidates = sidecars::candidates(Path::new(&name));
-            let of_file = sidecars::merged(candidates.iter().filter_map(|path| self.sidecars.get(path)).cloned());
+            let file_metadata = sidecars::merge(candidates.iter().filter_map(|path| self.sidecars.get(path)).cloned());
             self.emit(Item::Part(Part {
-                own,
-                of_file,
-                ..picture
+                attributes,
+                file_metadata,
+                ..image
             }))?;
         }
         Ok(())
@@ -149,38 +151,43 @@ impl<'a> Sample<'a> {
     }
 }
 
-/// The attributes in a file with this extension.
-fn describe(extension: &str, text: &str) -> Attributes {
+/// Parses the attributes in a .txt, .cls or .json file.
+fn parse_attributes(extension: &str, text: &str) -> Attributes {
     let text = text.trim();
-    let mut listed = 0;
-    let named = match extension {
+    let mut list_items = 0;
+    let values = match extension {
         "txt" => Map::from_iter([("caption".to_owned(), text.into())]),
         "cls" => Map::from_iter([("class".to_owned(), text.parse::<i64>().map_or(text.into(), Value::from))]),
         _ => serde_json::from_str(text).unwrap_or_default(),
     };
+
     let is_usable = |name: &str| {
-        // img2dataset copies all Exif data into one text, with the place.
-        let is_left_out = name.contains(char::is_control) || name.starts_with("omma.") || name == "exif";
-        (1..=MAX_ATTRIBUTE_NAME_BYTES).contains(&name.len()) && !is_left_out
+        // img2dataset copies all Exif data, including the GPS location, into one "exif" string.
+        let is_reserved = name.contains(char::is_control) || name.starts_with("omma.") || name == "exif";
+        (1..=MAX_ATTRIBUTE_NAME_BYTES).contains(&name.len()) && !is_reserved
     };
-    let usable = named.iter().filter(|(name, _)| is_usable(name));
+    let usable = values.iter().filter(|(name, _)| is_usable(name));
     usable
-        .filter_map(|(name, value)| Some((name.clone(), attribute(value, &mut listed)?)))
+        .filter_map(|(name, value)| Some((name.clone(), attribute(value, &mut list_items)?)))
         .take(MAX_ATTRIBUTES)
         .collect()
 }
 
-/// Long texts and lists are cut. Nulls, objects and other lists are no attributes. `listed` counts the strings of lists.
-fn attribute(value: &Value, listed: &mut usize) -> Option<AttributeValue> {
-    let cut = |text: &str, bytes| text[..text.floor_char_boundary(bytes)].to_owned();
+/// Converts a JSON value to an attribute, and truncates long strings and lists. Returns `None` for nulls, objects and
+/// lists that contain non-strings. `list_items` counts the strings in all lists of the file.
+fn attribute(value: &Value, list_items: &mut usize) -> Option<AttributeValue> {
+    let truncate = |text: &str, bytes| text[..text.floor_char_boundary(bytes)].to_owned();
     match value {
-        Value::String(text) => Some(string(cut(text, MAX_TEXT_BYTES))),
+        Value::String(text) => Some(string(truncate(text, MAX_TEXT_BYTES))),
         Value::Bool(value) => Some(boolean(*value)),
         Value::Number(number) => number.as_i64().map(integer).or_else(|| number.as_f64().map(float)),
-        Value::Array(all) if all.iter().all(Value::is_string) => {
-            let texts = all.iter().filter_map(Value::as_str).take(MAX_LIST_STRINGS - *listed);
-            let texts: Vec<_> = texts.map(|text| cut(text, MAX_LIST_STRING_BYTES)).collect();
-            *listed += texts.len();
+        Value::Array(items) if items.iter().items(Value::is_string) => {
+            let texts = items
+                .iter()
+                .filter_map(Value::as_str)
+                .take(MAX_LIST_STRINGS - *list_items);
+            let texts: Vec<_> = texts.map(|text| truncate(text, MAX_LIST_STRING_BYTES)).collect();
+            *list_items += texts.len();
             Some(strings(texts))
         }
         _ => None,

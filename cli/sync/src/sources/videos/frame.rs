@@ -1,79 +1,76 @@
-//! Uncompressed frames, as ffmpeg writes them: a header with the size (PPM), then three bytes for each pixel.
+//! Reads the uncompressed frames that ffmpeg writes in PPM format: a header with the dimensions, then RGB pixels.
 
 use bytes::Bytes;
 use omma_decode::{ToneMap, Transfer};
 use omma_resize::{Pixels, encode_jpeg};
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
 
-/// Largest accepted frame, in bytes. ffmpeg is told to write smaller ones.
-const MOST_BYTES: usize = 64 << 20;
-const QUALITY: u8 = 85;
-/// Rows and columns of a [`FrameSignature`].
-const CELLS: usize = 16;
-/// Least difference of a cell's red, green or blue, of 255, between frames that differ.
-const DIFFERENCE: u8 = 6;
+/// The maximum size of a frame. ffmpeg's scale filter keeps normal frames well below it.
+const MAX_FRAME_BYTES: usize = 64 << 20;
+const JPEG_QUALITY: u8 = 85;
+/// The number of rows and columns in a [`FrameSignature`].
+const GRID_SIZE: usize = 16;
+/// Two frames differ if any 8-bit color channel of any cell differs by at least this much.
+const MIN_VISIBLE_DIFFERENCE: u8 = 6;
 
 #[derive(Debug)]
 pub(super) struct RawFrame {
     width: u32,
     height: u32,
     pixels: Vec<u8>,
-    /// That of a high dynamic range, whose primaries are those of BT.2020.
+    /// The transfer function of an HDR frame, whose primaries are assumed to be BT.2020.
     pub(super) transfer: Option<Transfer>,
 }
 
-/// Mean colors of 16 x 16 parts of a frame.
+/// The mean color of each cell in a 16 x 16 grid over a frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct FrameSignature([[u8; 3]; CELLS * CELLS]);
+pub(super) struct FrameSignature([[u8; 3]; GRID_SIZE * GRID_SIZE]);
 
 impl FrameSignature {
-    /// Whether no part differs visibly.
-    pub(super) fn is_like(&self, other: &Self) -> bool {
+    /// Returns whether no cell differs visibly.
+    pub(super) fn is_similar(&self, other: &Self) -> bool {
         self.0
             .as_flattened()
             .iter()
             .zip(other.0.as_flattened())
-            .all(|(one, other)| one.abs_diff(*other) < DIFFERENCE)
+            .all(|(one, other)| one.abs_diff(*other) < MIN_VISIBLE_DIFFERENCE)
     }
 }
 
 impl RawFrame {
-    /// Reads a frame; `None` at the end.
-    pub(super) async fn read(from: &mut (impl AsyncBufRead + Unpin)) -> Result<Option<Self>, String> {
-        let odd = || "ffmpeg wrote a frame of an unknown format".to_owned();
+    /// Reads the next frame, or returns `None` at the end of the stream.
+    pub(super) async fn read(reader: &mut (impl AsyncBufRead + Unpin)) -> Result<Option<Self>, String> {
+        let format_error = || "ffmpeg wrote a frame of an unknown format".to_owned();
         let mut header = Vec::new();
         for _ in 0..3 {
-            if (&mut *from)
-                .take(64)
-                .read_until(b'\n', &mut header)
-                .await
-                .map_err(|e| e.to_string())?
-                == 0
-            {
+            let mut line = (&mut *reader).take(64);
+            let count = line.read_until(b'\n', &mut header).await.map_err(|e| e.to_string())?;
+            if count == 0 {
                 return Ok(None);
             }
         }
-        let header = String::from_utf8(header).map_err(|_| odd())?;
-        let mut words = header.split_ascii_whitespace();
-        let mut number = |kind: &str| match words.next() {
-            Some(word) if kind.is_empty() => word.parse::<u32>().map_err(|_| odd()),
-            Some(word) if word == kind => Ok(0),
-            _ => Err(odd()),
+
+        let header = String::from_utf8(header).map_err(|_| format_error())?;
+        let words: Vec<_> = header.split_ascii_whitespace().collect();
+        let ["P6", width, height, "255", ..] = words[..] else {
+            return Err(format_error());
         };
-        let (_, width, height, _) = (number("P6")?, number("")?, number("")?, number("255")?);
+        let width: u32 = width.parse().map_err(|_| format_error())?;
+        let height: u32 = height.parse().map_err(|_| format_error())?;
         let bytes = (width as usize).saturating_mul(height as usize).saturating_mul(3);
-        if bytes == 0 || bytes > MOST_BYTES {
-            return Err(odd());
+        if bytes == 0 || bytes > MAX_FRAME_BYTES {
+            return Err(format_error());
         }
+
         let mut pixels = vec![0; bytes];
-        match from.read_exact(&mut pixels).await {
+        match reader.read_exact(&mut pixels).await {
             Ok(_) => Ok(Some(Self {
                 width,
                 height,
                 pixels,
                 transfer: None,
             })),
-            // The process has ended, and its exit status says why.
+            // ffmpeg has exited. The caller reports its exit status.
             Err(_) => Ok(None),
         }
     }
@@ -81,22 +78,21 @@ impl RawFrame {
     pub(super) fn signature(&self) -> FrameSignature {
         let width = self.width as usize;
         let height = self.height as usize;
-        let mut sums = [([0u32; 3], 0u32); CELLS * CELLS];
+        let mut sums = [([0u32; 3], 0u32); GRID_SIZE * GRID_SIZE];
         // Every second row and column is enough.
         for (y, row) in self.pixels.chunks_exact(width * 3).enumerate().step_by(2) {
             for (x, pixel) in row.chunks_exact(3).enumerate().step_by(2) {
-                let cell = &mut sums[y * CELLS / height * CELLS + x * CELLS / width];
-                cell.0
-                    .iter_mut()
-                    .zip(pixel)
-                    .for_each(|(sum, value)| *sum += u32::from(*value));
-                cell.1 += 1;
+                let (channel_sums, count) = &mut sums[y * GRID_SIZE / height * GRID_SIZE + x * GRID_SIZE / width];
+                for (sum, value) in channel_sums.iter_mut().zip(pixel) {
+                    *sum += u32::from(*value);
+                }
+                *count += 1;
             }
         }
         FrameSignature(sums.map(|(sum, count)| sum.map(|sum| (sum / count.max(1)) as u8)))
     }
 
-    pub(super) fn jpeg(mut self) -> Result<Bytes, String> {
+    pub(super) fn into_jpeg(mut self) -> Result<Bytes, String> {
         if let Some(transfer) = self.transfer {
             ToneMap::new(transfer, true).apply(&mut self.pixels);
         }
@@ -105,7 +101,7 @@ impl RawFrame {
             height: self.height,
             bytes: &self.pixels,
         };
-        encode_jpeg(pixels, QUALITY).map(Bytes::from)
+        encode_jpeg(pixels, JPEG_QUALITY).map(Bytes::from)
     }
 }
 
@@ -115,19 +111,19 @@ mod tests {
 
     #[tokio::test]
     async fn frames_are_read_one_by_one_and_compared() {
-        let grey = |value: u8| [b"P6\n40 20\n255\n".as_slice(), &[value; 40 * 20 * 3]].concat();
-        let mut spot = grey(100);
+        let gray = |value: u8| [b"P6\n40 20\n255\n".as_slice(), &[value; 40 * 20 * 3]].concat();
+        let mut spot = gray(100);
         let last = spot.len() - 4 * 40 * 3;
         spot[last..].fill(255);
-        let all = [grey(100), grey(103), spot, b"P6\n40 20\n255\ncut off".to_vec()].concat();
-        let mut from = all.as_slice();
+        let stream = [gray(100), gray(103), spot, b"P6\n40 20\n255\ncut off".to_vec()].concat();
+        let mut reader = stream.as_slice();
         let mut signatures = Vec::new();
-        while let Some(frame) = RawFrame::read(&mut from).await.unwrap() {
+        while let Some(frame) = RawFrame::read(&mut reader).await.unwrap() {
             signatures.push(frame.signature());
-            assert!(frame.jpeg().unwrap().starts_with(b"\xFF\xD8"));
+            assert!(frame.into_jpeg().unwrap().starts_with(b"\xFF\xD8"));
         }
         assert_eq!(signatures.len(), 3);
-        assert!(signatures[0].is_like(&signatures[1]) && !signatures[0].is_like(&signatures[2]));
+        assert!(signatures[0].is_similar(&signatures[1]) && !signatures[0].is_similar(&signatures[2]));
         assert!(RawFrame::read(&mut &b"P6\n99999 99999\n255\n"[..]).await.is_err());
         assert!(RawFrame::read(&mut &b"P5\n4 4\n255\n"[..]).await.is_err());
     }

@@ -1,8 +1,8 @@
-//! Reads frames of videos with `ffmpeg`: one every two seconds and one at each cut. Frames that look like the one before
-//! them are left out.
+//! Extracts video frames with `ffmpeg`: one every two seconds, and one at each scene cut. Frames that look like the
+//! previous one are skipped.
 //!
-//! A process decodes one video at a time and waits until its frames are taken, so that memory stays bounded. It reads
-//! one file, of a listed format, within a time limit.
+//! Each video gets its own process, which blocks until its frames are consumed, so memory use is bounded. The process
+//! is restricted to one file, a list of formats, and a timeout.
 
 mod frame;
 mod messages;
@@ -19,50 +19,51 @@ use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
 
 use frame::{FrameSignature, RawFrame};
-use messages::Messages;
+use messages::FfmpegLog;
 
-/// The formats that ffmpeg may read, by its names. It recognises a format by the content, so a playlist with the name of
-/// a video could make it read other files, or wait for ever. None of these formats opens a second file.
-const FORMATS: &str = "mov,matroska,avi,asf,flv,mpeg,mpegts,mpegvideo,m4v,h264,hevc,ogg,mxf";
-/// What ffmpeg says of other formats.
-const OTHER_FORMAT: &str = "not on whitelist";
-/// Longest time that ffmpeg may take for one frame, which stands for two seconds of a video.
-const STALL: Duration = Duration::from_secs(60);
+/// The formats that ffmpeg may read, none of which opens other files. ffmpeg detects formats by content, so a playlist
+/// disguised as a video could otherwise make it read arbitrary files or hang.
+const ALLOWED_FORMATS: &str = "mov,matroska,avi,asf,flv,mpeg,mpegts,mpegvideo,m4v,h264,hevc,ogg,mxf";
+/// Part of ffmpeg's error message for a format that is not allowed.
+const DISALLOWED_FORMAT_MESSAGE: &str = "not on whitelist";
+/// The timeout for extracting one frame, which covers up to two seconds of video.
+const FRAME_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Chooses frames and logs their times. A cut changes 30 % of the picture. Cuts are looked for in 8 frames a second, of
-/// at most 512 pixels on the shorter side: comparing all frames in full size would take longer than decoding them.
+/// The filter graph that selects frames and logs their times. A scene cut is a change of more than 30 %. Cuts are
+/// detected at 8 frames per second and at most 512 pixels on the shorter side, because comparing all frames at full
+/// size would take longer than decoding them.
 const FILTER: &str = "select='isnan(prev_selected_t)+gt(floor(t*8),floor(prev_selected_t*8))',\
      scale=w='trunc(iw*sar*min(1,512/min(iw*sar,ih)))':h='trunc(ih*min(1,512/min(iw*sar,ih)))':flags=area,\
      select='isnan(prev_selected_t)+gt(floor(t/2),floor(prev_selected_t/2))+gt(scene,0.3)',format=rgb24,showinfo";
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Ffmpeg {
-    /// Older than 5.1: an option has another name.
+    /// Whether the version is older than 5.1, which replaced `-vsync` with `-fps_mode`.
     is_old: bool,
-    /// Longest time that it may take for one video. The time in which it waits for the server does not count.
-    limit: Duration,
+    /// The timeout for one video, excluding time spent waiting for the server.
+    video_timeout: Duration,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Frame {
-    /// Seconds since the video's beginning, in tenths.
+    /// The position in the video in seconds, rounded to tenths.
     pub(crate) second: f64,
     pub(crate) jpeg: Bytes,
 }
 
 impl Ffmpeg {
-    /// `None` if ffmpeg is not installed. `limit`: the longest time that it may take for one video.
-    pub(crate) async fn find(limit: Duration) -> Option<Self> {
-        let asking = Command::new("ffmpeg")
+    /// Detects the installed ffmpeg version. Returns `None` if ffmpeg is not installed.
+    pub(crate) async fn find(video_timeout: Duration) -> Option<Self> {
+        let command = Command::new("ffmpeg")
             .arg("-version")
             .stdin(Stdio::null())
             .kill_on_drop(true)
             .output();
-        let asked = timeout(STALL, asking).await.ok()?.ok()?;
-        let text = String::from_utf8_lossy(&asked.stdout).into_owned();
-        asked.status.success().then(|| Self {
+        let output = timeout(FRAME_TIMEOUT, command).await.ok()?.ok()?;
+        let text = String::from_utf8_lossy(&output.stdout).into_owned();
+        output.status.success().then(|| Self {
             is_old: is_old(&text),
-            limit,
+            video_timeout,
         })
     }
 
@@ -72,9 +73,15 @@ impl Ffmpeg {
         let mut command = Command::new("ffmpeg");
         command.args(["-hide_banner", "-nostdin", "-nostats", "-loglevel", "level+info"]);
         command
-            .args(["-protocol_whitelist", "file", "-format_whitelist", FORMATS, "-i"])
+            .args([
+                "-protocol_whitelist",
+                "file",
+                "-format_whitelist",
+                ALLOWED_FORMATS,
+                "-i",
+            ])
             .arg(url);
-        // A capital V: not the cover of a song.
+        // The capital V excludes cover art.
         command.args(["-map", "0:V:0", "-an", "-sn", "-dn", "-vf", FILTER]);
         command.args(if self.is_old {
             ["-vsync", "passthrough"]
@@ -87,6 +94,7 @@ impl Ffmpeg {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .kill_on_drop(true);
+
         let mut process = command.spawn().map_err(|e| format!("ffmpeg cannot be started: {e}"))?;
         let (Some(frames), Some(log)) = (process.stdout.take(), process.stderr.take()) else {
             return Err("ffmpeg has no output".into());
@@ -94,14 +102,14 @@ impl Ffmpeg {
         Ok(Video {
             process,
             frames: BufReader::with_capacity(64 << 10, frames),
-            messages: Messages::of(log),
+            messages: FfmpegLog::spawn(log),
             last: None,
-            time_left: self.limit,
+            time_left: self.video_timeout,
         })
     }
 }
 
-/// Whether `ffmpeg -version` names a version before 5.1. Builds between versions have other names, and are new.
+/// Returns whether the output of `ffmpeg -version` shows a version before 5.1. Development builds count as newer.
 fn is_old(text: &str) -> bool {
     let version = text
         .split_whitespace()
@@ -116,27 +124,32 @@ fn is_old(text: &str) -> bool {
     }
 }
 
-/// A video that is being decoded. The process ends when this is dropped.
+/// A video that is being decoded. Dropping it kills the ffmpeg process.
 #[derive(Debug)]
 pub(crate) struct Video {
     process: Child,
     frames: BufReader<ChildStdout>,
-    messages: Messages,
-    /// The last frame: its time and its signature.
+    messages: FfmpegLog,
+    /// The time and signature of the previous frame.
     last: Option<(f64, FrameSignature)>,
     time_left: Duration,
 }
 
 impl Video {
-    /// The next frame that differs from the one before; `None` at the end. An error says why the rest cannot be read.
+    /// Returns the next frame that differs from the previous one, or `None` at the end. Fails if the rest of the video
+    /// cannot be read.
     pub(crate) async fn next(&mut self) -> Result<Option<Frame>, String> {
-        while let Some((raw, second)) = self.read_in_time().await? {
+        while let Some((raw, second)) = self.read_with_timeout().await? {
             let last = self.last.take();
             let encode = move || {
                 let signature = raw.signature();
                 match last {
-                    Some((before, old)) if before >= second || old.is_like(&signature) => Ok((before, old, None)),
-                    _ => raw.jpeg().map(|jpeg| (second, signature, Some(jpeg))),
+                    Some((last_second, last_signature))
+                        if last_second >= second || last_signature.is_similar(&signature) =>
+                    {
+                        Ok((last_second, last_signature, None))
+                    }
+                    _ => raw.into_jpeg().map(|jpeg| (second, signature, Some(jpeg))),
                 }
             };
             let encoded = tokio::task::spawn_blocking(encode)
@@ -151,24 +164,27 @@ impl Video {
         Ok(None)
     }
 
-    /// When and where it was filmed, once a frame has come.
-    pub(crate) fn facts(&self) -> omma_decode::FileMetadata {
-        self.messages.facts.lock().clone()
+    /// Returns the capture time and location, which are available after the first frame.
+    pub(crate) fn metadata(&self) -> omma_decode::FileMetadata {
+        self.messages.metadata.lock().clone()
     }
 
-    async fn read_in_time(&mut self) -> Result<Option<(RawFrame, f64)>, String> {
-        let begun = Instant::now();
-        let limit = self.time_left.min(STALL);
+    async fn read_with_timeout(&mut self) -> Result<Option<(RawFrame, f64)>, String> {
+        let started_at = Instant::now();
+        let limit = self.time_left.min(FRAME_TIMEOUT);
         let read = timeout(limit, self.read()).await;
-        self.time_left = self.time_left.saturating_sub(begun.elapsed());
+        self.time_left = self.time_left.saturating_sub(started_at.elapsed());
         match read {
             Ok(read) if !self.time_left.is_zero() => read,
-            _ if limit < STALL => Err("takes ffmpeg too long (--video-timeout allows more time)".into()),
-            _ => Err(format!("makes ffmpeg hang: there was no frame for {}", duration(STALL))),
+            _ if limit < FRAME_TIMEOUT => Err("takes ffmpeg too long (--video-timeout allows more time)".into()),
+            _ => Err(format!(
+                "makes ffmpeg hang: there was no frame for {}",
+                duration(FRAME_TIMEOUT)
+            )),
         }
     }
 
-    /// The next frame and its second; `None` if the process has ended without an error.
+    /// Returns the next frame and its time in seconds, or `None` if ffmpeg has exited successfully.
     async fn read(&mut self) -> Result<Option<(RawFrame, f64)>, String> {
         if let Some(mut raw) = RawFrame::read(&mut self.frames).await? {
             let (second, transfer) = self
@@ -176,25 +192,26 @@ impl Video {
                 .times
                 .recv()
                 .await
-                .ok_or("ffmpeg does not say when its frames are shown")?;
+                .ok_or("ffmpeg did not report the time of a frame")?;
             raw.transfer = transfer;
-            return Ok(Some((raw, tenths(second))));
+            return Ok(Some((raw, round_to_tenths(second))));
         }
-        let ended = self.process.wait().await.map_err(|e| e.to_string())?;
-        let error = self.messages.first_error().await.unwrap_or_else(|| ended.to_string());
+
+        let status = self.process.wait().await.map_err(|e| e.to_string())?;
+        let error = self.messages.first_error().await.unwrap_or_else(|| status.to_string());
         match self.last {
-            Some(_) if ended.success() => Ok(None),
+            Some(_) if status.success() => Ok(None),
             Some(_) => Err(format!("can only be read in part: {error}")),
-            None if error.contains(OTHER_FORMAT) => Err("is not a video of a known format".into()),
+            None if error.contains(DISALLOWED_FORMAT_MESSAGE) => Err("is not a video of a known format".into()),
             None => Err(format!("has no frames that ffmpeg can read: {error}")),
         }
     }
 }
 
-/// Rounds up to tenths, so that a player that jumps there shows the frame and not the one before a cut. Video clocks are
-/// a few hundredths off full seconds.
-fn tenths(second: f64) -> f64 {
-    // The sum makes zero of minus zero.
+/// Rounds up to tenths of a second, so that seeking there shows this frame rather than the one before a cut. Up to 0.03
+/// s is rounded down, because frame times are often slightly past a full second.
+fn round_to_tenths(second: f64) -> f64 {
+    // Adding zero turns -0.0 into 0.0.
     (second * 10.0 - 0.3).ceil().max(0.0) / 10.0 + 0.0
 }
 

@@ -19,34 +19,34 @@ async fn read(ffmpeg: Ffmpeg, path: &Path) -> (Vec<f64>, Result<(), String>) {
         match video.next().await {
             Ok(Some(frame)) => seconds.push(frame.second),
             Ok(None) => return (seconds, Ok(())),
-            Err(why) => return (seconds, Err(why)),
+            Err(reason) => return (seconds, Err(reason)),
         }
     }
 }
 
 #[tokio::test]
-async fn a_frame_every_two_seconds_and_at_each_cut() {
+async fn extracts_a_frame_every_two_seconds_and_at_each_cut() {
     let Some(ffmpeg) = Ffmpeg::find(HOUR).await else {
         return omma_test_support::skip("ffmpeg");
     };
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("a video: 100%.mp4");
     video(&path);
-    let (seconds, ended) = read(ffmpeg, &path).await;
-    // The red ones at 2 and 4 are like the first; the pattern changes each second.
-    assert_eq!((seconds, ended), (vec![0.0, 5.0, 6.0, 8.0], Ok(())));
+    let (seconds, result) = read(ffmpeg, &path).await;
+    // The red frames at 2 s and 4 s look like the first one, and are skipped.
+    assert_eq!((seconds, result), (vec![0.0, 5.0, 6.0, 8.0], Ok(())));
 
-    let whole = std::fs::read(&path).unwrap();
-    std::fs::write(&path, &whole[..whole.len() / 2]).unwrap();
-    let (seconds, ended) = read(ffmpeg, &path).await;
+    let content = std::fs::read(&path).unwrap();
+    std::fs::write(&path, &content[..content.len() / 2]).unwrap();
+    let (seconds, result) = read(ffmpeg, &path).await;
     assert!(
-        seconds.is_empty() && ended.as_ref().is_err_and(|why| why.contains("moov atom")),
-        "{ended:?}"
+        seconds.is_empty() && result.as_ref().is_err_and(|reason| reason.contains("moov atom")),
+        "{result:?}"
     );
 }
 
 #[tokio::test]
-async fn only_one_file_of_a_listed_format_is_read() {
+async fn reads_allowed_formats_and_rejects_playlists() {
     let Some(ffmpeg) = Ffmpeg::find(HOUR).await else {
         return omma_test_support::skip("ffmpeg");
     };
@@ -55,13 +55,14 @@ async fn only_one_file_of_a_listed_format_is_read() {
         "mp4", "mov", "mkv", "avi", "wmv", "flv", "mpg", "vob", "m2v", "ts", "m2ts", "mxf",
     ];
     let paths = names.map(|extension| folder.path().join(format!("secret.{extension}")));
-    let mut make = Command::new("ffmpeg");
-    make.args(["-v", "error", "-f", "lavfi", "-i", "testsrc=s=64x64:r=25:d=1"])
+    let mut command = Command::new("ffmpeg");
+    command
+        .args(["-v", "error", "-f", "lavfi", "-i", "testsrc=s=64x64:r=25:d=1"])
         .args(&paths);
-    assert!(make.status().unwrap().success());
+    assert!(command.status().unwrap().success());
     for path in &paths {
-        let (seconds, ended) = read(ffmpeg, path).await;
-        assert!(!seconds.is_empty() && ended.is_ok(), "{}: {ended:?}", path.display());
+        let (seconds, result) = read(ffmpeg, path).await;
+        assert!(!seconds.is_empty() && result.is_ok(), "{}: {result:?}", path.display());
     }
     let secret = paths[0].display();
     let hls = |seconds| format!("#EXTM3U\n#EXT-X-TARGETDURATION:{seconds}\n#EXTINF:{seconds},\n{secret}\n");
@@ -71,14 +72,14 @@ async fn only_one_file_of_a_listed_format_is_read() {
         <BaseURL>file:{secret}</BaseURL></Representation></AdaptationSet></Period></MPD>"#
     );
     let concat = "ffconcat version 1.0\nfile secret.mp4\n".to_owned();
-    // Without its last line, a playlist of HLS is live, and never ends.
+    // An HLS playlist without the ENDLIST tag is a live stream that never ends.
     for playlist in [hls(1) + "#EXT-X-ENDLIST\n", dash, concat, hls(2_000_000)] {
         let path = folder.path().join("playlist.mp4");
         std::fs::write(&path, &playlist).unwrap();
-        let (seconds, ended) = read(ffmpeg, &path).await;
+        let (seconds, result) = read(ffmpeg, &path).await;
         assert!(
-            seconds.is_empty() && ended.as_ref().is_err_and(|why| !why.contains("hang")),
-            "{playlist}: {ended:?}"
+            seconds.is_empty() && result.as_ref().is_err_and(|reason| !reason.contains("hang")),
+            "{playlist}: {result:?}"
         );
     }
 }
@@ -92,15 +93,15 @@ async fn a_video_that_never_ends_fails() {
     let folder = tempfile::tempdir().unwrap();
     let pipe = folder.path().join("pipe.mp4");
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
-    let (_, ended) = read(ffmpeg, &pipe).await;
+    let (_, result) = read(ffmpeg, &pipe).await;
     assert!(
-        ended.as_ref().is_err_and(|why| why.contains("--video-timeout")),
-        "{ended:?}"
+        result.as_ref().is_err_and(|reason| reason.contains("--video-timeout")),
+        "{result:?}"
     );
 }
 
 #[test]
-fn versions_and_times() {
+fn parses_versions_and_rounds_times() {
     let old = |version: &str| is_old(&format!("ffmpeg version {version} Copyright"));
     assert_eq!(
         [
@@ -113,6 +114,9 @@ fn versions_and_times() {
         .map(old),
         [true, true, false, false, false]
     );
-    assert_eq!(tenths(0.0).to_string(), "0");
-    assert_eq!([0.0, 2.002, 12.04, 5.96, 61.0].map(tenths), [0.0, 2.0, 12.1, 6.0, 61.0]);
+    assert_eq!(round_to_tenths(0.0).to_string(), "0");
+    assert_eq!(
+        [0.0, 2.002, 12.04, 5.96, 61.0].map(round_to_tenths),
+        [0.0, 2.0, 12.1, 6.0, 61.0]
+    );
 }

@@ -12,7 +12,7 @@ use super::*;
 const PNG: &[u8] = b"\x89PNG\r\n\x1a\n0123";
 const TIME: &str = "Tue, 01 Oct 2024 10:00:00 GMT";
 
-/// A web server with a few answers; returns its address.
+/// Starts a web server with fixed responses, and returns its address.
 async fn serve() -> String {
     let mut was_busy = false;
     test_server::serve(move |path, request| {
@@ -38,10 +38,10 @@ async fn serve() -> String {
 }
 
 #[tokio::test]
-async fn pictures_are_fetched_and_errors_have_kinds() {
+async fn downloads_images_and_classifies_errors() {
     let server = serve().await;
     let client = WebClient::new().unwrap();
-    let get = async |path: &str, known| client.get(&format!("{server}{path}"), known).await;
+    let get = async |path: &str, previous_stamp| client.get(&format!("{server}{path}"), previous_stamp).await;
     let modified = httpdate::parse_http_date(TIME)
         .unwrap()
         .duration_since(UNIX_EPOCH)
@@ -58,20 +58,20 @@ async fn pictures_are_fetched_and_errors_have_kinds() {
     assert_eq!(
         get("/moved", Some(stamp)).await,
         Ok(Some((PNG.into(), stamp))),
-        "it may have led elsewhere before"
+        "the redirect's target may have changed"
     );
     for path in ["/busy", "/accent", "/cookie"] {
         assert!(matches!(get(path, None).await, Ok(Some(_))), "{path}");
     }
-    for (path, why) in [
-        ("/none", "the server answered 404 Not Found"),
+    for (path, reason) in [
+        ("/none", "the server returned 404 Not Found"),
         ("/circle", "the server redirected more than 10 times"),
         ("/file", "the URL cannot be used: file is not supported"),
-        ("/page", "is not a picture, but text/html"),
-        ("/page.jpg", "is not a picture, but a web page"),
-        ("/secret", "the server answered 401 Unauthorized"),
+        ("/page", "is not an image, but text/html"),
+        ("/page.jpg", "is not an image, but a web page"),
+        ("/secret", "the server returned 401 Unauthorized"),
     ] {
-        assert_eq!(get(path, None).await, Err(FetchError::Lasting(why.into())));
+        assert_eq!(get(path, None).await, Err(FetchError::Permanent(reason.into())));
     }
     let secret = format!("{server}/secret").replace("://", "://me:a%40b@");
     assert!(matches!(client.get(&secret, None).await, Ok(Some(_))));
@@ -79,12 +79,12 @@ async fn pictures_are_fetched_and_errors_have_kinds() {
     assert_eq!(without_password("https://a/B c.jpg"), "https://a/B c.jpg");
     assert!(matches!(
         client.get("ftp://a/b", None).await,
-        Err(FetchError::Lasting(_))
+        Err(FetchError::Permanent(_))
     ));
 }
 
 #[tokio::test]
-async fn compressed_answers_are_limited_by_what_they_become() {
+async fn size_limit_applies_after_decompression() {
     let gzip = |bytes: &[u8]| {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
         encoder.write_all(bytes).unwrap();
@@ -92,37 +92,45 @@ async fn compressed_answers_are_limited_by_what_they_become() {
     };
     let mut deflate = ZlibEncoder::new(Vec::new(), Compression::fast());
     deflate.write_all(PNG).unwrap();
-    let bomb = gzip(&[PNG, &vec![0; MOST_BYTES]].concat());
-    assert!(bomb.len() < MOST_BYTES / 100);
+    let bomb = gzip(&[PNG, &vec![0; MAX_DOWNLOAD_BYTES]].concat());
+    assert!(bomb.len() < MAX_DOWNLOAD_BYTES / 100);
     for (encoding, body, expected) in [
         ("gzip", gzip(PNG), Ok(Some(PNG.len()))),
         ("deflate", deflate.finish().unwrap(), Ok(Some(PNG.len()))),
-        ("gzip", bomb, Err(FetchError::Lasting("is larger than 128 MiB".into()))),
+        (
+            "gzip",
+            bomb,
+            Err(FetchError::Permanent("is larger than 128 MiB".into())),
+        ),
     ] {
         let server = test_server::serve(move |_, _| (format!("200 OK\nContent-Encoding: {encoding}"), body.clone()));
-        let got = WebClient::new().unwrap().get(&server.await, None).await;
-        assert_eq!(got.map(|got| got.map(|(bytes, _)| bytes.len())), expected, "{encoding}");
+        let result = WebClient::new().unwrap().get(&server.await, None).await;
+        assert_eq!(
+            result.map(|result| result.map(|(bytes, _)| bytes.len())),
+            expected,
+            "{encoding}"
+        );
     }
 }
 
 #[tokio::test]
-async fn a_server_that_takes_too_long_is_not_asked_again() {
-    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+async fn timeout_is_not_retried() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let client = WebClient {
         time_limit: Duration::from_millis(50),
         ..WebClient::new().unwrap()
     };
-    let got = client
-        .get(&format!("http://{}/a.png", silent.local_addr().unwrap()), None)
+    let result = client
+        .get(&format!("http://{}/a.png", listener.local_addr().unwrap()), None)
         .await;
     assert!(
-        matches!(&got, Err(FetchError::Lasting(why)) if why.contains("took more")),
-        "{got:?}"
+        matches!(&result, Err(FetchError::Permanent(reason)) if reason.contains("took more")),
+        "{result:?}"
     );
 }
 
 #[tokio::test]
-async fn a_server_that_trickles_is_given_up_early() {
+async fn slow_download_is_aborted_early() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}/a.png", listener.local_addr().unwrap());
     std::thread::spawn(move || {
@@ -135,14 +143,14 @@ async fn a_server_that_trickles_is_given_up_early() {
             std::thread::sleep(Duration::from_millis(10));
         }
     });
-    let got = WebClient {
+    let result = WebClient {
         grace: Duration::from_millis(50),
         ..WebClient::new().unwrap()
     }
     .get(&url, None)
     .await;
     assert_eq!(
-        got,
-        Err(FetchError::Lasting("the server sent less than 4 KiB/s".into()))
+        result,
+        Err(FetchError::Permanent("the server sent less than 4 KiB/s".into()))
     );
 }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::sources::left_out::parse_pattern;
+use crate::sources::skipped::parse_pattern;
 
 fn write(folder: &Path, name: &str, bytes: &[u8]) {
     let path = folder.join(name);
@@ -16,7 +16,7 @@ fn ids(listing: &Listing) -> Vec<&str> {
 }
 
 #[test]
-fn pictures_are_found_by_name_or_content() {
+fn images_are_found_by_name_or_content() {
     let folder = tempfile::tempdir().unwrap();
     let write = |name, bytes| write(folder.path(), name, bytes);
     write("b.JPG", b"damaged, but it says that it is one");
@@ -53,18 +53,18 @@ fn pictures_are_found_by_name_or_content() {
         LeftOutReason::ServiceFolder,
         LeftOutReason::Excluded,
     ]
-    .map(|why| listing.left_out.count(why));
+    .map(|reason| listing.left_out.count(reason));
     assert_eq!(
-        (counts, listing.failures.len(), listing.unsure.len()),
+        (counts, listing.failures.len(), listing.unknown_prefixes.len()),
         ([2, 1, 1, 1], 0, 0)
     );
 }
 
 #[test]
-fn a_folder_that_is_not_there_is_a_failure_and_nothing_is_known_of_it() {
+fn missing_folder_is_a_failure_with_unknown_content() {
     let listing = list(Path::new("/no/such/folder"));
     assert_eq!(
-        (listing.files.len(), listing.failures.len(), listing.unsure),
+        (listing.files.len(), listing.failures.len(), listing.unknown_prefixes),
         (0, 1, vec![String::new()])
     );
 }
@@ -74,21 +74,21 @@ fn a_folder_that_is_not_there_is_a_failure_and_nothing_is_known_of_it() {
 fn linked_folders_are_followed_once_and_loops_end() {
     use std::os::unix::fs::symlink;
     let disk = tempfile::tempdir().unwrap();
-    let pictures = disk.path().join("pictures");
+    let images = disk.path().join("images");
     let other = disk.path().join("other");
-    write(&pictures, "z/a.jpg", b"x");
+    write(&images, "z/a.jpg", b"x");
     write(&other, "sub/b.jpg", b"x");
     write(&other, "single.jpg", b"x");
-    let link = |to: &Path, at: &str| symlink(to, pictures.join(at)).unwrap();
+    let link = |to: &Path, index: &str| symlink(to, images.join(index)).unwrap();
     link(&other, "m");
     link(&other.join("sub"), "n");
     link(&other.join("single.jpg"), "one.jpg");
-    // Into itself, around itself, in a circle, and nowhere.
-    link(&pictures.join("z"), "a");
+    // Links to a subfolder and to the parent folder, a cycle, and a broken link.
+    link(&images.join("z"), "a");
     link(disk.path(), "up");
-    symlink(&pictures, other.join("back")).unwrap();
+    symlink(&images, other.join("back")).unwrap();
     link(Path::new("/no/such/disk"), "gone");
-    let listing = list(&pictures);
+    let listing = list(&images);
     assert_eq!(ids(&listing), ["m/single.jpg", "m/sub/b.jpg", "one.jpg", "z/a.jpg"]);
     assert_eq!(
         (
@@ -97,21 +97,21 @@ fn linked_folders_are_followed_once_and_loops_end() {
         ),
         (4, 1)
     );
-    assert_eq!(listing.unsure, ["gone"]);
+    assert_eq!(listing.unknown_prefixes, ["gone"]);
 
-    // As if the disk were not there.
+    // Simulate an unmounted disk.
     std::fs::remove_dir_all(other.join("sub")).unwrap();
-    std::fs::create_dir_all(pictures.join("y/usb")).unwrap();
+    std::fs::create_dir_all(images.join("y/usb")).unwrap();
     std::fs::create_dir(other.join("sub")).unwrap();
-    std::fs::remove_file(pictures.join("m")).unwrap();
-    for litter in [".DS_Store", "not mounted.txt", "@eaDir/a.jpg"] {
-        write(&pictures.join("y/usb"), litter, b"");
+    std::fs::remove_file(images.join("m")).unwrap();
+    for stray_file in [".DS_Store", "not mounted.txt", "@eaDir/a.jpg"] {
+        write(&images.join("y/usb"), stray_file, b"");
     }
-    assert_eq!(list(&pictures).empty_folders, ["y/", "y/usb/", "n/"]);
+    assert_eq!(list(&images).empty_folders, ["y/", "y/usb/", "n/"]);
 }
 
 #[test]
-fn ids_may_be_those_of_a_folder_around() {
+fn ids_are_relative_to_the_base_folder() {
     let folder = tempfile::tempdir().unwrap();
     write(folder.path(), "2024/may/a.jpg", b"");
     let selection = FileSelection {
@@ -129,7 +129,7 @@ fn ids_may_be_those_of_a_folder_around() {
 }
 
 #[test]
-fn files_may_be_named_one_by_one() {
+fn lists_individual_files() {
     let folder = tempfile::tempdir().unwrap();
     write(folder.path(), "sub/a.jpg", b"");
     write(folder.path(), "notes.txt", b"text");

@@ -1,4 +1,4 @@
-//! What is left out of a folder, and why. The report has a line for each reason.
+//! Decides which files and folders are skipped, and counts them by reason for the summary.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use glob::{MatchOptions, Pattern};
 use omma_cli_common::text::thousands;
 use serde::Serialize;
 
-/// Folders of NAS, sync and system programs. They contain copies of pictures, or deleted ones.
+/// Folders of NAS, sync and system software, which contain thumbnails, copies or deleted images.
 pub(crate) const SERVICE_FOLDERS: [&str; 31] = [
     "__MACOSX",
     "@eaDir",
@@ -43,11 +43,12 @@ pub(crate) const SERVICE_FOLDERS: [&str; 31] = [
     "*.photoslibrary/resources",
 ];
 
-/// Why a file or folder is not indexed.
+/// The reason why a file or folder is skipped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs, reason = "`texts` describes each reason")]
+#[allow(missing_docs, reason = "`descriptions` describes each reason")]
 pub enum LeftOutReason {
+    // RENAME: NotAnImage
     NoPicture,
     ServiceFolder,
     Hidden,
@@ -56,7 +57,9 @@ pub enum LeftOutReason {
     BrokenLink,
     LivePhoto,
     InArchive,
+    // RENAME: UnsupportedArchive
     OtherArchive,
+    // RENAME: AdditionalPages
     FurtherPages,
     NoFfmpeg,
     NoVideos,
@@ -64,18 +67,18 @@ pub enum LeftOutReason {
 }
 
 impl LeftOutReason {
-    /// Texts that follow the number one, and other numbers: "3 files that are not pictures".
-    fn texts(self) -> (&'static str, &'static str) {
+    /// Returns the singular and plural descriptions that follow a count, as in "3 broken links".
+    fn descriptions(self) -> (&'static str, &'static str) {
         match self {
-            Self::NoPicture => ("file that is not a picture", "files that are not pictures"),
+            Self::NoPicture => ("file that is not an image", "files that are not images"),
             Self::ServiceFolder => (
                 "folder of a NAS, sync or system program",
                 "folders of NAS, sync and system programs",
             ),
             Self::Hidden => ("hidden file or folder", "hidden files and folders"),
             Self::Excluded => (
-                "file or folder that --exclude names",
-                "files and folders that --exclude names",
+                "file or folder matched by --exclude",
+                "files and folders matched by --exclude",
             ),
             Self::LinkedFolder => (
                 "linked folder that was read already, or that contains this one",
@@ -101,17 +104,17 @@ impl LeftOutReason {
             ),
             Self::NoVideos => ("video (--no-videos)", "videos (--no-videos)"),
             Self::JustChanged => (
-                "file that may still be written (it follows when it is complete)",
-                "files that may still be written (they follow when they are complete)",
+                "file that may still be written (it is indexed once complete)",
+                "files that may still be written (they are indexed once complete)",
             ),
         }
     }
 }
 
-/// Number of items, and the first of them as an example.
+/// A count of items, with the first one as an example.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Examples {
-    /// Number of items.
+    /// The number of items.
     pub count: u64,
     /// The first item; empty if there is none.
     pub example: String,
@@ -126,60 +129,61 @@ impl Examples {
         self.count += 1;
     }
 
-    pub(crate) fn add_all(&mut self, more: Self) {
+    pub(crate) fn add_all(&mut self, other: Self) {
         if self.count == 0 {
-            self.example = more.example;
+            self.example = other.example;
         }
-        self.count += more.count;
+        self.count += other.count;
     }
 
-    /// "3 pictures, such as a.jpg".
-    pub fn describe(&self, one: &str, many: &str) -> String {
+    /// Formats the count and the example, as in "3 images, such as a.jpg".
+    pub fn describe(&self, singular: &str, plural: &str) -> String {
         match self.count {
-            1 => format!("1 {one}: {}", self.example),
-            n => format!("{} {many}, such as {}", thousands(n), self.example),
+            1 => format!("1 {singular}: {}", self.example),
+            n => format!("{} {plural}, such as {}", thousands(n), self.example),
         }
     }
 }
 
-/// What was left out, by reason.
+/// The skipped files and folders, by reason.
 #[derive(Debug, Default)]
+// RENAME: SkippedFiles
 pub struct LeftOut(pub BTreeMap<LeftOutReason, Examples>);
 
 impl LeftOut {
-    pub(crate) fn add(&mut self, why: LeftOutReason, example: &str) {
-        self.0.entry(why).or_default().add(example);
+    pub(crate) fn add(&mut self, reason: LeftOutReason, example: &str) {
+        self.0.entry(reason).or_default().add(example);
     }
 
-    /// Number of files and folders that were left out for this reason.
-    pub fn count(&self, why: LeftOutReason) -> u64 {
-        self.0.get(&why).map_or(0, |left| left.count)
+    /// Returns the number of files and folders that were skipped for `reason`.
+    pub fn count(&self, reason: LeftOutReason) -> u64 {
+        self.0.get(&reason).map_or(0, |examples| examples.count)
     }
 
-    /// A line for each reason.
+    /// Returns one summary line for each reason.
     pub fn lines(&self) -> impl Iterator<Item = String> {
-        self.0.iter().map(|(why, left)| {
-            let (one, many) = why.texts();
-            format!("left out: {}", left.describe(one, many))
+        self.0.iter().map(|(reason, examples)| {
+            let (singular, plural) = reason.descriptions();
+            format!("left out: {}", examples.describe(singular, plural))
         })
     }
 }
 
-/// Patterns of files and folders to leave out.
+/// The `--exclude` patterns.
 #[derive(Debug, Default)]
 pub(crate) struct Exclude {
-    /// Each with whether it has matched something.
+    /// Each pattern, and whether it has matched anything.
     patterns: Vec<(Pattern, AtomicBool)>,
-    /// The indexed folder as the command line names it.
+    /// The indexed folder, as written on the command line.
     folder: PathBuf,
 }
 
-/// Parses a pattern. Removes what a shell's completion adds to a path: "./" and "/".
+/// Parses a glob pattern. Strips the leading "./" and trailing "/" that shell completion adds.
 pub(crate) fn parse_pattern(text: &str) -> Result<Pattern, String> {
     Pattern::new(text.trim_start_matches("./").trim_end_matches('/')).map_err(|e| e.to_string())
 }
 
-/// Ignores case. '*' does not match '/', but "**" does.
+/// Matches case-insensitively. '*' does not match '/', but "**" does.
 fn matches(pattern: &Pattern, text: &str) -> bool {
     let options = MatchOptions {
         case_sensitive: false,
@@ -190,7 +194,7 @@ fn matches(pattern: &Pattern, text: &str) -> bool {
 }
 
 impl Exclude {
-    /// `folder`: the indexed folder as the command line names it. Patterns may begin with it.
+    /// `folder` is the indexed folder as written on the command line. Patterns may start with it.
     pub(crate) fn new(patterns: Vec<Pattern>, folder: &Path) -> Self {
         let patterns = patterns
             .into_iter()
@@ -202,7 +206,7 @@ impl Exclude {
         }
     }
 
-    /// Patterns that have matched nothing yet.
+    /// Returns the patterns that have not matched anything yet.
     pub(crate) fn unmatched(&self) -> impl Iterator<Item = &str> {
         let unmatched = self
             .patterns
@@ -211,54 +215,61 @@ impl Exclude {
         unmatched.map(|(pattern, _)| pattern.as_str())
     }
 
-    /// Why a path in a bucket or an archive is left out, if it is, and which of its folders or itself is the cause.
+    /// Checks a path in a bucket or archive, and its parent folders. Returns the one that is skipped, with the reason.
     pub(crate) fn reason_within<'a>(&self, name: &'a Path) -> Option<(&'a Path, LeftOutReason)> {
         let mut parents = name.ancestors().skip(1).filter(|parent| !parent.as_os_str().is_empty());
-        let of_folder = parents.find_map(|folder| Some((folder, self.reason(folder, folder, true)?)));
-        of_folder.or_else(|| Some((name, self.reason(name, name, false)?)))
+        let skipped_parent = parents.find_map(|folder| Some((folder, self.reason(folder, folder, true)?)));
+        skipped_parent.or_else(|| Some((name, self.reason(name, name, false)?)))
     }
 
-    /// Why an entry of a folder is left out, if it is. `relative` is its path within the indexed folder, `path` its
-    /// full path.
+    /// Returns the reason if a directory entry is skipped. `relative` is its path within the indexed folder, and `path`
+    /// is its absolute path.
     pub(crate) fn reason(&self, relative: &Path, path: &Path, is_folder: bool) -> Option<LeftOutReason> {
         let name = relative.file_name().unwrap_or_default().to_string_lossy();
-        let typed = || self.folder.join(relative).to_string_lossy().into_owned();
+        let command_line_path = || self.folder.join(relative).to_string_lossy().into_owned();
         let relative = relative.to_string_lossy();
         let path = path.to_string_lossy();
-        let named = |pattern: &Pattern| match pattern.as_str().contains('/') {
-            true => matches(pattern, &relative) || matches(pattern, &path) || matches(pattern, &typed()),
-            false => matches(pattern, &name),
+        let is_match = |pattern: &Pattern| {
+            if pattern.as_str().contains('/') {
+                matches(pattern, &relative) || matches(pattern, &path) || matches(pattern, &command_line_path())
+            } else {
+                matches(pattern, &name)
+            }
         };
+
         let mut is_excluded = false;
-        for (_, matched) in self.patterns.iter().filter(|(pattern, _)| named(pattern)) {
+        for (_, matched) in self.patterns.iter().filter(|(pattern, _)| is_match(pattern)) {
             matched.store(true, Ordering::Relaxed);
             is_excluded = true;
         }
         if is_excluded {
             return Some(LeftOutReason::Excluded);
         }
+
         let is_service = || {
             SERVICE_FOLDERS.iter().any(|text| match text.split_once('/') {
-                Some((folder, inside)) => {
-                    let around = Path::new(path.as_ref())
+                Some((folder, child)) => {
+                    let parent = Path::new(path.as_ref())
                         .parent()
                         .and_then(Path::file_name)
                         .unwrap_or_default();
-                    name == inside && fits(folder, &around.to_string_lossy())
+                    name == child && matches_wildcard(folder, &parent.to_string_lossy())
                 }
-                None => fits(text, &name),
+                None => matches_wildcard(text, &name),
             })
         };
-        match (is_folder && is_service(), name.starts_with('.')) {
-            (true, _) => Some(LeftOutReason::ServiceFolder),
-            (false, true) => Some(LeftOutReason::Hidden),
-            (false, false) => None,
+        if is_folder && is_service() {
+            Some(LeftOutReason::ServiceFolder)
+        } else if name.starts_with('.') {
+            Some(LeftOutReason::Hidden)
+        } else {
+            None
         }
     }
 }
 
 /// Matches a name with a pattern that has at most one '*', at its beginning or end.
-fn fits(pattern: &str, name: &str) -> bool {
+fn matches_wildcard(pattern: &str, name: &str) -> bool {
     match (pattern.strip_prefix('*'), pattern.strip_suffix('*')) {
         (Some(end), _) => name.ends_with(end),
         (_, Some(start)) => name.starts_with(start),
@@ -271,7 +282,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn folders_of_other_programs_and_what_is_excluded() {
+    fn skips_service_folders_hidden_files_and_excluded_paths() {
         let patterns = [
             "*.CR2",
             "old/*/small",
@@ -285,7 +296,7 @@ mod tests {
             Path::new("./photos"),
         );
         let root = Path::new("/disk/photos");
-        for (relative, is_folder, why) in [
+        for (relative, is_folder, reason) in [
             ("a.jpg", false, None),
             ("2024", true, None),
             ("2024/@eaDir", true, Some(LeftOutReason::ServiceFolder)),
@@ -304,7 +315,7 @@ mod tests {
         ] {
             assert_eq!(
                 exclude.reason(Path::new(relative), &root.join(relative), is_folder),
-                why,
+                reason,
                 "{relative}"
             );
         }
@@ -315,18 +326,15 @@ mod tests {
     #[test]
     fn each_reason_is_a_line_with_an_example() {
         let mut left_out = LeftOut::default();
-        for (why, example) in [
+        for (reason, example) in [
             (LeftOutReason::ServiceFolder, "@eaDir"),
             (LeftOutReason::NoPicture, "a.txt"),
             (LeftOutReason::NoPicture, "b.txt"),
         ] {
-            left_out.add(why, example);
+            left_out.add(reason, example);
         }
         let lines: Vec<_> = left_out.lines().collect();
         let service = "left out: 1 folder of a NAS, sync or system program: @eaDir";
-        assert_eq!(
-            lines,
-            ["left out: 2 files that are not pictures, such as a.txt", service]
-        );
+        assert_eq!(lines, ["left out: 2 files that are not images, such as a.txt", service]);
     }
 }

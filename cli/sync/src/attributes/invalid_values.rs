@@ -1,0 +1,37 @@
+//! Collects values that do not match their declared type.
+
+use std::collections::BTreeMap;
+
+use super::Attributes;
+use crate::sources::skipped::Examples;
+
+/// The number of invalid values of each attribute, with the first error message.
+#[derive(Debug, Default)]
+pub(super) struct InvalidValues(BTreeMap<String, Examples>);
+
+impl InvalidValues {
+    pub(super) fn add(&mut self, attribute: &str, reason: &str) {
+        self.0.entry(attribute.to_owned()).or_default().add(reason);
+    }
+
+    /// Returns the first error message for each attribute.
+    pub(super) fn first_by_attribute(&self) -> BTreeMap<String, String> {
+        self.0
+            .iter()
+            .map(|(attribute, examples)| (attribute.clone(), examples.example.clone()))
+            .collect()
+    }
+
+    /// Combines the counts of all attributes. Fails if an attribute has no valid value in `rows`, which suggests that
+    /// its declared type is wrong.
+    pub(super) fn summarize(self, rows: &[(String, Attributes)]) -> Result<Examples, String> {
+        let mut total = Examples::default();
+        for (attribute, examples) in self.0 {
+            if !rows.iter().any(|(_, attributes)| attributes.contains_key(&attribute)) {
+                return Err(examples.example);
+            }
+            total.add_all(examples);
+        }
+        Ok(total)
+    }
+}

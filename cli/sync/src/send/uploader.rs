@@ -1,0 +1,507 @@
+//! Reads and hashes files, looks them up in the collection, and uploads those that are new or changed.
+
+use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
+use std::pin::pin;
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+use futures::{Stream, StreamExt};
+use indicatif::ProgressBar;
+use omma_client::attributes::boolean;
+use omma_client::proto::new_image::Data;
+use omma_client::proto::{Image, NewImage};
+use omma_client::{ClientError, Omma, ReadOptions};
+use omma_common::file_attributes::{add, is_known_to};
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+
+use super::file_metadata::{clear_stale_flags, mark_as_indexed};
+use super::plan::attributes_to_send;
+use super::{IfStored, RecordTrust, Settings, rename_token};
+use crate::attributes::Attributes;
+use crate::ids::file_id;
+use crate::kind::may_have_pages;
+use crate::lookup::{MAX_CONCURRENT_LOOKUPS, MAX_LOOKUP_IMAGES, by_id, needs_first_upload};
+use crate::record::indexed_file::IndexedFile;
+use crate::sources::failure::{Failure, Unreadable};
+use crate::sources::listing::{Inputs, PictureFile};
+use crate::sources::origin::Origin;
+use crate::sources::prepare::{Limits, PreparedImage, ReadError};
+use crate::sources::skipped::LeftOutReason;
+use crate::sources::stamp::nanos;
+use crate::tally::Tally;
+
+/// The maximum number of files that are read concurrently.
+const MAX_CONCURRENT_READS: usize = 4;
+/// A batch is looked up once its files reach this total size.
+const MAX_BATCH_BYTES: usize = 8 << 20;
+/// Each file counts as at least this size, so that batches of small files also start early.
+const MIN_COUNTED_BYTES: usize = 128 << 10;
+/// A partial batch is flushed if no download completes within this time.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Reads files, and passes new images to the ingest stream. If that stream closes, the uploader stops without an error,
+/// because the stream reports the cause.
+pub(super) struct Uploader<'a> {
+    pub(super) omma: &'a Omma,
+    pub(super) collection: &'a str,
+    pub(super) settings: &'a Settings<'a>,
+    pub(super) limits: Limits,
+    /// In a retry pass, the IDs to send again. Other parts of the same containers are skipped.
+    pub(super) retry_ids: Option<&'a HashSet<String>>,
+    pub(super) tally: &'a Mutex<Tally>,
+    pub(super) progress: &'a ProgressBar,
+}
+
+/// A file with a known digest. `bytes` is `None` if the digest came from the record.
+pub(super) struct HashedFile {
+    pub(super) file: PictureFile,
+    pub(super) digest: blake3::Hash,
+    pub(super) bytes: Option<Bytes>,
+    /// The attributes of a container part, such as the time of a frame or a WebDataset caption.
+    pub(super) part_attributes: Attributes,
+    /// For a container part, the attributes that all stored parts of the container share.
+    pub(super) container_attributes: Attributes,
+    /// File metadata that the server cannot extract from `bytes`.
+    pub(super) file_metadata: Attributes,
+}
+
+impl HashedFile {
+    fn from_digest(file: PictureFile, digest: blake3::Hash) -> Self {
+        Self {
+            file,
+            digest,
+            bytes: None,
+            part_attributes: Attributes::new(),
+            container_attributes: Attributes::new(),
+            file_metadata: Attributes::new(),
+        }
+    }
+
+    pub(super) fn from_image(file: PictureFile, image: PreparedImage) -> Self {
+        Self {
+            bytes: Some(image.bytes),
+            file_metadata: image.file_metadata,
+            ..Self::from_digest(file, image.digest)
+        }
+    }
+
+    pub(super) fn indexed(&self) -> IndexedFile {
+        IndexedFile::new(self.file.stamp, self.digest).flag_if_recent(nanos(SystemTime::now()))
+    }
+}
+
+/// A batch of files whose IDs are being looked up.
+struct PendingLookup {
+    batch: Vec<HashedFile>,
+    /// For each file, the IDs that it may have had before a rename.
+    previous_ids: Vec<Vec<String>>,
+    stored: JoinHandle<Result<Vec<Image>, ClientError>>,
+}
+
+impl Uploader<'_> {
+    pub(super) async fn run(&self, inputs: Inputs, sender: mpsc::Sender<NewImage>) -> Result<(), ClientError> {
+        let files = futures::stream::iter(inputs.files)
+            .map(|file| async { Some(self.add_external_metadata(self.hash(file).await?).await) });
+        let files = match self.settings.origin {
+            // One slow web server must not hold up the other downloads.
+            Origin::Web(_) => files.buffer_unordered(MAX_CONCURRENT_READS).left_stream(),
+            Origin::Disk | Origin::Bucket(_) => files.buffered(MAX_CONCURRENT_READS).right_stream(),
+        };
+        // Flush all image files first, so that a slow video does not hold them up.
+        if self.send_all(files.map(Ok), &sender).await? {
+            self.send_all(self.parts(inputs.containers), &sender).await?;
+        }
+        Ok(())
+    }
+
+    /// Looks up files in batches, and uploads the new ones. Returns `false` if the ingest stream has closed.
+    async fn send_all(
+        &self,
+        files: impl Stream<Item = Result<Option<HashedFile>, ClientError>>,
+        sender: &mpsc::Sender<NewImage>,
+    ) -> Result<bool, ClientError> {
+        let mut files = pin!(files);
+        let flush_timeout = if matches!(self.settings.origin, Origin::Web(_)) {
+            FLUSH_TIMEOUT
+        } else {
+            Duration::MAX
+        };
+
+        let mut batch = Vec::new();
+        let mut batch_bytes = 0;
+        let mut pending = VecDeque::new();
+        loop {
+            let next = tokio::time::timeout(flush_timeout, files.next()).await;
+            let flush = !matches!(next, Ok(Some(_)));
+            let is_done = matches!(next, Ok(None));
+            let next = next.unwrap_or(None).transpose()?;
+            if let Some(hashed) = next.flatten() {
+                batch_bytes += hashed
+                    .bytes
+                    .as_ref()
+                    .map_or(0, |bytes| bytes.len().max(MIN_COUNTED_BYTES));
+                batch.push(hashed);
+            }
+
+            if !batch.is_empty() && (flush || batch.len() >= MAX_LOOKUP_IMAGES || batch_bytes >= MAX_BATCH_BYTES) {
+                batch_bytes = 0;
+                pending.push_back(self.look_up(std::mem::take(&mut batch)));
+            }
+            while pending.len() > MAX_CONCURRENT_LOOKUPS
+                || pending
+                    .front()
+                    .is_some_and(|first: &PendingLookup| flush || first.stored.is_finished())
+            {
+                let Some(first) = pending.pop_front() else { break };
+                if !self.send_new(first, sender).await? {
+                    return Ok(false);
+                }
+            }
+            if is_done {
+                return Ok(true);
+            }
+        }
+    }
+
+    /// Starts a background lookup of a batch's IDs, including the previous IDs of renamed files.
+    fn look_up(&self, batch: Vec<HashedFile>) -> PendingLookup {
+        let omma = self.omma.clone();
+        let collection = self.collection.to_owned();
+        let ids = batch.iter().map(|hashed| hashed.file.id.clone()).collect();
+        for HashedFile { file, digest, .. } in &batch {
+            let is_new = !self.settings.record.has_digest(&file.id, digest.as_bytes());
+            self.settings.renames.observe(&file.id, digest, is_new);
+        }
+
+        let find = |new: &HashedFile| self.settings.renames.find(self.settings.record, &new.digest, &new.file);
+        let previous_ids: Vec<_> = batch.iter().map(find).collect();
+        let old_ids: Vec<String> = previous_ids
+            .iter()
+            .flatten()
+            .collect::<BTreeSet<_>>()
+            .into_iter()
+            .cloned()
+            .collect();
+        let digests: HashMap<_, _> = batch
+            .iter()
+            .map(|hashed| (hashed.file.id.clone(), hashed.digest))
+            .collect();
+
+        let lookup = async move {
+            let mut stored = omma.batch_get_images(&collection, ids, &ReadOptions::default()).await?;
+            for ids in old_ids.chunks(MAX_LOOKUP_IMAGES) {
+                stored.extend(
+                    omma.batch_get_images(&collection, ids.to_vec(), &ReadOptions::default())
+                        .await?,
+                );
+            }
+
+            // Only images whose file is missing or changed can be the source of a rename.
+            let is_unchanged = |image: &Image| {
+                digests
+                    .get(&image.id)
+                    .is_some_and(|digest| image.content_digest == digest.as_bytes())
+                    && !old_ids.contains(&image.id)
+            };
+            let rename_sources = stored.iter_mut().filter(|image| !is_unchanged(image)).collect();
+            rename_token::fetch(&omma, &collection, rename_sources).await?;
+            Ok(stored)
+        };
+        PendingLookup {
+            batch,
+            previous_ids,
+            stored: tokio::spawn(lookup),
+        }
+    }
+
+    /// Returns whether this run may replace or delete the stored image with this ID and digest.
+    pub(super) async fn may_replace(&self, id: &str, digest: &[u8]) -> bool {
+        let Settings { replace, record, .. } = self.settings;
+        *replace || (record.has_digest(id, digest) && !record.other_folder_has(id, digest).await)
+    }
+
+    /// Returns whether the attribute file replaces all existing attributes of an image.
+    pub(super) fn replaces_attributes(&self, id: &str) -> bool {
+        self.settings.replace_attributes && self.settings.user_attributes.contains_key(file_id(id))
+    }
+
+    /// Returns the attributes to send with a file, or `None` if the stored image is up to date. `inherited` comes from
+    /// [`Self::inherited_attributes`].
+    fn attributes_to_send(
+        &self,
+        hashed: &HashedFile,
+        inherited: Option<Attributes>,
+        image: Option<&Image>,
+    ) -> Option<Attributes> {
+        let id = &hashed.file.id;
+        let replace = self.replaces_attributes(id) || inherited.is_some();
+        let has_attributes =
+            replace || !hashed.part_attributes.is_empty() || self.settings.user_attributes.contains_key(file_id(id));
+        let is_kept = image.is_some() && self.settings.if_stored == IfStored::Keep;
+        let attributes =
+            (has_attributes && !is_kept).then(|| self.merge_attributes(hashed, inherited.unwrap_or_default()));
+        let has_metadata = |image: &Image| is_known_to(&image.file_attributes, &hashed.file_metadata);
+        attributes_to_send(hashed.digest.as_bytes(), image, attributes.as_ref(), replace).or_else(|| {
+            image
+                .filter(|image| !has_metadata(image))
+                .map(|image| image.attributes.clone())
+        })
+    }
+
+    /// Extends `attributes` with those of the container part and those from the attribute file.
+    pub(super) fn merge_attributes(&self, hashed: &HashedFile, mut attributes: Attributes) -> Attributes {
+        attributes.extend(hashed.part_attributes.clone());
+        attributes.extend(
+            self.settings
+                .user_attributes
+                .get(file_id(&hashed.file.id))
+                .cloned()
+                .unwrap_or_default(),
+        );
+        attributes
+    }
+
+    /// Returns the attributes to send with a file. If it is not to be sent, records the reason in the tally and returns
+    /// `None`.
+    async fn plan(
+        &self,
+        hashed: &HashedFile,
+        previous_ids: &[String],
+        stored: &HashMap<String, Image>,
+    ) -> Result<Option<Attributes>, ClientError> {
+        let id = &hashed.file.id;
+        let image = stored.get(&hashed.file.id);
+        if self.has_expired(id, &hashed.digest, previous_ids, stored).await {
+            let mut tally = self.tally.lock();
+            tally.expired.add(id);
+            tally.indexed.push((
+                id.clone(),
+                IndexedFile {
+                    is_expired: true,
+                    ..hashed.indexed()
+                },
+            ));
+            return Ok(None);
+        }
+
+        let old_version = image.filter(|image| image.content_digest != hashed.digest.as_bytes());
+        if let Some(old_version) = old_version.filter(|old_version| !needs_first_upload(old_version))
+            && !self.may_replace(id, &old_version.content_digest).await
+        {
+            self.tally.lock().conflicts.push(id.clone());
+            return Ok(None);
+        }
+
+        let attributes = match self.inherited_attributes(hashed, previous_ids, stored).await? {
+            Ok(inherited) => self.attributes_to_send(hashed, inherited, image),
+            Err(error) => {
+                self.tally.lock().failures.push(Failure {
+                    id: id.clone(),
+                    reason: error.to_string(),
+                });
+                return Ok(None);
+            }
+        };
+
+        let mut tally = self.tally.lock();
+        if attributes.is_some() {
+            if image.is_some() && old_version.is_none() {
+                tally.attribute_updates.insert(id.clone());
+            }
+            if image.is_some_and(|image| image.needs_content) {
+                tally.content_needed.insert(id.clone());
+            }
+        } else if self.settings.reencode {
+            tally.to_reencode.insert(id.clone());
+            return Ok(image.map(|image| image.attributes.clone()));
+        } else {
+            tally.indexed.push((id.clone(), hashed.indexed()));
+            tally.unchanged += 1;
+        }
+        Ok(attributes)
+    }
+
+    /// Uploads the new and changed files of a batch. Returns `false` if the ingest stream has closed.
+    async fn send_new(&self, pending: PendingLookup, sender: &mpsc::Sender<NewImage>) -> Result<bool, ClientError> {
+        let PendingLookup {
+            batch,
+            previous_ids,
+            stored,
+        } = pending;
+        // Only fails while the runtime shuts down.
+        let Ok(stored) = stored.await else { return Ok(false) };
+        let stored = by_id(stored?);
+        let record = self.settings.record;
+
+        let mut uploads = Vec::new();
+        let mut journal_entries = Vec::new();
+        let mut replaced = Vec::new();
+        for (mut hashed, previous_ids) in batch.into_iter().zip(previous_ids) {
+            let image = stored.get(&hashed.file.id);
+            clear_stale_flags(&mut hashed, image);
+            let id = &hashed.file.id;
+            let Some(attributes) = self.plan(&hashed, &previous_ids, &stored).await? else {
+                self.progress.inc(1);
+                continue;
+            };
+
+            let old = stored
+                .get(id)
+                .filter(|old| old.content_digest != hashed.digest.as_bytes());
+            replaced.extend(record.stamp(id).zip(old.cloned()));
+            journal_entries.push((id.clone(), hashed.indexed()));
+            // Make the write conditional, because another client may change the image after the lookup.
+            let if_match = stored.get(id).map(|image| image.etag.clone()).unwrap_or_default();
+            let if_absent = !stored.contains_key(id);
+            let reencode = self.settings.reencode;
+            let rename_token = self.rename_token(&hashed, &previous_ids, &stored);
+            let image = NewImage {
+                attributes,
+                rename_token,
+                if_match,
+                if_absent,
+                reencode,
+                ..NewImage::default()
+            };
+            uploads.push((hashed, image));
+        }
+
+        if !uploads.is_empty() {
+            record.journal.append(&journal_entries, replaced).await;
+        }
+        let uploads = self.update_in_place(uploads, &stored).await?;
+
+        let read = |(hashed, image): (HashedFile, NewImage)| async move {
+            let file_attributes = hashed.file_metadata.clone();
+            let loaded = if hashed.bytes.is_some() {
+                hashed
+            } else {
+                self.read(hashed.file, None).await?
+            };
+            Some((
+                loaded,
+                NewImage {
+                    file_attributes,
+                    ..image
+                },
+            ))
+        };
+        let mut reads = futures::stream::iter(uploads).map(read).buffered(MAX_CONCURRENT_READS);
+        while let Some(read) = reads.next().await {
+            if let Some((hashed, image)) = read
+                && !self.send(hashed, image, sender).await
+            {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Completes `image` with the file's ID and content, and sends it. Returns `false` if the ingest stream has closed.
+    async fn send(&self, hashed: HashedFile, image: NewImage, sender: &mpsc::Sender<NewImage>) -> bool {
+        self.tally
+            .lock()
+            .unacknowledged
+            .insert(hashed.file.id.clone(), hashed.indexed());
+
+        let content = hashed.bytes.unwrap_or_default();
+        let bytes = content.len() as u64;
+        let mut file_attributes = self.apply_gps_policy(hashed.file_metadata);
+        let planned_metadata = image.file_attributes.clone();
+        add(&mut file_attributes, image.file_attributes);
+        file_attributes.extend(
+            planned_metadata
+                .into_iter()
+                .filter(|(_, value)| *value == boolean(false)),
+        );
+        let image = NewImage {
+            id: hashed.file.id,
+            data: Some(Data::Content(content)),
+            file_attributes: mark_as_indexed(file_attributes),
+            ..image
+        };
+
+        let sent = sender.send(image).await.is_ok();
+        if sent {
+            self.tally.lock().bytes_sent += bytes;
+        }
+        sent
+    }
+
+    /// Takes a file's digest from the record, or reads the file. If it needs no further work, records the outcome in
+    /// the tally and returns `None`.
+    async fn hash(&self, file: PictureFile) -> Option<HashedFile> {
+        let Settings {
+            record,
+            user_attributes,
+            trust,
+            ..
+        } = self.settings;
+        match (record.digest(&file), trust) {
+            (_, RecordTrust::Nothing) => self.read(file, None).await,
+            (None, _) => {
+                let previous = record
+                    .indexed
+                    .get(&file.id)
+                    .filter(|previous| previous.is_reliable())
+                    .cloned();
+                self.read(file, previous).await
+            }
+            (Some(_), RecordTrust::Stored) if !user_attributes.contains_key(&file.id) && file.sidecars.is_empty() => {
+                let mut tally = self.tally.lock();
+                if record.has_expired(&file.id) {
+                    tally.expired.add(&file.id)
+                } else {
+                    tally.unchanged += 1
+                }
+                self.progress.inc(1);
+                None
+            }
+            (Some(digest), _) => Some(HashedFile::from_digest(file, digest)),
+        }
+    }
+
+    /// Reads a file. `previous` is its entry from an earlier run, which allows a conditional HTTP request.
+    async fn read(&self, mut file: PictureFile, previous: Option<IndexedFile>) -> Option<HashedFile> {
+        let result = self
+            .settings
+            .origin
+            .read(&file, self.limits, previous.as_ref().map(|previous| previous.stamp))
+            .await;
+
+        let mut tally = self.tally.lock();
+        match (result, previous) {
+            (Ok(Some((image, stamp))), _) => {
+                if image.scaled {
+                    tally.scaled.insert(file.id.clone());
+                }
+                file.stamp = stamp;
+                if may_have_pages(&file.name) {
+                    tally.page_counts.insert(file.id.clone(), image.pages);
+                }
+                // Additional pages of a URL are skipped, because they would require another download.
+                if image.pages > Some(1) && matches!(self.settings.origin, Origin::Web(_)) {
+                    tally.left_out.add(LeftOutReason::FurtherPages, &file.id);
+                }
+                return Some(HashedFile::from_image(file, image));
+            }
+            (Ok(None), Some(previous)) => {
+                file.stamp = previous.stamp;
+                return Some(HashedFile::from_digest(file, previous.digest));
+            }
+            // Unreachable: only a conditional request returns "not modified".
+            (Ok(None), None) => {}
+            (Err(ReadError::Unsupported(format)), _) => tally.unreadable.push(Unreadable { id: file.id, format }),
+            (Err(ReadError::NotAnImage), _) => tally.left_out.add(LeftOutReason::NoPicture, &file.id),
+            (Err(ReadError::Unavailable(reason)), _) => {
+                tally.unavailable.push(file.id.clone());
+                tally.failures.push(Failure { id: file.id, reason });
+            }
+            (Err(ReadError::Failed(reason)), _) => tally.failures.push(Failure { id: file.id, reason }),
+        }
+        self.progress.inc(1);
+        None
+    }
+}
