@@ -4,8 +4,8 @@
 #   docker compose -f deploy/compose.yaml run --rm --user "$(id -u)" -v ~/Pictures:/pictures:ro cli index /pictures
 #   docker compose -f deploy/compose.yaml run --rm --user "$(id -u)" -v ~/Pictures:/pictures:ro cli search /pictures/a.jpg
 #
-# Grafana: http://localhost:3000, Prometheus: http://localhost:9090, traces: http://localhost:16686. Ports are open on this
-# machine only, and the containers talk in plaintext: use this only to try Omma.
+# Grafana: http://localhost:3000, Prometheus: http://localhost:9090, traces: http://localhost:16686. Ports are bound to
+# localhost, and the containers communicate without TLS. Use this setup for evaluation only.
 name: omma
 
 x-server: &server
@@ -14,7 +14,7 @@ x-server: &server
   tmpfs: [/tmp]
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  # Enough time to hand over leaderships and to finish requests.
+  # Allow time to transfer leadership and finish in-flight requests.
   stop_grace_period: 30s
 
 x-shard: &shard
@@ -53,7 +53,7 @@ services:
     environment: {<<: *shard-environment, OMMA_ADVERTISE: "shard-2:7701"}
     volumes: ["shard-2:/var/lib/omma"]
 
-  # A GPU for all shard nodes. `--profile gpu up` starts it, if NVIDIA's container toolkit is installed.
+  # A GPU encoder node for all shard nodes. Start it with `--profile gpu up`. Requires the NVIDIA Container Toolkit.
   encoder:
     <<: *server
     image: omma-shard-cuda:dev
@@ -64,7 +64,7 @@ services:
     volumes: ["encoder:/var/lib/omma"]
     deploy: {resources: {reservations: {devices: [{driver: nvidia, count: 1, capabilities: [gpu]}]}}}
 
-  # Not started by `up`. For `run --rm cli …`.
+  # Not started by `up`. Use it with `run --rm cli …`.
   cli:
     image: omma-cli:dev
     build: {context: .., dockerfile: deploy/Dockerfile, target: cli}
@@ -74,8 +74,8 @@ services:
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
     environment: {OMMA_ENDPOINT: "http://coordinator:7700"}
-    # What `omma index` knows of earlier runs, for --prune and to read only what has changed. It is kept by folder: mount
-    # another folder under another name than /pictures.
+    # Stores the record of earlier `omma index` runs, for incremental indexing and --prune. Records are keyed by path,
+    # so mount each folder at a different path.
     volumes: ["cli:/var/cache/omma"]
 
   prometheus:

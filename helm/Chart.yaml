@@ -1,6 +1,6 @@
 apiVersion: v2
 name: omma
-description: A distributed image-search engine. Finds pictures that look alike.
+description: A distributed image search engine.
 type: application
 version: 0.1.0
 appVersion: 0.1.0

@@ -1,24 +1,24 @@
-# Values of Omma's chart. scripts/values-schema generates values.schema.json from this file: the comment above a key is its
-# description, and `@schema` after it has its constraints. docs/operations/kubernetes.md explains how to use them.
+# Default values of the Omma chart; see docs/operations/kubernetes.md. scripts/values-schema generates
+# values.schema.json from this file: the comment above a key is its description, and `@schema` adds constraints.
 
-# Name of all objects; derived from the release's name if empty.
+# Base name of all resources. Defaults to a name derived from the release name.
 fullnameOverride: ""  # @schema {maxLength: 40, pattern: "^([a-z]([-a-z0-9]*[a-z0-9])?)?$"}
-# Labels of all objects and pods.
+# Labels to add to all resources and pods.
 commonLabels: {}
-# Security context of all pods. On OpenShift the chart leaves out the user and the groups, which OpenShift assigns.
+# Security context of all pods. On OpenShift, the user and group IDs are omitted, because OpenShift assigns them.
 podSecurityContext: {runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001}
-# Annotations of the servers' ServiceAccount. Backups have an account of their own.
+# Annotations for the servers' ServiceAccount. Backups use a separate ServiceAccount.
 serviceAccountAnnotations: {}
 
-# Images, one for each kind of process, all with the same tag.
+# Container images. All components use the same tag.
 image:
-  # Registry and path, such as registry.example.com/search; the container runtime's default if empty.
+  # Registry and path, such as registry.example.com/search. Defaults to the container runtime's registry.
   registry: ""
-  # Tag of all images; the chart's appVersion if empty. Moving tags such as latest are refused.
+  # Image tag. Defaults to the chart's appVersion. Floating tags such as latest are rejected.
   tag: ""  # @schema {not: {enum: [latest, main, master]}}
-  # When to pull images.
+  # Image pull policy.
   pullPolicy: IfNotPresent  # @schema {enum: [Always, IfNotPresent, Never]}
-  # Secrets for pulling images.
+  # Names of image pull secrets.
   pullSecrets: []  # @schema {items: {type: string}}
   # Name of the coordinator's image.
   coordinator: omma-coordinator
@@ -26,88 +26,88 @@ image:
   shard: omma-shard
   # Name of the shard node's image with CUDA, used with shard.gpu.enabled and by encoders.
   shardCuda: omma-shard-cuda
-  # Name of the command line's image.
+  # Name of the CLI image.
   cli: omma-cli
 
 # Settings that are fixed when the cluster is formed. Later changes have no effect on an existing cluster.
 cluster:
-  # Replicas of each shard group. An even number would survive no more failures than the next smaller odd one.
+  # Replication factor of each shard group. It is odd, because one more replica would tolerate no additional failure.
   replication: 3  # @schema {enum: [1, 3, 5]}
   # Number of shard groups. With a multiple of shard.replicas, every node can lead the same number of groups.
   groups: 3  # @schema {minimum: 1, maximum: 4096}
 
-# Address on which servers listen; "[::]" for clusters with IPv6.
+# Address on which the servers listen. Use "[::]" in IPv6 clusters.
 bindAddress: 0.0.0.0  # @schema {enum: ["0.0.0.0", "[::]"]}
 
-# The coordinators, which serve the public API and keep no state.
+# Stateless coordinators, which serve the public API.
 coordinator:
   # Number of pods, unless autoscaling is on.
   replicas: 2  # @schema {minimum: 1}
-  # Scaling by CPU use.
+  # HorizontalPodAutoscaler based on CPU utilization.
   autoscaling:
-    # Turns autoscaling on.
+    # Enables autoscaling.
     enabled: false
-    # Smallest number of pods.
+    # Minimum number of pods.
     minReplicas: 2  # @schema {minimum: 1}
-    # Largest number of pods.
+    # Maximum number of pods.
     maxReplicas: 10  # @schema {minimum: 1}
-    # Target CPU use, in percent of the requested CPU.
+    # Target CPU utilization, as a percentage of the CPU request.
     targetCPUPercent: 70  # @schema {minimum: 1, maximum: 100}
   # Service for clients.
   service:
-    # Kind of service.
+    # Service type.
     type: ClusterIP  # @schema {enum: [ClusterIP, NodePort, LoadBalancer]}
     # Port of the gRPC API.
     port: 7700  # @schema {minimum: 1, maximum: 65535}
-    # Annotations of the service, such as those of load balancers.
+    # Service annotations, for example to configure a load balancer.
     annotations: {}
-  # Resources of a pod. There is no CPU limit, because throttling costs latency.
+  # Resource requests and limits. There is no CPU limit, because throttling increases latency.
   resources:
     requests: {cpu: 500m, memory: 256Mi}
     limits: {memory: 1Gi}
-  # Additional flags of omma-coordinator, such as --max-requests=2048.
+  # Additional flags for omma-coordinator, such as --max-requests=2048.
   extraArgs: []  # @schema {items: {type: string}}
-  # Additional environment variables, as in a pod.
+  # Additional environment variables.
   extraEnv: []
-  # Additional volumes of the pods.
+  # Additional volumes.
   extraVolumes: []
-  # Additional mounts of Omma's container.
+  # Additional volume mounts for the main container.
   extraVolumeMounts: []
-  # Additional containers of the pods.
+  # Sidecar containers.
   sidecars: []
   # Priority class of the pods.
   priorityClassName: ""
-  # Labels of the pods.
+  # Additional pod labels.
   podLabels: {}
-  # Annotations of the pods.
+  # Additional pod annotations.
   podAnnotations: {}
-  # Labels of nodes that the pods may run on.
+  # Node selector.
   nodeSelector: {}
-  # Taints that the pods tolerate.
+  # Tolerations.
   tolerations: []
-  # Replaces the default affinity: different nodes if possible.
+  # Overrides the default affinity, which prefers to place the pods on different nodes.
   affinity: {}
   # PodDisruptionBudget.
   podDisruptionBudget:
     # Creates the PodDisruptionBudget, unless there is only one pod.
     enabled: true
-    # Most pods that may be unavailable at once.
+    # Maximum number of unavailable pods.
     maxUnavailable: 1  # @schema {minimum: 1}
-  # Seconds to wait before SIGTERM, until no new requests arrive.
+  # Seconds to delay SIGTERM, so that load balancers stop sending requests first.
   preStopSeconds: 5  # @schema {minimum: 0, maximum: 60}
-  # Seconds for the whole shutdown, including the wait above and running requests (at most 10).
+  # Total shutdown time in seconds, including preStopSeconds and up to 10 seconds for in-flight requests.
   terminationGracePeriodSeconds: 30  # @schema {minimum: 20}
 
-# The web page and the REST API, with the certificate and the keys of the gRPC API.
+# The web UI and the REST API, which use the same certificate and API keys as the gRPC API.
 http:
-  # Opens their port.
+  # Serves the web UI and the REST API.
   enabled: true
-  # Their port of the coordinators' service.
+  # HTTP port of the coordinator Service.
   port: 8080  # @schema {minimum: 1, maximum: 65535}
-  # Host names of the Ingress, the route or your own proxy. The port also answers to the service's names, and to
-  # tls.extraNames that are not wildcards.
+  # Host names of the Ingress, the HTTPRoute or your own proxy. The Service's DNS names and all non-wildcard
+  # tls.extraNames are also accepted.
   hosts: []  # @schema {items: {type: string, pattern: "^[a-z0-9.-]+$"}}
-  # Other web sites whose pages may use the REST API, such as https://shop.example.com.
+  # Allowed CORS origins for the REST API, such as https://shop.example.com.
   origins: []  # @schema {items: {type: string}}
   # Ingress for the hosts.
   ingress:
@@ -126,84 +126,83 @@ http:
     # ConfigMap with the ca.crt of the public certificate, for gateways that cannot read it from the certificate's secret.
     caConfigMap: ""
 
-# The shard nodes, which store the data and encode pictures.
+# The shard nodes, which store the data and encode images.
 shard:
-  # Number of pods. Before you reduce it, see scaleDown.
+  # Number of pods. See scaleDown before reducing it.
   replicas: 3  # @schema {minimum: 1}
-  # What to do when replicas is reduced. drain: a hook moves all data off the removed pods before the upgrade. refuse: the
-  # upgrade fails and prints the command to run. unsafe: the pods are removed with their data.
-  scaleDown: drain  # @schema {enum: [drain, refuse, unsafe]}
-  # Longest time for draining, in seconds. `helm upgrade --timeout` must not be shorter.
-  drainSeconds: 3600  # @schema {minimum: 60}
-  # Resources of a pod. Half of the memory limit is for the index, which needs about 400 bytes per image once it is large.
-  # The other half is for pictures, caches and the process; --memory-limit-mib in extraArgs changes that.
+  # What happens when replicas is reduced. drain: a hook moves all data off the removed pods before the upgrade. reject:
+  # the upgrade fails and prints the command to run. unsafe: the pods are removed without moving their data.
+  scaleDown: drain  # @schema {enum: [drain, reject, unsafe]}
+  # Timeout for draining, in seconds. `helm upgrade --timeout` must be at least as long.
+  drainTimeoutSeconds: 3600  # @schema {minimum: 60}
+  # Resource requests and limits. Half of the memory limit is for the index (about 400 bytes per image at scale), and
+  # half for image processing, caches and overhead. Set --memory-limit-mib in extraArgs to change the split.
   resources:
     requests: {cpu: "1", memory: 2Gi}
     limits: {memory: 4Gi}
-  # Size of each of the two caches in MiB: of the store, and of the embeddings that searches read. 0: 1/32 of the memory
-  # limit.
+  # Size in MiB of each of the two caches (storage and embeddings). 0 selects 1/32 of the memory limit.
   cacheMib: 0  # @schema {minimum: 0}
-  # Disks.
+  # Persistent volumes.
   persistence:
-    # Size of each disk. To enlarge it later, follow docs/operations/kubernetes-upgrades.md.
+    # Size of each volume. To expand it later, see docs/operations/kubernetes-upgrades.md.
     size: 20Gi  # @schema {pattern: "^[1-9][0-9]*(Mi|Gi|Ti)$"}
     # Storage class; the cluster's default if empty. Use fast local or network SSDs: every write waits for fsync.
     storageClass: ""
-    # What happens to the disks when the release is deleted. Retain: they are kept until somebody deletes them.
+    # PersistentVolumeClaim retention policy when the release is uninstalled.
     whenDeleted: Retain  # @schema {enum: [Retain, Delete]}
-    # What happens to the disks of removed pods. Delete loses data if pods are removed without draining.
+    # PersistentVolumeClaim retention policy on scale-down. Delete loses data if pods are removed without draining.
     whenScaled: Retain  # @schema {enum: [Retain, Delete]}
-  # Gives each shard node a GPU, and the CUDA image. A pool of encoders needs fewer cards.
+  # Runs each shard node with a GPU and the CUDA image. A shared pool of encoders needs fewer GPUs.
   gpu:
-    # Turns GPUs on.
+    # Enables GPUs.
     enabled: false
-    # The resource that the device plugin offers.
+    # Resource name of the GPU device plugin.
     resource: nvidia.com/gpu
     # GPUs per pod; only one is used.
     count: 1  # @schema {minimum: 1}
     # Runtime class, such as nvidia; the default class if empty.
     runtimeClassName: ""
-    # Taints of GPU nodes that the pods tolerate.
+    # Tolerations for GPU nodes.
     tolerations: [{key: nvidia.com/gpu, operator: Exists, effect: NoSchedule}]
-  # Additional flags of omma-shard, such as --max-unindexed=200000.
+  # Additional flags for omma-shard, such as --max-unindexed=200000.
   extraArgs: []  # @schema {items: {type: string}}
-  # Additional environment variables, as in a pod.
+  # Additional environment variables.
   extraEnv: []
-  # Additional volumes of the pods.
+  # Additional volumes.
   extraVolumes: []
-  # Additional mounts of Omma's container.
+  # Additional volume mounts for the main container.
   extraVolumeMounts: []
-  # Additional containers of the pods.
+  # Sidecar containers.
   sidecars: []
   # Priority class of the pods.
   priorityClassName: ""
-  # Labels of the pods.
+  # Additional pod labels.
   podLabels: {}
-  # Annotations of the pods.
+  # Additional pod annotations.
   podAnnotations: {}
-  # Labels of nodes that the pods may run on.
+  # Node selector.
   nodeSelector: {}
-  # Taints that the pods tolerate.
+  # Tolerations.
   tolerations: []
-  # Replaces the default affinity: different nodes if possible.
+  # Overrides the default affinity, which prefers to place the pods on different nodes.
   affinity: {}
   # PodDisruptionBudget.
   podDisruptionBudget:
     # Creates the PodDisruptionBudget. Without it, draining two machines at once stops writes.
     enabled: true
-    # Most pods that may be unavailable at once. Writes stop if this is more than half of cluster.replication.
+    # Maximum number of unavailable pods. Writes stop if it exceeds half of cluster.replication.
     maxUnavailable: 1  # @schema {minimum: 1}
-  # Longest startup in seconds, including reading the log. After that, the pod is restarted.
-  startupSeconds: 3600  # @schema {minimum: 60}
-  # Seconds for which a pod must be ready before the next one is replaced. Must not be shorter than the time for which DNS
-  # caches keep names of the cluster, because other pods may use the old address for that long.
+  # Timeout of the startup probe, in seconds. Startup includes replaying the log.
+  startupTimeoutSeconds: 3600  # @schema {minimum: 60}
+  # Seconds that a pod must be ready before the next one is replaced. Must be at least the cluster's DNS cache TTL,
+  # because other pods may use the old address for that long.
   minReadySeconds: 30  # @schema {minimum: 0}
-  # Seconds to wait before SIGTERM, until starting coordinators no longer find this pod.
+  # Seconds to delay SIGTERM, so that starting coordinators no longer discover this pod.
   preStopSeconds: 3  # @schema {minimum: 0, maximum: 60}
-  # Seconds for the whole shutdown: the wait above, handing over leaderships, running requests, and the last flush.
+  # Total shutdown time in seconds: preStopSeconds, leadership transfer, in-flight requests and the final flush.
   terminationGracePeriodSeconds: 60  # @schema {minimum: 20}
 
-# A pool of pods that only run models, for all shard nodes. They have no data, and may run on spot machines.
+# A pool of stateless encoder nodes, which run models for all shard nodes. Suitable for spot instances.
 encoders:
   # Creates the pool.
   enabled: false
@@ -211,57 +210,57 @@ encoders:
   replicas: 1  # @schema {minimum: 0}
   # Gives each pod one GPU and the CUDA image, with the resource, the runtime class and the tolerations of shard.gpu.
   gpu: true
-  # Scaling by the waiting work, down to no pod. It needs KEDA, and a Prometheus that scrapes monitoring.serviceMonitor.
+  # Autoscaling by backlog, down to zero pods. Requires KEDA, and a Prometheus that uses monitoring.serviceMonitor.
   autoscaling:
-    # URL of that Prometheus; no autoscaling if empty.
+    # URL of the Prometheus server. Autoscaling is disabled if empty.
     prometheus: ""  # @schema {pattern: "^(https?://.+)?$"}
-    # Largest number of pods.
+    # Maximum number of pods.
     maxReplicas: 2  # @schema {minimum: 1}
-    # Jobs get a pod for each so many images that they have left, and none for less than a hundredth of that.
+    # Target number of remaining backfill images per pod. The first pod starts at 1% of this value.
     jobImagesPerPod: 100000  # @schema {minimum: 100}
-    # Puts and queries get a pod for each so many pictures that are in the shard nodes' encoders, and none for less than a tenth.
+    # Target number of images from upserts and searches in the encoder queues, per pod. The first pod starts at 10%.
     imagesPerPod: 300  # @schema {minimum: 10}
-    # Seconds without work after which the last pod ends.
+    # Idle time in seconds before scaling to zero.
     idleSeconds: 600  # @schema {minimum: 0}
-  # Resources of a pod, besides its GPU. It loads all models of the cluster, and keeps their files in an emptyDir.
+  # Resource requests and limits, excluding the GPU. Each pod loads all models, and stores their files in an emptyDir.
   resources: {requests: {cpu: "2", memory: 4Gi}, limits: {memory: 8Gi}}
-  # Additional flags of `omma-shard encoder`, such as --max-batch=64.
+  # Additional flags for `omma-shard encoder`, such as --max-batch=64.
   extraArgs: []  # @schema {items: {type: string}}
-  # Additional environment variables, as in a pod.
+  # Additional environment variables.
   extraEnv: []
   # Priority class of the pods.
   priorityClassName: ""
-  # Labels of the pods.
+  # Additional pod labels.
   podLabels: {}
-  # Annotations of the pods.
+  # Additional pod annotations.
   podAnnotations: {}
-  # Labels of nodes that the pods may run on.
+  # Node selector.
   nodeSelector: {}
-  # Taints that the pods tolerate.
+  # Tolerations.
   tolerations: []
 
-# Models, each by a name that `omma model list` shows, such as siglip2, or as /models/FOLDER of the volume below.
+# Models. Specify each by its name in `omma model list` (such as siglip2), or as /models/FOLDER in models.volume.
 models:
-  # Model of new collections; the built-in one if empty. It cannot change after the first install.
+  # Default model of new collections; the built-in model if empty. Cannot be changed after the first install.
   default: ""
-  # More models, which a job hands to the cluster after each install and upgrade. These may also be repositories, OWNER/NAME.
+  # Additional models, which a Job uploads after each install and upgrade. Also accepts hub repositories (OWNER/NAME).
   extra: []  # @schema {items: {type: string, pattern: "^[^/]|^/models/."}, uniqueItems: true}
   # URL of a mirror of the model hub; the hub itself if empty.
   hub: ""  # @schema {pattern: "^(https://.+)?$"}
   # Volume that pods mount as /models, such as {persistentVolumeClaim: {claimName: models, readOnly: true}}.
   volume: {}
-  # Memory of models in MiB, by their entry above. The chart knows that of the recommended ones on machines of up to 8 cores.
+  # Memory use in MiB, by model name. Not needed for the recommended models on machines with up to 8 cores.
   memoryMib: {}  # @schema {additionalProperties: {type: integer, minimum: 0}}
 
-# Backups of all collections on a schedule, to a bucket or to a volume.
+# Scheduled backups of all collections, to a bucket or a volume.
 backup:
-  # Schedule in cron's format and in UTC, such as "0 3 * * *"; no backups if empty.
+  # Cron schedule in UTC, such as "0 3 * * *". Backups are disabled if empty.
   schedule: ""  # @schema {pattern: "^(@.+|([^ ]+ +){4}[^ ]+)?$"}
   # Number of finished backups to keep.
   keep: 7  # @schema {minimum: 1}
   # Bucket for the backups, as s3://BUCKET/PREFIX.
   bucket: ""  # @schema {pattern: "^(s3://.+)?$"}
-  # URL of the object store; Amazon's if empty. With http://, backups travel unencrypted.
+  # URL of the object store; Amazon S3 if empty. With http://, backups are transferred unencrypted.
   endpoint: ""  # @schema {pattern: "^(https?://.+)?$"}
   # Secret whose keys become environment variables, such as AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION.
   existingSecret: ""
@@ -269,52 +268,52 @@ backup:
   serviceAccountAnnotations: {}
   # PersistentVolumeClaim for the backups, in place of a bucket. Pods mount it as /backups.
   existingClaim: ""
-  # Hours without a finished backup after which the alert OmmaBackupTooOld fires. A backup that runs so long is stopped.
+  # Hours without a successful backup before the OmmaBackupTooOld alert fires. Also the timeout of a backup Job.
   maxAgeHours: 26  # @schema {minimum: 1}
 
-# The pods with the command line: hooks, tests, backups and the toolbox.
+# Pods that run the CLI: hooks, tests, backups and the toolbox.
 cli:
   # Runs the toolbox: a pod with the admin key and access to the backups, for `kubectl exec`.
   toolbox: false
-  # Resources of a pod. A backup takes 15 MiB for each shard group.
+  # Resource requests and limits. A backup needs 15 MiB of memory per shard group.
   resources: {requests: {cpu: 50m, memory: 64Mi}, limits: {memory: 1Gi}}
-  # Additional environment variables, such as https_proxy. Downloads of models get them, too.
+  # Additional environment variables, such as https_proxy. They also apply to model downloads.
   extraEnv: []
   # Priority class of the pods.
   priorityClassName: ""
-  # Labels of the pods.
+  # Additional pod labels.
   podLabels: {}
-  # Annotations of the pods.
+  # Additional pod annotations.
   podAnnotations: {}
-  # Labels of nodes that the pods may run on.
+  # Node selector.
   nodeSelector: {}
-  # Taints that the pods tolerate.
+  # Tolerations.
   tolerations: []
-  # ConfigMap with a ca.crt: the authorities to trust for the hub and the object store; the public ones if empty.
+  # ConfigMap whose ca.crt contains the CAs to trust for the model hub and the object store; the public CAs if empty.
   caConfigMap: ""
 
 # Spreads pods over zones if possible.
 zoneSpread:
-  # Turns spreading on.
+  # Adds a topology spread constraint.
   enabled: true
-  # Label of the nodes with their zone. From Kubernetes 1.35 on, pods know their zone, but only from
-  # topology.kubernetes.io/zone or region: with another label, set OMMA_ZONE in shard.extraEnv.
+  # Node label that identifies the zone. Kubernetes 1.35 and later only copy topology.kubernetes.io/zone and
+  # topology.kubernetes.io/region to pods. For any other label, set OMMA_ZONE in shard.extraEnv.
   topologyKey: topology.kubernetes.io/zone
 
 # TLS for clients, and mutual TLS between coordinators and shard nodes.
 tls:
-  # Turns TLS on. Without it, anyone on the network can read and change all data, as far as NetworkPolicies permit.
+  # Enables TLS. Without it, anyone whom the NetworkPolicies allow can read and change all data.
   enabled: true
   # Source of the certificates: generated (by a hook, kept during upgrades), existing (secrets below) or certManager.
   source: generated  # @schema {enum: [generated, existing, certManager]}
-  # More names under which clients reach the coordinators. With source generated, delete the secret RELEASE-tls-public before
-  # an upgrade that changes them: an existing certificate keeps its names.
+  # Additional DNS names for the public certificate. A generated certificate is not updated: to change its names, delete
+  # the Secret RELEASE-tls-public before upgrading.
   extraNames: []  # @schema {items: {type: string}}
   # Secrets for source existing, each with tls.crt, tls.key and ca.crt.
   existing:
     # Certificate of the public port. Its names must include RELEASE.NAMESPACE.svc, which hooks and tests use.
     public: ""
-    # Certificate of the coordinators for shard nodes. Its names must include the URI omma://coordinator.
+    # Client certificate of the coordinators. Its names must include the URI omma://coordinator.
     coordinator: ""
     # Certificate of the shard nodes. Its names must include the URI omma://shard and the names of the pods.
     shard: ""
@@ -322,63 +321,63 @@ tls:
     encoder: ""
   # Settings for source certManager.
   certManager:
-    # Issuer of the public certificate; the chart's own private authority if empty. It must be a private authority that signs
-    # names within Kubernetes and provides ca.crt, so not ACME. Peers always use the chart's authority.
+    # Issuer of the public certificate; the chart's CA if empty. It must sign cluster-internal names and provide ca.crt,
+    # which rules out ACME. Certificates for mutual TLS always use the chart's CA.
     issuer: ""
     # Kind of the issuer.
     kind: Issuer  # @schema {enum: [Issuer, ClusterIssuer]}
 
 # API keys and tokens.
 auth:
-  # Turns authentication on. Without it, anyone who reaches the public port has all permissions.
+  # Enables authentication. Without it, anyone who reaches the public port has all permissions.
   enabled: true
   # Secret with the file of API keys under `keys`, and a key for the chart's hooks and tests under `admin`. If empty, a hook
   # generates it, and upgrades keep it.
   existingSecret: ""
-  # Tokens (JWT) of an identity provider, in addition to the keys.
+  # Accepts JWTs from an identity provider, in addition to API keys.
   jwt:
-    # The tokens' claim iss; no tokens are accepted if empty.
+    # Required `iss` claim. JWT authentication is disabled if empty.
     issuer: ""
-    # The tokens' claim aud.
+    # Required `aud` claim.
     audience: ""
-    # ConfigMap with the issuer's public keys under jwks.json. Coordinators follow its changes.
+    # ConfigMap with the issuer's public keys in jwks.json. Coordinators reload it when it changes.
     jwksConfigMap: ""
 
-# NetworkPolicies close the shard nodes' port to all but this release's pods, if the network plugin enforces them.
+# NetworkPolicies, which restrict the shard nodes' port to this release's pods if the network plugin enforces them.
 networkPolicy:
   # Creates the NetworkPolicies.
   enabled: true
-  # Clients that may use the APIs and the page, as peers of a NetworkPolicy; everybody if empty.
+  # NetworkPolicy peers that may access the APIs and the web UI; unrestricted if empty.
   clients: []
   # Pods that may read metrics; all pods of the Kubernetes cluster by default, none if empty.
   metrics: [{namespaceSelector: {}}]
-  # More destinations that all pods may connect to, as egress rules. docs/operations/kubernetes.md lists those that are open already.
+  # Additional egress rules for all pods. See docs/operations/kubernetes.md for the default rules.
   extraEgress: []
 
 # Logs and traces.
 telemetry:
-  # What to log, such as warn,omma_shard=debug. If empty: Omma's own messages, and only the problems of its libraries.
+  # Log filter, such as warn,omma_shard=debug. The default logs Omma's messages, but only problems from its libraries.
   log: ""
   # Log as JSON, one object per line.
   logJson: true
   # OTLP/gRPC endpoint for traces, such as http://collector.monitoring:4317; none if empty.
   otlpEndpoint: ""  # @schema {pattern: "^(https?://[^/]+:[0-9]+)?$"}
-  # Share of the requests to trace, 0 to 1.
+  # Fraction of requests to trace, from 0 to 1.
   traceSample: 0.1  # @schema {type: number, minimum: 0, maximum: 1}
 
 # Objects for the Prometheus operator and Grafana.
 monitoring:
   # ServiceMonitor, which lets Prometheus read the metrics.
   serviceMonitor:
-    # Creates the ServiceMonitor. Needs the operator's resource definitions.
+    # Creates the ServiceMonitor. Requires the Prometheus Operator CRDs.
     enabled: false
-    # Interval of the requests: up to 60s, or 1m. With a longer one, alerts would miss events.
+    # Scrape interval, at most 60s or 1m. With a longer interval, alerts would miss events.
     interval: 15s  # @schema {pattern: "^(([1-9]|[1-5][0-9]|60)s|1m)$"}
     # Labels that the operator selects by.
     labels: {}
   # PrometheusRule with alerts.
   prometheusRule:
-    # Creates the alerts. Needs the operator's resource definitions.
+    # Creates the alerts. Requires the Prometheus Operator CRDs.
     enabled: false
     # Labels that the operator selects by.
     labels: {}

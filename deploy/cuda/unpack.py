@@ -1,4 +1,4 @@
-"""Extracts the shared libraries and licences from wheels. Usage: unpack.py WHEELS_FOLDER TARGET_FOLDER"""
+"""Extracts the shared libraries and licenses from wheels. Usage: unpack.py WHEELS_FOLDER TARGET_FOLDER"""
 
 import pathlib
 import shutil
@@ -6,8 +6,8 @@ import sys
 import zipfile
 
 
-def wanted(name: str) -> str | None:
-    """The file's name in the target folder; None if it is not needed."""
+def target_name(name: str) -> str | None:
+    """Returns a file's path in the target folder, or None if it is not needed."""
     path = pathlib.PurePosixPath(name)
     package = path.parts[0]
     if path.name.startswith("onnxruntime_pybind11"):
@@ -24,11 +24,11 @@ def main() -> None:
     for wheel in sorted(wheels.glob("*.whl")):
         with zipfile.ZipFile(wheel) as archive:
             for entry in archive.infolist():
-                if entry.is_dir() or not (name := wanted(entry.filename)):
+                if entry.is_dir() or not (name := target_name(entry.filename)):
                     continue
-                to = target / name
-                to.parent.mkdir(parents=True, exist_ok=True)
-                with archive.open(entry) as source, to.open("wb") as copy:
+                destination = target / name
+                destination.parent.mkdir(parents=True, exist_ok=True)
+                with archive.open(entry) as source, destination.open("wb") as copy:
                     shutil.copyfileobj(source, copy)
     # Programs look for the name without a version first.
     library = next(target.glob("libonnxruntime.so.*"))

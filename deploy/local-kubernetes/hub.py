@@ -6,12 +6,14 @@ import pathlib
 import ssl
 import sys
 
-# By the path of their URL.
+# Both maps are keyed by URL path.
 files: dict[str, pathlib.Path] = {}
 listings: dict[str, bytes] = {}
 for path in pathlib.Path(sys.argv[1]).glob("*/*/omma-model.json"):
-    record, folder = json.loads(path.read_text()), path.parent
-    repository, commit = record["repository"], record["revision"]
+    record = json.loads(path.read_text())
+    folder = path.parent
+    repository = record["repository"]
+    commit = record["revision"]
     files |= {f"/{repository}/resolve/{commit}/{name}": folder / name for name in record["files"]}
     listing = [
         {"type": "file", "path": name, "oid": digest.partition(":")[2], "size": (folder / name).stat().st_size}
@@ -23,16 +25,16 @@ for path in pathlib.Path(sys.argv[1]).glob("*/*/omma-model.json"):
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         if self.path in files:
-            self.begin(files[self.path].stat().st_size)
+            self.send_ok_headers(files[self.path].stat().st_size)
             with files[self.path].open("rb") as file:
                 self.connection.sendfile(file)
         elif self.path in listings:
-            self.begin(len(listings[self.path]))
+            self.send_ok_headers(len(listings[self.path]))
             self.wfile.write(listings[self.path])
         else:
             self.send_error(404)
 
-    def begin(self, length: int) -> None:
+    def send_ok_headers(self, length: int) -> None:
         self.send_response(200)
         self.send_header("Content-Length", str(length))
         self.end_headers()

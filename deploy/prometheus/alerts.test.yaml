@@ -1,8 +1,8 @@
-# Tests of the alert rules with artificial values. To run them: promtool test rules deploy/prometheus/alerts.test.yaml
+# Unit tests for the alert rules. Run them with: promtool test rules deploy/prometheus/alerts.test.yaml
 rule_files: [alerts.yaml]
 evaluation_interval: 15s
 tests:
-  - name: replicas that differed for a moment are reported for ten minutes
+  - name: replicas that diverged briefly are reported for ten minutes
     interval: 15s
     input_series:
       # The replica was rebuilt within 15 s, so no scrape has seen omma_replica_diverged at 1.
@@ -16,13 +16,13 @@ tests:
       - series: omma_digest_mismatches_total{instance="n2", group="2", peer="8"}
         values: 0x104
     alert_rule_test:
-      - {eval_time: 1m, alertname: OmmaReplicaDiffers, exp_alerts: []}
-      - {eval_time: 20m, alertname: OmmaReplicaDiffers, exp_alerts: []}
+      - {eval_time: 1m, alertname: OmmaReplicaDiverged, exp_alerts: []}
+      - {eval_time: 20m, alertname: OmmaReplicaDiverged, exp_alerts: []}
     promql_expr_test:
-      - expr: count by (instance, group, peer) (ALERTS{alertname="OmmaReplicaDiffers", severity="critical"})
+      - expr: count by (instance, group, peer) (ALERTS{alertname="OmmaReplicaDiverged", severity="critical"})
         eval_time: 90s
         exp_samples: [{labels: '{instance="n1", group="2", peer="7"}', value: 1}]
-      - expr: count by (instance, group, peer) (ALERTS{alertname="OmmaReplicaDiffers", severity="critical"})
+      - expr: count by (instance, group, peer) (ALERTS{alertname="OmmaReplicaDiverged", severity="critical"})
         eval_time: 10m
         exp_samples:
           - {labels: '{instance="n1", group="2", peer="7"}', value: 1}
@@ -36,7 +36,7 @@ tests:
         values: 1x3 0 1x120
       - series: omma_raft_running{instance="n2", group="1"}
         values: 1x124
-      # Restarted between two scrapes: once, as in an upgrade, or again and again.
+      # Restarted between scrapes: once, as in an upgrade, or repeatedly.
       - series: omma_process_start_time_seconds{instance="n2"}
         values: 100x10 300x114
       - series: omma_process_start_time_seconds{instance="n3"}
@@ -68,7 +68,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="OmmaNodeRejoinedEmpty", instance="n1"}', value: 1}
 
-  - name: a pod that has lost its disk is recognised by its name, because its address changes
+  - name: a pod that has lost its disk is identified by its name, because its address changes
     interval: 15s
     input_series:
       # Evicted, and started again without its disk.
@@ -95,13 +95,13 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: search, pod: omma-shard-0}
             exp_annotations:
-              summary: omma-shard-0 is another node than it was within the hour
+              summary: omma-shard-0 has rejoined with a new node ID in the last hour
               description: >-
-                The node found its stores damaged, or its data folder empty, and has joined again as a new node. Its replicas
-                are rebuilt from the others.
+                The node found its stores damaged or its data directory empty, and rejoined as a new node. Its replicas are
+                being rebuilt from the other nodes.
               runbook: >-
-                Unless somebody has emptied the folder, the log says what was damaged. The old data is in the folder damaged-…
-                next to the new data. Check the disk before it happens to another node.
+                Unless the directory was emptied on purpose, check the log for the damage. The old data is in damaged-… next
+                to the new data. Check the disk before another node is affected.
 
   - name: missing metrics raise an alert
     interval: 15s
@@ -113,12 +113,12 @@ tests:
         eval_time: 10m
         exp_samples: [{labels: '{alertname="OmmaMetricsMissing"}', value: 1}]
 
-  - name: processes that do not answer are recognised by their job
+  - name: unreachable processes are identified by their job
     interval: 15s
     input_series:
       - series: up{job="omma", instance="n1"}
         values: 1x120
-      # One that stopped, and one that has never answered.
+      # One target has stopped, and one has never responded.
       - series: up{job="omma", instance="n2"}
         values: 1x20 0x100
       - series: up{job="omma", instance="n3"}
@@ -210,10 +210,10 @@ tests:
         eval_time: 100m
         exp_samples:
           - {labels: '{alertname="OmmaGroupWithoutLeader", namespace="broken", group="1"}', value: 1}
-          - {labels: '{alertname="OmmaGroupOneFailureFromStop", namespace="broken", group="2"}', value: 1}
+          - {labels: '{alertname="OmmaQuorumAtRisk", namespace="broken", group="2"}', value: 1}
           - {labels: '{alertname="OmmaReplicaMissing", namespace="broken", group="1"}', value: 1}
           - {labels: '{alertname="OmmaReplicaMissing", namespace="broken", group="2"}', value: 1}
-          - {labels: '{alertname="OmmaErrors", namespace="broken"}', value: 1}
+          - {labels: '{alertname="OmmaHighErrorRate", namespace="broken"}', value: 1}
           - {labels: '{alertname="OmmaRecallLow", namespace="broken"}', value: 1}
           - {labels: '{alertname="OmmaCoordinatorWithoutMap", namespace="broken"}', value: 1}
           - {labels: '{alertname="OmmaCoordinatorDisconnected", namespace="broken"}', value: 1}
@@ -273,9 +273,9 @@ tests:
         exp_samples:
           - {labels: '{alertname="OmmaDiskFull", instance="full"}', value: 1}
           - {labels: '{alertname="OmmaMemoryFull", instance="full"}', value: 1}
-          - {labels: '{alertname="OmmaDiskFillsUp", instance="full"}', value: 1}
-          - {labels: '{alertname="OmmaDiskFillsUp", instance="large"}', value: 1}
-          - {labels: '{alertname="OmmaDiskFillsUp", instance="small"}', value: 1}
+          - {labels: '{alertname="OmmaDiskFillingUp", instance="full"}', value: 1}
+          - {labels: '{alertname="OmmaDiskFillingUp", instance="large"}', value: 1}
+          - {labels: '{alertname="OmmaDiskFillingUp", instance="small"}', value: 1}
 
   - name: overloaded processes raise alerts, idle ones do not
     interval: 15s
@@ -284,7 +284,7 @@ tests:
         values: 0+3x60
       - series: omma_shard_rejected_total{instance="n2", queue="encoder"}
         values: 0x60
-      # Refused requests only once.
+      # Rejected requests only once.
       - series: omma_shard_rejected_total{instance="n3", queue="encoder"}
         values: 0x20 3x40
       - series: omma_coordinator_rejected_total{instance="c1", queue="requests"}
@@ -331,7 +331,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="OmmaQueueFull"}', value: 2}
           - {labels: '{alertname="OmmaUnindexedImagesHigh"}', value: 1}
-          - {labels: '{alertname="OmmaFollowerLags"}', value: 1}
+          - {labels: '{alertname="OmmaFollowerLagging"}', value: 1}
           - {labels: '{alertname="OmmaFsyncSlow"}', value: 1}
           - {labels: '{alertname="OmmaEventLoopSlow"}', value: 1}
           - {labels: '{alertname="OmmaConfigReloadFailed"}', value: 1}
@@ -378,6 +378,6 @@ tests:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples:
-          - {labels: '{alertname="OmmaErrors"}', value: 1}
+          - {labels: '{alertname="OmmaHighErrorRate"}', value: 1}
           - {labels: '{alertname="OmmaQueueFull", instance="n1"}', value: 1}
           - {labels: '{alertname="OmmaQueueFull", instance="c1"}', value: 1}

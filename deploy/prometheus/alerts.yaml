@@ -1,10 +1,11 @@
-# Alerts for Omma. Each has a summary for people, and a runbook with instructions. Metrics: docs/operations/monitoring.md.
+# Alert rules for Omma, each with a summary and a runbook. The metrics are described in docs/operations/monitoring.md.
 #
-# Prometheus should scrape the admin ports of all coordinators and shard nodes of a cluster in their own job, with any name.
-# The rules aggregate by `cluster`, `namespace`, `service` and `job`, as far as the targets have these labels: two Omma
-# clusters must differ in one of them, or the healthy one hides the sick one.
-# For events that end with their process or are repaired quickly, the rules look at the previous minutes. Rates are over five
-# minutes: each needs at least two scrapes, so one per minute is enough.
+# Scrape the admin ports of a cluster's coordinators and shard nodes in a dedicated job. The rules aggregate by the
+# labels `cluster`, `namespace`, `service` and `job`, where present. Two Omma clusters must differ in at least one of
+# them, or a healthy cluster masks a failing one.
+#
+# Rules for short-lived events look back over several minutes. Rates use five-minute windows, so a scrape interval of
+# one minute is sufficient.
 groups:
   - name: omma-availability
     rules:
@@ -17,8 +18,8 @@ groups:
           summary: Prometheus has no metrics from any Omma process
           description: Without metrics, no other alert can fire.
           runbook: >-
-            Check Prometheus's targets: does its configuration have them, can it reach the admin ports (7710, 7711;
-            --admin-listen, NetworkPolicy), and do the processes run?
+            Check that the targets are configured, that the processes are running, and that Prometheus can reach the
+            admin ports 7710 and 7711 (see --admin-listen and the NetworkPolicies).
 
       - alert: OmmaProcessDown
         expr: up == 0 and on (cluster, job) group by (cluster, job) (last_over_time(omma_build_info[1d]))
@@ -26,13 +27,13 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The admin port of {{ $labels.instance }} does not answer
+          summary: The admin port of {{ $labels.instance }} is unreachable
           description: >-
-            The process is down, restarts again and again, or cannot be reached by Prometheus. The alert covers jobs that had
-            Omma processes within the last day.
+            The process is down, crash-looping, or unreachable from Prometheus. The alert covers scrape jobs that had
+            Omma targets in the last day.
           runbook: >-
-            Check whether the process runs, and the end of its log. omma status shows whether other nodes reach it. A node
-            that stays away longer than --replace-after is replaced, if there is a spare one.
+            Check whether the process is running, and read its log. `omma status` shows whether other nodes can reach
+            it. A node that is offline for longer than --replace-after is replaced if another node is available.
 
       - alert: OmmaProcessRestarts
         expr: changes(omma_process_start_time_seconds[15m]) > 1
@@ -40,10 +41,10 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} was restarted {{ $value }} times in 15 minutes"
-          description: It ends again and again, by itself or because it is killed.
+          description: The process keeps exiting or being killed.
           runbook: >-
-            Its log says why it ended. If the log says nothing, the process was killed with SIGKILL: check the memory (the
-            container's limit, and omma_process_resident_memory_bytes) and the liveness probe.
+            Check the log for the cause. If there is none, the process received SIGKILL: compare
+            omma_process_resident_memory_bytes with the container's memory limit, and check the liveness probe.
 
       - alert: OmmaGroupWithoutLeader
         expr: max by (cluster, namespace, service, job, group) (omma_raft_leader) == 0
@@ -65,13 +66,13 @@ groups:
         annotations:
           summary: A replica of group {{ $labels.group }} on {{ $labels.instance }} has failed within 15 minutes
           description: >-
-            Its log or its state could not be written or read. Its process ends and is restarted; the group continues with
-            the other replicas. If the process ends before a scrape, OmmaProcessRestarts and OmmaProcessDown notice it.
+            The replica could not read or write its log or state, so its process exits. The group continues with the
+            other replicas. If the process exits before a scrape, OmmaProcessRestarts or OmmaProcessDown fires instead.
           runbook: >-
             Read the node's log. The usual cause is a full or failing disk: free some space. If a store is damaged, the
             node moves it to a folder damaged-… next to the new data, and joins again as a new node.
 
-      - alert: OmmaGroupOneFailureFromStop
+      - alert: OmmaQuorumAtRisk
         expr: >-
           min by (cluster, namespace, service, job, group) (omma_raft_voters)
             - count by (cluster, namespace, service, job, group) (omma_raft_running == 1)
@@ -93,10 +94,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Group {{ $labels.group }} has {{ $value }} replicas, but Prometheus sees fewer running ones
+          summary: Group {{ $labels.group }} has {{ $value }} replicas, but not all of them are running
           description: >-
-            A shard node that the cluster expects is down, or is not among Prometheus's targets, as for a pod that could not
-            be scheduled.
+            A shard node is down, or is missing from the Prometheus targets, for example because its pod cannot be
+            scheduled.
           runbook: >-
             omma status shows which nodes are unreachable. If all are reachable, a target is missing in Prometheus.
 
@@ -107,7 +108,7 @@ groups:
           severity: critical
         annotations:
           summary: The coordinator {{ $labels.instance }} has no cluster map
-          description: It answers every request with CLUSTER_FORMING.
+          description: It rejects every request with CLUSTER_FORMING.
           runbook: >-
             Check its --shard-nodes, and whether it can reach them. Check whether the cluster is formed: the log of the shard
             nodes names the peers that they wait for.
@@ -118,13 +119,13 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: No shard node has answered the coordinator {{ $labels.instance }} for {{ $value | humanizeDuration }}
-          description: It uses an old cluster map, and most requests probably fail.
+          summary: The coordinator {{ $labels.instance }} has not reached any shard node for {{ $value | humanizeDuration }}
+          description: Its cluster map is stale, and most requests are probably failing.
           runbook: >-
             If this affects all coordinators, the shard nodes are down. If it affects one, check its network: NetworkPolicy,
             DNS, or its machine.
 
-      - alert: OmmaErrors
+      - alert: OmmaHighErrorRate
         expr: >-
           sum by (cluster, namespace, service, job, rpc) (
             rate(omma_rpc_requests_total{rpc=~"omma.v1.+", code=~"INTERNAL|UNAVAILABLE|UNKNOWN|DATA_LOSS"}[5m])
@@ -135,14 +136,14 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value | humanizePercentage }} of {{ $labels.rpc }} fail"
-          description: Only counts errors of the servers, not invalid requests and full queues.
+          description: Counts server errors only, not invalid requests or rejections due to overload.
           runbook: >-
             omma_rpc_errors_total has the reasons: GROUP_UNAVAILABLE and NODE_UNREACHABLE mean that nodes are down. For
             INTERNAL and DATA_LOSS see the nodes' logs.
 
   - name: omma-integrity
     rules:
-      - alert: OmmaReplicaDiffers
+      - alert: OmmaReplicaDiverged
         expr: >-
           omma_replica_diverged == 1
             or increase(omma_digest_mismatches_total[10m]) > 0
@@ -150,10 +151,10 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: The replica of group {{ $labels.group }} on node {{ $labels.peer }} differs from its leader's
+          summary: The replica of group {{ $labels.group }} on node {{ $labels.peer }} has diverged from the leader
           description: >-
-            Their digests at the same applied index differ, or did within ten minutes. This must never happen, even if the
-            replica was rebuilt meanwhile.
+            The replicas had different digests at the same applied index in the last ten minutes. This should never
+            happen, so investigate even if the replica has since been rebuilt.
           runbook: >-
             Search the logs of all replicas for DIFFERS: it names the index, and the replica that differs from the majority.
             With three replicas, that one is rebuilt automatically. With two, nothing shows which one is wrong: compare both
@@ -183,13 +184,13 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.pod }}{{ $labels.instance }} is another node than it was within the hour"
+          summary: "{{ $labels.pod }}{{ $labels.instance }} has rejoined with a new node ID in the last hour"
           description: >-
-            The node found its stores damaged, or its data folder empty, and has joined again as a new node. Its replicas are
-            rebuilt from the others.
+            The node found its stores damaged or its data directory empty, and rejoined as a new node. Its replicas are
+            being rebuilt from the other nodes.
           runbook: >-
-            Unless somebody has emptied the folder, the log says what was damaged. The old data is in the folder damaged-…
-            next to the new data. Check the disk before it happens to another node.
+            Unless the directory was emptied on purpose, check the log for the damage. The old data is in damaged-… next
+            to the new data. Check the disk before another node is affected.
 
       - alert: OmmaRecallLow
         expr: >-
@@ -200,11 +201,12 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Searches find {{ $value | humanizePercentage }} of what an exact search finds
-          description: Measured by repeating a share of the queries with an exact search.
+          summary: Search recall has dropped to {{ $value | humanizePercentage }}
+          description: Measured by repeating a sample of the queries as exact searches.
           runbook: >-
-            `omma collection show` tells the target of each collection, and what its indexes have measured; `omma collection recall`
-            measures it again. `omma collection update --target-recall` raises it. Searches with an accuracy below 1 count, too.
+            `omma collection show` shows each collection's target and measured recall, and `omma collection recall`
+            measures it again. Raise the target with `omma collection update --target-recall`. Searches with an
+            accuracy below 1 also lower this metric.
 
   - name: omma-saturation
     rules:
@@ -216,9 +218,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B left on its disk: too little for new images"
           description: >-
-            The free space is below --min-free-disk. The node's leaderships move to nodes with more space; if there are none,
-            new images are refused. Below half of the limit it writes no checkpoints, and below a quarter it stops all writes
-            and waits.
+            Free space is below --min-free-disk. The node transfers leadership to nodes with more space. If there are
+            none, new images are rejected. Below half of the threshold it stops writing checkpoints, and below a quarter
+            it pauses all writes.
           runbook: >-
             Enlarge the disk (in Kubernetes see "Larger disks" in docs/operations/kubernetes-upgrades.md), delete images, or add shard nodes to
             move replicas to.
@@ -231,12 +233,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has too little memory for new images"
           description: >-
-            The node is near the memory limit of its container or machine. All shard groups with a replica on it refuse new
+            The node is near the memory limit of its container or machine. All shard groups with a replica on it reject new
             images; searches and deletions continue.
           runbook: >-
-            Give the node more memory, add shard nodes, or delete collections. `omma status` shows what each collection takes.
+            Add memory or shard nodes, or delete collections. `omma status` shows the memory use of each collection.
 
-      - alert: OmmaDiskFillsUp
+      - alert: OmmaDiskFillingUp
         expr: >-
           omma_disk_free_bytes < 2 * omma_disk_reserved_bytes
             or omma_disk_free_bytes < 0.15 * (omma_disk_free_bytes + sum without (store) (omma_store_bytes))
@@ -246,23 +248,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B left on its disk"
           description: >-
-            Little more than --min-free-disk is free, or less than 15 % of the free space and the stores together.
-            Checkpoints and moves of replicas need additional space.
-          runbook: Enlarge the disk or add shard nodes, before new images are refused.
+            Free space is below twice --min-free-disk, or below 15% of the space available to Omma. Checkpoints and
+            replica moves need additional space.
+          runbook: Enlarge the disk or add shard nodes, before new images are rejected.
 
       - alert: OmmaQueueFull
         expr: >-
           rate(omma_shard_rejected_total[5m]) > 0 or rate(omma_coordinator_rejected_total[5m]) > 0
-        # Waits longer than the effect of a single rejection.
+        # Longer than the rate window, so that a single rejection does not fire the alert.
         for: 6m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} refuses requests: its queue {{ $labels.queue }} is full"
+          summary: "{{ $labels.instance }} is rejecting requests: its queue {{ $labels.queue }} is full"
           description: Clients get RESOURCE_EXHAUSTED and should slow down.
           runbook: >-
             encoder: add shard nodes or a GPU. proposals, unindexed: images arrive faster than the disks or the graphs
-            can take them; slow down the ingest. reads: add shard nodes. answers: ask for fewer hits or attributes at a
+            can take them; slow down the ingest. reads: add shard nodes. answers: request fewer hits or attributes at a
             time, or raise --memory-limit-mib. disk: see OmmaDiskFull. requests: add coordinators. memory: add
             coordinators, or raise --request-memory-mib.
 
@@ -274,18 +276,18 @@ groups:
         annotations:
           summary: "{{ $value }} images of group {{ $labels.group }} are not indexed yet on {{ $labels.instance }}"
           description: >-
-            They are searched exactly, so none is missed. But searches slow down, and at --max-unindexed writes are refused.
+            They are searched exactly, so none is missed. But searches slow down, and at --max-unindexed writes are rejected.
           runbook: Slow down the ingest, or give the node more cores.
 
-      - alert: OmmaFollowerLags
+      - alert: OmmaFollowerLagging
         expr: omma_raft_follower_lag_entries > 4000
         for: 1m
         labels:
           severity: warning
         annotations:
-          summary: Node {{ $labels.peer }} lacks {{ $value }} entries of group {{ $labels.group }}
-          description: If it lags by more than --keep-logs, it needs a whole snapshot.
-          runbook: Check its disk (omma_log_fsync_seconds), CPU and network, and whether the node runs.
+          summary: Node {{ $labels.peer }} is {{ $value }} log entries behind in group {{ $labels.group }}
+          description: If it falls behind by more than --keep-logs, it needs a full snapshot.
+          runbook: Check that the node is running, and check its disk (omma_log_fsync_seconds), CPU and network.
 
       - alert: OmmaFsyncSlow
         expr: histogram_quantile(0.99, rate(omma_log_fsync_seconds_bucket[5m])) > 0.25
@@ -293,7 +295,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: One in a hundred log writes of {{ $labels.instance }} takes {{ $value | humanizeDuration }}
+          summary: The p99 fsync latency of {{ $labels.instance }} is {{ $value | humanizeDuration }}
           description: Every acknowledged write waits for a majority's fsync.
           runbook: Move the data folder to a faster disk, or find out what else uses this one.
 
@@ -305,7 +307,7 @@ groups:
         annotations:
           summary: The event loop of {{ $labels.instance }} is delayed by {{ $value | humanizeDuration }}
           description: Heartbeats are late, which can cause elections.
-          runbook: The process has too little CPU; raise its limit or move it. If it has enough, report it with its metrics.
+          runbook: Raise the CPU limit, or move the process. If it has enough CPU, report a bug and attach its metrics.
 
       - alert: OmmaJobFailed
         expr: max by (cluster, namespace, service, job, kind) (omma_jobs{state="failed"}) > 0
@@ -313,11 +315,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value }} jobs of the kind {{ $labels.kind }} have failed"
-          description: They made no progress for too long. Their work stays undone until somebody resumes them.
+          summary: "{{ $value }} {{ $labels.kind }} jobs have failed"
+          description: The jobs made no progress for too long, and remain incomplete until they are resumed.
           runbook: >-
-            `omma jobs` shows the reason. Remove its cause and run `omma jobs resume`, or give the job up with
-            `omma jobs cancel`.
+            `omma jobs` shows the error. Fix the cause and run `omma jobs resume`, or run `omma jobs cancel`.
 
       - alert: OmmaJobStuck
         expr: max by (cluster, namespace, service, job, kind) (omma_job_stalled_seconds) > 120
@@ -325,11 +326,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: A job of the kind {{ $labels.kind }} has made no progress for {{ $value | humanizeDuration }}
-          description: It tries again, and fails if this lasts (--job-progress-deadline).
+          summary: A {{ $labels.kind }} job has made no progress for {{ $value | humanizeDuration }}
+          description: The job keeps retrying, and fails after --job-progress-deadline.
           runbook: >-
-            `omma jobs` shows its problem. If there is none, the nodes are too busy to finish even one image, or a move
-            of slots is stuck.
+            `omma jobs` shows the last error. If there is none, the nodes are overloaded, or a slot move is stuck.
 
       - alert: OmmaConfigReloadFailed
         expr: omma_config_reload_failed_since_seconds > 0
@@ -337,14 +337,13 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} cannot use its new {{ $labels.files }}, since {{ $value | humanizeTimestamp }}"
+          summary: "{{ $labels.instance }} has failed to reload {{ $labels.files }} since {{ $value | humanizeTimestamp }}"
           description: >-
-            The files changed or are missing, and their new content cannot be used, so the old content stays in use. A
-            removed key is still valid, and an old certificate may expire.
+            The files are missing or invalid, so the previous configuration remains in effect. Removed keys are still
+            accepted, and the old certificate may expire.
           runbook: >-
-            The process's log names the files and the problem ("cannot be used: the old one stays"). Correct them: changes
-            are read within two seconds. If a key must be revoked at once, stop the process: it does not start with files
-            that cannot be used.
+            The log names the files and the error. Corrections take effect within two seconds. If a key must be revoked
+            immediately, stop the process: it does not start with invalid files.
 
       - alert: OmmaOpenFiles
         expr: omma_process_open_files / omma_process_max_open_files > 0.8
@@ -353,5 +352,5 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors"
-          description: At the limit it can accept no connections and open no files.
+          description: At the limit, the process cannot accept connections or open files.
           runbook: Raise the limit, and look for clients that keep opening connections.

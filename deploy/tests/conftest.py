@@ -1,4 +1,4 @@
-"""Shared by the tests: renders the chart with the real helm, once for each set of values."""
+"""Shared fixtures and helpers, which render the chart with Helm and cache the result for each set of values."""
 
 import functools
 import json
@@ -10,9 +10,9 @@ import pytest
 import yaml
 
 
-# Much faster, if PyYAML was built with it.
+# The C loader is much faster, where available.
 class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):
-    """Refuses duplicate keys, which occur if the separator between two objects is missing."""
+    """Rejects duplicate keys, which indicate a missing separator between two objects."""
 
     def construct_mapping(self, node, deep=False):
         keys = [key.value for key, _ in node.value]
@@ -23,74 +23,74 @@ class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CHART = ROOT / "helm"
 # The newest Kubernetes that the chart is rendered for. test_schemas.py has the versions for validation.
-KUBERNETES = "1.34.0"
+KUBERNETES_VERSION = "1.34.0"
 
 
-class Refused(Exception):
-    """Helm could not render the chart. The text is its output."""
+class RenderError(Exception):
+    """Helm could not render the chart. The message is its error output."""
 
 
 @functools.cache
 def render_text(values: str, *flags: str, chart: pathlib.Path = CHART, release: str = "omma", helm: str = "") -> str:
-    """Helm's output for `values`, which are JSON."""
+    """Runs `helm template` with the JSON-encoded `values`, and returns its output."""
     helm = helm or os.environ["HELM"]
     command = [helm, "template", release, str(chart), "--namespace", "search"]
-    command += ["--kube-version", KUBERNETES, "--values", "-", *flags]
-    done = subprocess.run(command, input=values, capture_output=True, text=True, timeout=300)
-    if done.returncode != 0:
-        raise Refused(done.stderr)
-    return done.stdout
+    command += ["--kube-version", KUBERNETES_VERSION, "--values", "-", *flags]
+    result = subprocess.run(command, input=values, capture_output=True, text=True, timeout=300)
+    if result.returncode != 0:
+        raise RenderError(result.stderr)
+    return result.stdout
 
 
-def render(values: dict | None = None, *flags: str, **more) -> list[dict]:
-    """The chart's objects, including hooks and tests, with `values` on top of the defaults."""
-    return parse(render_text(json.dumps(values or {}), *flags, **more))
+def render(values: dict | None = None, *flags: str, **extra) -> list[dict]:
+    """Returns the chart's objects, including hooks and tests, with `values` on top of the defaults."""
+    return parse(render_text(json.dumps(values or {}), *flags, **extra))
 
 
 @functools.cache
 def parse(text: str) -> list[dict]:
-    """The objects in helm's output. Tests share them, and must not change them."""
+    """Returns the objects in helm's output. Tests share them, and must not change them."""
     return [document for document in yaml.load_all(text, Loader) if document]
 
 
-def one(objects: list[dict], kind: str, name: str) -> dict:
-    """The object with this kind and name."""
-    found = [o for o in objects if o["kind"] == kind and o["metadata"]["name"] == name]
-    assert len(found) == 1, f"{len(found)} of {kind} {name} in {[(o['kind'], o['metadata']['name']) for o in objects]}"
-    return found[0]
+def find_object(objects: list[dict], kind: str, name: str) -> dict:
+    """Returns the object with this kind and name."""
+    matches = [obj for obj in objects if obj["kind"] == kind and obj["metadata"]["name"] == name]
+    assert len(matches) == 1, f"{len(found)} of {kind} {name} in {[(obj['kind'], obj['metadata']['name']) for obj in objects]}"
+    return matches[0]
 
 
-def pod_of(thing: dict) -> dict | None:
-    """The pod template of an object, as {metadata, spec}; None if it has none."""
-    if thing["kind"] == "Pod":
-        return thing
-    if thing["kind"] == "CronJob":
-        return thing["spec"]["jobTemplate"]["spec"]["template"]
-    return thing.get("spec", {}).get("template") if thing["kind"] in ("Deployment", "StatefulSet", "Job") else None
+def pod_template(obj: dict) -> dict | None:
+    """Returns the pod template of an object, as {metadata, spec}; None if it has none."""
+    if obj["kind"] == "Pod":
+        return obj
+    if obj["kind"] == "CronJob":
+        return obj["spec"]["jobTemplate"]["spec"]["template"]
+    return obj.get("spec", {}).get("template") if obj["kind"] in ("Deployment", "StatefulSet", "Job") else None
 
 
-def env_of(thing: dict, containers: str = "containers") -> dict:
-    """The environment of an object's first container."""
-    return {e["name"]: e.get("value", e.get("valueFrom")) for e in pod_of(thing)["spec"][containers][0]["env"]}
+def container_env(obj: dict, containers: str = "containers") -> dict:
+    """Returns the environment of an object's first container."""
+    return {e["name"]: e.get("value", e.get("valueFrom")) for e in pod_template(obj)["spec"][containers][0]["env"]}
 
 
 def egress_ports(objects: list[dict], policy: str) -> set[int]:
-    """The ports other than that of DNS which a NetworkPolicy opens to every destination."""
-    rules = one(objects, "NetworkPolicy", policy)["spec"]["egress"]
+    """Returns the ports, other than DNS, on which a NetworkPolicy allows egress to any destination."""
+    rules = find_object(objects, "NetworkPolicy", policy)["spec"]["egress"]
     return {port["port"] for rule in rules if "to" not in rule for port in rule["ports"]} - {53}
 
 
-def is_hook(thing: dict) -> bool:
-    return "helm.sh/hook" in thing["metadata"].get("annotations", {})
+def is_hook(obj: dict) -> bool:
+    return "helm.sh/hook" in obj["metadata"].get("annotations", {})
 
 
 GPU = {"shard": {"gpu": {"enabled": True, "runtimeClassName": "nvidia", "count": 2}}}
-POOL = {
+ENCODER_POOL = {
     "encoders": {"enabled": True, "autoscaling": {"prometheus": "http://prometheus.monitoring:9090"}},
     "monitoring": {"serviceMonitor": {"enabled": True}},
 }
-PLAIN = {"tls": {"enabled": False}, "auth": {"enabled": False}}
-EXISTING = {
+PLAINTEXT = {"tls": {"enabled": False}, "auth": {"enabled": False}}
+EXISTING_SECRETS = {
     "tls": {"source": "existing", "existing": {"public": "a", "coordinator": "b", "shard": "c"}},
     "auth": {"existingSecret": "keys"},
 }
@@ -126,28 +126,28 @@ OFFLINE = {
     "backup": {"schedule": "@daily", "keep": 3, "existingClaim": "backups"},
     "cli": {"toolbox": True},
 }
-ANY_POD = {
+POD_SETTINGS = {
     "extraEnv": [{"name": "A", "value": "b"}],
     "nodeSelector": {"a": "b"},
     "tolerations": [{"operator": "Exists"}],
     "podAnnotations": {"a": "b"},
 }
-SERVER = ANY_POD | {
+SERVER_SETTINGS = POD_SETTINGS | {
     "affinity": {"nodeAffinity": {}},
     "podLabels": {"tier": "server"},
     "priorityClassName": "high",
     "extraVolumes": [{"name": "extra", "configMap": {"name": "theirs"}}],
     "extraVolumeMounts": [{"name": "extra", "mountPath": "/extra"}],
 }
-# Sets of values that together cover every switch.
+# Sets of values that together exercise every option.
 MATRIX = {
     "default": {},
-    "plain": PLAIN,
-    "existing secrets": EXISTING,
+    "plain": PLAINTEXT,
+    "existing secrets": EXISTING_SECRETS,
     "cert-manager": {"tls": {"source": "certManager", "extraNames": ["search.example.com"]}},
     "cert-manager, own issuer": {"tls": {"source": "certManager", "certManager": {"issuer": "x", "kind": "ClusterIssuer"}}},
     "gpu": GPU,
-    "encoders": POOL,
+    "encoders": ENCODER_POOL,
     "monitored": MONITORED,
     "exposed and connected": EXPOSED | CONNECTED,
     "five replicas": {"cluster": {"replication": 5, "groups": 10}, "shard": {"replicas": 5}},
@@ -170,9 +170,9 @@ MATRIX = {
         "fullnameOverride": "eyes",
         "bindAddress": "[::]",
         "image": {"registry": "registry.example.com/team/", "tag": "1.2.3", "pullSecrets": ["pull"]},
-        "cli": OFFLINE["cli"] | ANY_POD,
-        "coordinator": SERVER | {"extraArgs": ["--max-requests=9"], "service": {"annotations": {"a": "b"}}},
-        "shard": SERVER | {
+        "cli": OFFLINE["cli"] | POD_SETTINGS,
+        "coordinator": SERVER_SETTINGS | {"extraArgs": ["--max-requests=9"], "service": {"annotations": {"a": "b"}}},
+        "shard": SERVER_SETTINGS | {
             "extraArgs": ["--max-unindexed=9"],
             "persistence": {"storageClass": "fast", "whenDeleted": "Delete", "whenScaled": "Delete"},
         },
@@ -183,12 +183,12 @@ MATRIX = {
         },
     },
 }
-# An upgrade renders other objects than an install.
+# Installs and upgrades render different objects.
 EVENTS = {"install": (), "upgrade": ("--is-upgrade",)}
 
 
 @pytest.fixture(params=[(name, event) for name in MATRIX for event in EVENTS], ids=lambda p: f"{p[0]}, {p[1]}")
 def objects(request) -> list[dict]:
-    """The chart, for each set of values of the matrix, installed and upgraded."""
+    """Returns the chart, for each set of values of the matrix, installed and upgraded."""
     name, event = request.param
     return render(MATRIX[name], *EVENTS[event])

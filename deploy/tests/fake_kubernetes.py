@@ -1,5 +1,4 @@
-"""Simulates the Kubernetes API as far as helm uses it: keeps objects in memory and reports all of them as ready, but runs
-nothing."""
+"""A fake Kubernetes API server for Helm. It stores objects in memory and reports them as ready, but runs nothing."""
 
 import contextlib
 import http.server
@@ -29,17 +28,17 @@ KINDS = {
     "rbac.authorization.k8s.io/v1": {"roles": "Role", "rolebindings": "RoleBinding"},
     "cert-manager.io/v1": {"certificates": "Certificate", "issuers": "Issuer", "clusterissuers": "ClusterIssuer"},
 }
-NUMBERS = itertools.count(1)
+SEQUENCE = itertools.count(1)
 
 
-def root(version: str) -> str:
+def api_root(version: str) -> str:
     return ("/apis/" if "/" in version else "/api/") + version
 
 
 def discovery() -> dict[str, dict]:
-    """Answers to discovery requests, by path."""
+    """Returns the responses to discovery requests, by path."""
     groups = []
-    answers = {
+    responses = {
         "/version": {"major": "1", "minor": "34", "gitVersion": "v1.34.0"},
         "/api": {"kind": "APIVersions", "versions": ["v1"]},
         "/apis": {"kind": "APIGroupList", "groups": groups},
@@ -50,17 +49,17 @@ def discovery() -> dict[str, dict]:
             {"name": name, "singularName": kind.lower(), "kind": kind, "namespaced": kind != "ClusterIssuer", "verbs": verbs}
             for name, kind in kinds.items()
         ]
-        answers[root(version)] = {"kind": "APIResourceList", "groupVersion": version, "resources": resources}
+        responses[api_root(version)] = {"kind": "APIResourceList", "groupVersion": version, "resources": resources}
         if "/" in version:
             group, number = version.split("/")
-            named = {"groupVersion": version, "version": number}
-            groups.append({"name": group, "versions": [named], "preferredVersion": named})
-    return answers | validation()
+            group_version = {"groupVersion": version, "version": number}
+            groups.append({"name": group, "versions": [group_version], "preferredVersion": group_version})
+    return responses | validation()
 
 
 def validation() -> dict[str, dict]:
     """Claims to validate fields, so that helm does not request the schemas. test_schemas.py checks them."""
-    answers: dict[str, dict] = {"/openapi/v3": {"paths": {}}}
+    responses: dict[str, dict] = {"/openapi/v3": {"paths": {}}}
     flag = {"name": "fieldValidation", "in": "query", "schema": {"type": "string"}}
     for version, kinds in KINDS.items():
         group, _, number = version.rpartition("/")
@@ -68,85 +67,86 @@ def validation() -> dict[str, dict]:
         for resource, kind in kinds.items():
             names = {"group": group, "version": number, "kind": kind}
             paths[f"/{resource}"] = {"patch": {"parameters": [flag], "responses": {}, "x-kubernetes-group-version-kind": names}}
-        where = f"/openapi/v3{root(version)}"
-        answers["/openapi/v3"]["paths"][root(version).lstrip("/")] = {"serverRelativeURL": where}
-        answers[where] = {"openapi": "3.0.0", "info": {"title": "fake", "version": "1"}, "paths": paths}
-    return answers
+        location = f"/openapi/v3{api_root(version)}"
+        responses["/openapi/v3"]["paths"][api_root(version).lstrip("/")] = {"serverRelativeURL": location}
+        responses[location] = {"openapi": "3.0.0", "info": {"title": "fake", "version": "1"}, "paths": paths}
+    return responses
 
 
-def path_of(thing: dict) -> str:
+def object_path(obj: dict) -> str:
     """Path of an object, in the namespace `search` if it has one."""
-    version, kind, name = thing["apiVersion"], thing["kind"], thing["metadata"]["name"]
-    resource = next(resource for resource, of in KINDS[version].items() if of == kind)
-    where = "" if kind == "ClusterIssuer" else "namespaces/search/"
-    return f"{root(version)}/{where}{resource}/{name}"
+    version = obj["apiVersion"]
+    kind = obj["kind"]
+    name = obj["metadata"]["name"]
+    resource = next(resource for resource, resource_kind in KINDS[version].items() if resource_kind == kind)
+    location = "" if kind == "ClusterIssuer" else "namespaces/search/"
+    return f"{api_root(version)}/{location}{resource}/{name}"
 
 
-def merged(old, patch):
+def apply_patch(old, patch):
     """Applies a merge patch. Lists are replaced, although Kubernetes merges some of them by name."""
     if not isinstance(patch, dict) or not isinstance(old, dict):
         return patch
-    both = old | {key: merged(old.get(key), value) for key, value in patch.items() if not key.startswith("$")}
-    return {key: value for key, value in both.items() if value is not None}
+    merged = old | {key: apply_patch(old.get(key), value) for key, value in patch.items() if not key.startswith("$")}
+    return {key: value for key, value in merged.items() if value is not None}
 
 
 class Kubernetes:
     """The objects by path, including those that helm creates, changes and deletes."""
 
     def __init__(self, *objects: dict):
-        self.objects = {path_of(thing): thing for thing in objects}
-        # Called with every object that is created or changed, before it is stored. May change the object. An exception
-        # becomes the answer.
-        self.on_change: Callable[[dict], None] = lambda thing: None
+        self.objects = {object_path(obj): obj for obj in objects}
+        # Called before an object is created or updated, and may modify it. A RuntimeError becomes an error response.
+        self.on_change: Callable[[dict], None] = lambda obj: None
 
-    def keep(self, path: str, thing: dict) -> dict:
-        thing["metadata"].update({"namespace": "search", "resourceVersion": str(next(NUMBERS)), "uid": path})
-        self.on_change(thing)
-        self.ready(thing)
-        self.objects[path] = thing
-        return thing
+    def store(self, path: str, obj: dict) -> dict:
+        obj["metadata"].update({"namespace": "search", "resourceVersion": str(next(SEQUENCE)), "uid": path})
+        self.on_change(obj)
+        self.mark_ready(obj)
+        self.objects[path] = obj
+        return obj
 
-    def ready(self, thing: dict):
-        """The status that helm waits for."""
-        replicas = thing.get("spec", {}).get("replicas", 1)
+    def mark_ready(self, obj: dict):
+        """Sets the status that Helm waits for."""
+        replicas = obj.get("spec", {}).get("replicas", 1)
         kinds = ("replicas", "readyReplicas", "updatedReplicas", "availableReplicas", "currentReplicas")
         counts: dict = {name: replicas for name in kinds}
-        if thing["kind"] == "StatefulSet":
-            thing["status"] = counts
-        elif thing["kind"] == "Service":
-            thing["spec"].setdefault("clusterIP", "10.0.0.1")
-        elif thing["kind"] == "Deployment":
+        if obj["kind"] == "StatefulSet":
+            obj["status"] = counts
+        elif obj["kind"] == "Service":
+            obj["spec"].setdefault("clusterIP", "10.0.0.1")
+        elif obj["kind"] == "Deployment":
             available = {"type": "Available", "status": "True"}
             progressing = {"type": "Progressing", "status": "True", "reason": "NewReplicaSetAvailable"}
-            thing["status"] = counts | {"conditions": [available, progressing]}
-            metadata = {name: thing["metadata"][name] for name in ("name", "namespace")}
-            owner = {"apiVersion": "apps/v1", "kind": "Deployment", "controller": True, "uid": thing["metadata"]["uid"]}
-            metadata |= {"labels": thing["spec"]["selector"]["matchLabels"], "ownerReferences": [owner | {"name": metadata["name"]}]}
-            copy = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": metadata, "spec": thing["spec"], "status": counts}
-            self.objects[path_of(copy)] = copy
+            obj["status"] = counts | {"conditions": [available, progressing]}
+            metadata = {name: obj["metadata"][name] for name in ("name", "namespace")}
+            owner = {"apiVersion": "apps/v1", "kind": "Deployment", "controller": True, "uid": obj["metadata"]["uid"]}
+            metadata |= {"labels": obj["spec"]["selector"]["matchLabels"], "ownerReferences": [owner | {"name": metadata["name"]}]}
+            copy = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": metadata, "spec": obj["spec"], "status": counts}
+            self.objects[object_path(copy)] = copy
 
     def get(self, kind: str, name: str, version: str = "v1") -> dict | None:
-        return self.objects.get(path_of({"apiVersion": version, "kind": kind, "metadata": {"name": name}}))
+        return self.objects.get(object_path({"apiVersion": version, "kind": kind, "metadata": {"name": name}}))
 
-    def listed(self, folder: str, query: dict[str, str]) -> list[dict]:
-        """The objects in a folder that match the selectors, which may only contain equations."""
-        things = [o for path, o in self.objects.items() if path.rsplit("/", 1)[0] == folder]
+    def select(self, folder: str, query: dict[str, str]) -> list[dict]:
+        """Returns the objects under a path that match the selectors. Only equality-based selectors are supported."""
+        objects = [obj for path, obj in self.objects.items() if path.rsplit("/", 1)[0] == folder]
         labels = dict(pair.split("=") for pair in query.get("labelSelector", "").split(",") if "=" in pair)
         name = query.get("fieldSelector", "").removeprefix("metadata.name=")
         return [
-            o
-            for o in things
-            if labels.items() <= o["metadata"].get("labels", {}).items() and name in ("", o["metadata"]["name"])
+            obj
+            for obj in objects
+            if labels.items() <= obj["metadata"].get("labels", {}).items() and name in ("", obj["metadata"]["name"])
         ]
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
-    """The Kubernetes API for `world`."""
+    """Serves the Kubernetes API from `state`."""
 
-    world: Kubernetes
-    said = discovery()
+    state: Kubernetes
+    discovery_responses = discovery()
 
-    def answer(self, status: int, body: dict):
+    def respond(self, status: int, body: dict):
         text = json.dumps(body).encode()
         self.send_response(status)
         self.send_header("Content-Type", "application/json")
@@ -156,95 +156,98 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def fail(self, status: int, reason: str):
         body = {"kind": "Status", "apiVersion": "v1", "status": "Failure", "reason": reason, "message": reason, "code": status}
-        self.answer(status, body)
+        self.respond(status, body)
 
-    def asked(self) -> tuple[str, dict[str, str]]:
+    def parse_url(self) -> tuple[str, dict[str, str]]:
         url = urllib.parse.urlsplit(self.path)
         return url.path, dict(urllib.parse.parse_qsl(url.query))
 
-    def sent(self) -> dict:
-        """The object in a request."""
+    def read_object(self) -> dict:
+        """Parses the object in the request body."""
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         return wire.secret(body) if body.startswith(b"k8s\0") else json.loads(body or "{}")
 
     def do_GET(self):
-        path, query = self.asked()
-        found = self.said.get(path) or self.world.objects.get(path)
+        path, query = self.parse_url()
+        body = self.discovery_responses.get(path) or self.state.objects.get(path)
         kind = next((kinds[path.rsplit("/", 1)[-1]] for v, kinds in KINDS.items() if path.rsplit("/", 1)[-1] in kinds), None)
-        if found:
-            self.answer(200, found)
+        if body:
+            self.respond(200, body)
         elif not kind:
             self.fail(404, "NotFound")
         elif query.get("watch"):
-            self.watch(kind, self.world.listed(path, query), query)
+            self.watch(kind, self.state.select(path, query), query)
         else:
             version = "/".join(path.split("/namespaces/")[0].split("/")[2:])
-            items = self.world.listed(path, query)
-            self.answer(200, {"apiVersion": version, "kind": f"{kind}List", "metadata": {"resourceVersion": "1"}, "items": items})
+            items = self.state.select(path, query)
+            self.respond(200, {"apiVersion": version, "kind": f"{kind}List", "metadata": {"resourceVersion": "1"}, "items": items})
 
-    def watch(self, kind: str, things: list[dict], query: dict[str, str]):
+    def watch(self, kind: str, objects: list[dict], query: dict[str, str]):
         """Sends the current objects, then nothing until the client's timeout."""
         self.send_response(200)
         self.send_header("Content-Type", "application/json")
         self.end_headers()
-        events = [{"type": "ADDED", "object": thing} for thing in things]
+        events = [{"type": "ADDED", "object": obj} for obj in objects]
         if query.get("sendInitialEvents") == "true":
-            done = {"resourceVersion": "1", "annotations": {"k8s.io/initial-events-end": "true"}}
+            bookmark = {"resourceVersion": "1", "annotations": {"k8s.io/initial-events-end": "true"}}
             version = next(v for v, kinds in KINDS.items() if kind in kinds.values())
-            events.append({"type": "BOOKMARK", "object": {"apiVersion": version, "kind": kind, "metadata": done}})
+            events.append({"type": "BOOKMARK", "object": {"apiVersion": version, "kind": kind, "metadata": bookmark}})
         with contextlib.suppress(OSError):
             for event in events:
                 self.wfile.write(json.dumps(event).encode() + b"\n")
             self.wfile.flush()
             time.sleep(1)
 
-    def change(self, status: int, path: str, thing: dict):
+    def store_and_respond(self, status: int, path: str, obj: dict):
         try:
-            self.answer(status, self.world.keep(path, thing))
-        except RuntimeError as why:
-            self.fail(500, str(why))
+            self.respond(status, self.state.store(path, obj))
+        except RuntimeError as error:
+            self.fail(500, str(error))
 
     def do_POST(self):
-        path, _ = self.asked()
-        thing = self.sent()
-        path = f"{path}/{thing['metadata']['name']}"
-        if path in self.world.objects:
+        path, _ = self.parse_url()
+        obj = self.read_object()
+        path = f"{path}/{obj['metadata']['name']}"
+        if path in self.state.objects:
             return self.fail(409, "AlreadyExists")
-        self.change(201, path, thing)
+        self.store_and_respond(201, path, obj)
 
     def do_PUT(self):
-        path, _ = self.asked()
-        self.change(200, path, self.sent())
+        path, _ = self.parse_url()
+        self.store_and_respond(200, path, self.read_object())
 
     def do_PATCH(self):
-        path, _ = self.asked()
-        patch = self.sent()
-        if path not in self.world.objects:
+        path, _ = self.parse_url()
+        patch = self.read_object()
+        if path not in self.state.objects:
             # Server-side apply creates missing objects.
             if self.headers.get("Content-Type", "").startswith("application/apply-patch"):
-                return self.change(201, path, patch)
+                return self.store_and_respond(201, path, patch)
             return self.fail(404, "NotFound")
-        self.change(200, path, merged(self.world.objects[path], patch))
+        self.store_and_respond(200, path, apply_patch(self.state.objects[path], patch))
 
     def do_DELETE(self):
-        path, _ = self.asked()
+        path, _ = self.parse_url()
         self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        gone = self.world.objects.pop(path, None)
-        self.answer(200, gone) if gone else self.fail(404, "NotFound")
+        deleted = self.state.objects.pop(path, None)
+        if deleted:
+            self.respond(200, deleted)
+        else:
+            self.fail(404, "NotFound")
 
     def log_message(self, *_):
         pass
 
 
 def shard_pods(replicas: int) -> dict:
-    """The StatefulSet of the release `omma`."""
+    """Returns the StatefulSet of the release `omma`."""
     return {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "omma-shard"}, "spec": {"replicas": replicas}}
 
 
 @contextlib.contextmanager
-def serving(world: Kubernetes, folder: pathlib.Path) -> Iterator[str]:
+def serving(state: Kubernetes, folder: pathlib.Path) -> Iterator[str]:
     """Serves the API; returns the path of a new kubeconfig in `folder`."""
-    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), type("Serving", (Handler,), {"world": world}))
+    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), type("Serving", (Handler,), {"state": state}))
     server.daemon_threads = True
     threading.Thread(target=server.serve_forever, args=[0.02], daemon=True).start()
     config = {

@@ -6,50 +6,50 @@ import subprocess
 
 import pytest
 import yaml
-from conftest import MONITORED, OFFLINE, ROOT, one, render
+from conftest import MONITORED, OFFLINE, ROOT, find_object, render
 
 PROMETHEUS = ROOT / "deploy" / "prometheus"
 # Labels that distinguish the clusters in one Prometheus.
-APART = ["cluster", "namespace", "service", "job"]
+CLUSTER_LABELS = ["cluster", "namespace", "service", "job"]
 
 
-def rules(text: str) -> list[dict]:
+def parse_rules(text: str) -> list[dict]:
     return [rule for group in yaml.safe_load(text)["groups"] for rule in group["rules"]]
 
 
-def static() -> list[dict]:
-    return rules((PROMETHEUS / "alerts.yaml").read_text())
+def static_rules() -> list[dict]:
+    return parse_rules((PROMETHEUS / "alerts.yaml").read_text())
 
 
 def test_rules_aggregate_each_cluster_separately():
-    sums = 0
-    for rule in static():
+    aggregations = 0
+    for rule in static_rules():
         assert not re.search(r"\b(sum|min|max|count|avg|group)\s*\(", rule["expr"]), f"{rule['alert']} aggregates over all clusters"
         for labels in re.findall(r"\bby \(([^)]*)\)", rule["expr"]):
             # Only the job tells whether a target is a process of Omma.
-            apart = ["cluster", "job"] if rule["alert"] == "OmmaProcessDown" else APART
-            assert labels.split(", ")[: len(apart)] == apart, rule["alert"]
-            sums += 1
-    assert sums > 10
+            expected_labels = ["cluster", "job"] if rule["alert"] == "OmmaProcessDown" else CLUSTER_LABELS
+            assert labels.split(", ")[: len(expected_labels)] == expected_labels, rule["alert"]
+            aggregations += 1
+    assert aggregations > 10
 
 
 def test_every_alert_has_a_promtool_test():
     tests = (PROMETHEUS / "alerts.test.yaml").read_text()
-    names = [rule["alert"] for rule in static()]
+    names = [rule["alert"] for rule in static_rules()]
     assert len(names) == len(set(names)) > 20
     for name in names:
         assert re.search(rf'alertname="{name}"[^}}]*}}\', value: [1-9]|alertname="{name}".*\n.*\n\s+exp_samples: \[.*value: 1', tests), name
 
 
 def test_one_scrape_per_minute_is_enough_for_rates():
-    windows = [w for rule in static() for w in re.findall(r"\[(\w+)(?::\w*)?\]", rule["expr"])]
+    windows = [w for rule in static_rules() for w in re.findall(r"\[(\w+)(?::\w*)?\]", rule["expr"])]
     assert len(windows) > 10
     for window in windows:
         assert window.endswith(("h", "d")) or int(window.removesuffix("m")) >= 5, window
 
 
 def test_every_alert_has_a_runbook():
-    groups = one(render(MONITORED | OFFLINE), "PrometheusRule", "omma")["spec"]["groups"]
+    groups = find_object(render(MONITORED | OFFLINE), "PrometheusRule", "omma")["spec"]["groups"]
     for rule in (rule for group in groups for rule in group["rules"]):
         assert rule["labels"]["severity"] in ("critical", "warning"), rule["alert"]
         assert {"summary", "description", "runbook"} == rule["annotations"].keys(), rule["alert"]
@@ -58,35 +58,35 @@ def test_every_alert_has_a_runbook():
 def test_the_dashboard_shows_one_cluster():
     dashboard = json.loads((ROOT / "deploy" / "grafana" / "omma.json").read_text())
     variables = {v["name"]: v for v in dashboard["templating"]["list"]}
-    shown = 0
+    selector_count = 0
     for panel in dashboard["panels"]:
         for target in panel.get("targets", []):
             for selector in re.findall(r"omma_\w+(\{[^}]*\})?", target["expr"]):
-                for label in APART:
+                for label in CLUSTER_LABELS:
                     assert f'{label}="${label}"' in selector, f"{panel['title']}: {target['expr']}"
-                shown += 1
-    assert shown > 45
-    for name in APART:
+                selector_count += 1
+    assert selector_count > 45
+    for name in CLUSTER_LABELS:
         assert not variables[name]["includeAll"] and not variables[name]["multi"], name
-    assert all(f'{label}=\"${label}\"' in variables["instance"]["query"] for label in APART)
+    assert all(f'{label}=\"${label}\"' in variables["instance"]["query"] for label in CLUSTER_LABELS)
 
 
-def of_the_release(values: dict) -> list[dict]:
-    """The alerts that only the chart can have, because it knows the expected number of pods."""
-    groups = one(render(values), "PrometheusRule", "omma")["spec"]["groups"]
+def release_alerts(values: dict) -> list[dict]:
+    """Returns the alerts that the chart adds for a release."""
+    groups = find_object(render(values), "PrometheusRule", "omma")["spec"]["groups"]
     return [rule for group in groups if group["name"] == "omma-release" for rule in group["rules"]]
 
 
 def test_the_chart_reports_missing_pods():
     values = MONITORED | {"shard": {"replicas": 5}, "coordinator": {"autoscaling": {"enabled": True, "minReplicas": 4}}}
-    expressions = {rule["alert"]: rule["expr"] for rule in of_the_release(values)}
+    expressions = {rule["alert"]: rule["expr"] for rule in release_alerts(values)}
     assert expressions["OmmaShardNodesMissing"].endswith("< 5") and expressions["OmmaCoordinatorsMissing"].endswith("< 4")
     for expression in expressions.values():
-        assert '{namespace="search",service="omma-metrics"}' in expression, "of this release only"
-    assert of_the_release({"monitoring": {"prometheusRule": {"enabled": True}}}) == [], "without the ServiceMonitor, the labels are unknown"
+        assert '{namespace="search",service="omma-metrics"}' in expression, "the alert must select only this release"
+    assert release_alerts({"monitoring": {"prometheusRule": {"enabled": True}}}) == [], "without the ServiceMonitor, the labels are unknown"
 
 
-TEST_OF_THE_RELEASE = """
+RELEASE_ALERT_TESTS = """
 rule_files: [rules.yaml]
 evaluation_interval: 15s
 tests:
@@ -114,14 +114,14 @@ tests:
 
 
 def test_promtool_accepts_the_rules(tmp_path):
-    groups = one(render(MONITORED), "PrometheusRule", "omma")["spec"]["groups"]
+    groups = find_object(render(MONITORED), "PrometheusRule", "omma")["spec"]["groups"]
     (tmp_path / "rules.yaml").write_text(yaml.safe_dump({"groups": groups}))
-    (tmp_path / "test.yaml").write_text(TEST_OF_THE_RELEASE)
+    (tmp_path / "test.yaml").write_text(RELEASE_ALERT_TESTS)
     for folder, file in ((PROMETHEUS, "alerts.test.yaml"), (tmp_path, "test.yaml")):
-        done = subprocess.run(["promtool", "test", "rules", file], cwd=folder, capture_output=True, text=True)
-        assert done.returncode == 0, done.stdout + done.stderr
-    done = subprocess.run(["promtool", "check", "rules", "rules.yaml"], cwd=tmp_path, capture_output=True, text=True)
-    assert done.returncode == 0, done.stderr
+        result = subprocess.run(["promtool", "test", "rules", file], cwd=folder, capture_output=True, text=True)
+        assert result.returncode == 0, result.stdout + result.stderr
+    result = subprocess.run(["promtool", "check", "rules", "rules.yaml"], cwd=tmp_path, capture_output=True, text=True)
+    assert result.returncode == 0, result.stderr
 
 
 @pytest.mark.parametrize(
@@ -135,16 +135,16 @@ def test_promtool_accepts_the_rules(tmp_path):
     ],
 )
 def test_a_backup_is_too_old_after_26_hours(tmp_path, hours, fires):
-    """`hours` has the times in the CronJob's metrics. It is hour 30."""
-    groups = one(render(MONITORED | OFFLINE), "PrometheusRule", "omma")["spec"]["groups"]
+    """`hours` maps each CronJob metric to its timestamp in hours. The alert is evaluated at hour 30."""
+    groups = find_object(render(MONITORED | OFFLINE), "PrometheusRule", "omma")["spec"]["groups"]
     (tmp_path / "rules.yaml").write_text(yaml.safe_dump({"groups": [g for g in groups if g["name"] == "omma-backup"]}))
     times = [(name, "search", hour) for name, hour in hours.items()] + [("status_last_successful_time", "other", 29)]
     series = [
-        {"series": f'kube_cronjob_{name}{{namespace="{space}",cronjob="omma-backup"}}', "values": f"{hour * 3600}x360"}
-        for name, space, hour in times
+        {"series": f'kube_cronjob_{name}{{namespace="{namespace}",cronjob="omma-backup"}}', "values": f"{hour * 3600}x360"}
+        for name, namespace, hour in times
     ]
     firing = {"expr": 'count(ALERTS{alertstate="firing"})', "eval_time": "30h", "exp_samples": [{"labels": "{}", "value": 1}] * fires}
     test = {"interval": "5m", "input_series": series, "promql_expr_test": [firing]}
     (tmp_path / "test.yaml").write_text(yaml.safe_dump({"rule_files": ["rules.yaml"], "evaluation_interval": "5m", "tests": [test]}))
-    done = subprocess.run(["promtool", "test", "rules", "test.yaml"], cwd=tmp_path, capture_output=True, text=True)
-    assert done.returncode == 0, done.stdout + done.stderr
+    result = subprocess.run(["promtool", "test", "rules", "test.yaml"], cwd=tmp_path, capture_output=True, text=True)
+    assert result.returncode == 0, result.stdout + result.stderr

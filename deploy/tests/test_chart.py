@@ -7,52 +7,52 @@ import shutil
 
 import pytest
 import yaml
-from conftest import CHART, EXISTING, GPU, MATRIX, MONITORED, PLAIN, Refused, env_of, one, parse, pod_of, render, render_text
+from conftest import CHART, EXISTING_SECRETS, GPU, MATRIX, MONITORED, PLAINTEXT, RenderError, container_env, find_object, parse, pod_template, render, render_text
 from fake_kubernetes import kubernetes
 
 
 def shard(values=None, *flags) -> dict:
-    return next(o for o in render(values, *flags) if o["kind"] == "StatefulSet")
+    return next(obj for obj in render(values, *flags) if obj["kind"] == "StatefulSet")
 
 
 def coordinator(values=None) -> dict:
-    return next(o for o in render(values) if o["kind"] == "Deployment")
+    return next(obj for obj in render(values) if obj["kind"] == "Deployment")
 
 
 def test_shard_nodes_find_each_other():
     objects = render({"shard": {"replicas": 4}})
-    peers = one(objects, "ConfigMap", "omma-shard-peers")["data"]["peers"].split(",")
+    peers = find_object(objects, "ConfigMap", "omma-shard-peers")["data"]["peers"].split(",")
     assert peers == [f"omma-shard-{n}.omma-shard-peers.search.svc:7701" for n in range(4)]
-    service = one(objects, "Service", "omma-shard-peers")["spec"]
+    service = find_object(objects, "Service", "omma-shard-peers")["spec"]
     assert service["publishNotReadyAddresses"] is True and service["clusterIP"] == "None"
-    thing = shard()
-    assert thing["spec"]["podManagementPolicy"] == "Parallel"
-    assert thing["spec"]["serviceName"] == "omma-shard-peers"
-    advertised = env_of(thing)["OMMA_ADVERTISE"].replace("$(POD_NAME)", "omma-shard-0")
+    obj = shard()
+    assert obj["spec"]["podManagementPolicy"] == "Parallel"
+    assert obj["spec"]["serviceName"] == "omma-shard-peers"
+    advertised = container_env(obj)["OMMA_ADVERTISE"].replace("$(POD_NAME)", "omma-shard-0")
     assert advertised == peers[0]
 
 
-def test_coordinators_ask_ready_nodes_only():
-    service = one(render(), "Service", "omma-shard")["spec"]
+def test_coordinators_discover_ready_nodes_only():
+    service = find_object(render(), "Service", "omma-shard")["spec"]
     assert service["clusterIP"] == "None" and "publishNotReadyAddresses" not in service
-    assert env_of(coordinator())["OMMA_SHARD_NODES"] == "omma-shard.search.svc:7701"
+    assert container_env(coordinator())["OMMA_SHARD_NODES"] == "omma-shard.search.svc:7701"
 
 
 def test_scaling_does_not_restart_the_pods_that_stay():
-    assert pod_of(shard({"shard": {"replicas": 3}})) == pod_of(shard({"shard": {"replicas": 4}}))
-    assert pod_of(coordinator({"shard": {"replicas": 3}})) == pod_of(coordinator({"shard": {"replicas": 4}}))
+    assert pod_template(shard({"shard": {"replicas": 3}})) == pod_template(shard({"shard": {"replicas": 4}}))
+    assert pod_template(coordinator({"shard": {"replicas": 3}})) == pod_template(coordinator({"shard": {"replicas": 4}}))
 
 
 def test_a_new_version_of_the_chart_alone_restarts_nothing():
-    for thing in (coordinator(), shard()):
-        assert not [name for name in pod_of(thing)["metadata"]["labels"] if "version" in name or "chart" in name]
+    for obj in (coordinator(), shard()):
+        assert not [name for name in pod_template(obj)["metadata"]["labels"] if "version" in name or "chart" in name]
 
 
 def test_certificates_have_the_names_of_the_servers():
     certificates = {
-        o["metadata"]["name"]: o["spec"]
-        for o in render({"tls": {"source": "certManager", "extraNames": ["search.example.com"]}})
-        if o["kind"] == "Certificate"
+        obj["metadata"]["name"]: obj["spec"]
+        for obj in render({"tls": {"source": "certManager", "extraNames": ["search.example.com"]}})
+        if obj["kind"] == "Certificate"
     }
     assert certificates["omma-shard"]["uris"] == ["omma://shard"]
     assert certificates["omma-coordinator"]["uris"] == ["omma://coordinator"]
@@ -65,24 +65,24 @@ def test_certificates_have_the_names_of_the_servers():
 
 def test_a_custom_issuer_only_signs_the_public_certificate():
     objects = render(MATRIX["cert-manager, own issuer"])
-    issuers = {o["metadata"]["name"]: o["spec"]["issuerRef"]["name"] for o in objects if o["kind"] == "Certificate"}
+    issuers = {obj["metadata"]["name"]: obj["spec"]["issuerRef"]["name"] for obj in objects if obj["kind"] == "Certificate"}
     assert issuers == {"omma-ca": "omma-self-signed", "omma-public": "x", "omma-coordinator": "omma-ca", "omma-shard": "omma-ca"}
 
 
 def test_a_custom_issuer_does_not_sign_for_localhost():
     values = {"tls": {"source": "certManager", "certManager": {"issuer": "x"}}}
-    [public] = [o["spec"] for o in render(values) if o["kind"] == "Certificate" and o["metadata"]["name"] == "omma-public"]
+    [public] = [obj["spec"] for obj in render(values) if obj["kind"] == "Certificate" and obj["metadata"]["name"] == "omma-public"]
     assert "localhost" not in public["dnsNames"] and "omma.search.svc" in public["dnsNames"]
     values["tls"]["extraNames"] = ["localhost", "omma"]
-    [public] = [o["spec"] for o in render(values) if o["kind"] == "Certificate" and o["metadata"]["name"] == "omma-public"]
+    [public] = [obj["spec"] for obj in render(values) if obj["kind"] == "Certificate" and obj["metadata"]["name"] == "omma-public"]
     assert sorted(public["dnsNames"]).count("omma") == 1 and "localhost" in public["dnsNames"], "users can add localhost"
 
 
-def in_cluster(tmp_path, values: dict, *there: dict) -> list[dict]:
-    """The chart, rendered for an install into a cluster with these objects."""
-    with kubernetes(tmp_path, *there) as kubeconfig:
-        look = ("--dry-run=server", "--kubeconfig", kubeconfig, "--api-versions", "cert-manager.io/v1")
-        return parse(render_text(json.dumps(values), *look))
+def render_in_cluster(tmp_path, values: dict, *existing: dict) -> list[dict]:
+    """Returns the chart, rendered for an install into a cluster with these objects."""
+    with kubernetes(tmp_path, *existing) as kubeconfig:
+        flags = ("--dry-run=server", "--kubeconfig", kubeconfig, "--api-versions", "cert-manager.io/v1")
+        return parse(render_text(json.dumps(values), *flags))
 
 
 def issuer(kind: str, spec: dict) -> dict:
@@ -93,65 +93,65 @@ def secret(name: str, *keys: str) -> dict:
     return {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": {key: "eA==" for key in keys}}
 
 
-def test_acme_issuers_are_refused(tmp_path):
+def test_acme_issuers_are_rejected(tmp_path):
     for kind in ("Issuer", "ClusterIssuer"):
         values = {"tls": {"source": "certManager", "certManager": {"issuer": "x", "kind": kind}}}
-        with pytest.raises(Refused, match="is an ACME issuer"):
-            in_cluster(tmp_path, values, issuer(kind, {"acme": {"server": "https://acme.example.com"}}))
-        in_cluster(tmp_path, values, issuer(kind, {"ca": {"secretName": "authority"}}))
-        in_cluster(tmp_path, values)
+        with pytest.raises(RenderError, match="is an ACME issuer"):
+            render_in_cluster(tmp_path, values, issuer(kind, {"acme": {"server": "https://acme.example.com"}}))
+        render_in_cluster(tmp_path, values, issuer(kind, {"ca": {"secretName": "authority"}}))
+        render_in_cluster(tmp_path, values)
 
 
-def test_incomplete_secrets_are_refused(tmp_path):
-    whole = [secret(name, "tls.crt", "tls.key", "ca.crt") for name in "abc"]
+def test_incomplete_secrets_are_rejected(tmp_path):
+    complete_secrets = [secret(name, "tls.crt", "tls.key", "ca.crt") for name in "abc"]
     keys = secret("keys", "keys", "admin")
-    in_cluster(tmp_path, EXISTING, *whole, keys)
-    in_cluster(tmp_path, EXISTING)
-    with pytest.raises(Refused, match="The secret a has no ca.crt"):
-        in_cluster(tmp_path, EXISTING, secret("a", "tls.crt", "tls.key"), *whole[1:], keys)
-    with pytest.raises(Refused, match="The secret c has no tls.key"):
-        in_cluster(tmp_path, EXISTING, *whole[:2], secret("c", "tls.crt", "ca.crt"), keys)
-    with pytest.raises(Refused, match="The secret keys has no admin"):
-        in_cluster(tmp_path, EXISTING, *whole, secret("keys", "keys"))
-    with pytest.raises(Refused, match="The secret omma-tls-public has no ca.crt"):
-        in_cluster(tmp_path, MATRIX["cert-manager, own issuer"], secret("omma-tls-public", "tls.crt", "tls.key"))
+    render_in_cluster(tmp_path, EXISTING_SECRETS, *complete_secrets, keys)
+    render_in_cluster(tmp_path, EXISTING_SECRETS)
+    with pytest.raises(RenderError, match="The secret a has no ca.crt"):
+        render_in_cluster(tmp_path, EXISTING_SECRETS, secret("a", "tls.crt", "tls.key"), *complete_secrets[1:], keys)
+    with pytest.raises(RenderError, match="The secret c has no tls.key"):
+        render_in_cluster(tmp_path, EXISTING_SECRETS, *complete_secrets[:2], secret("c", "tls.crt", "ca.crt"), keys)
+    with pytest.raises(RenderError, match="The secret keys has no admin"):
+        render_in_cluster(tmp_path, EXISTING_SECRETS, *complete_secrets, secret("keys", "keys"))
+    with pytest.raises(RenderError, match="The secret omma-tls-public has no ca.crt"):
+        render_in_cluster(tmp_path, MATRIX["cert-manager, own issuer"], secret("omma-tls-public", "tls.crt", "tls.key"))
 
 
 def test_the_default_model_of_running_pods_cannot_change(tmp_path):
     running = copy.deepcopy(shard({"models": {"default": "siglip2"}})) | {"status": {"readyReplicas": 3}}
     running["metadata"]["annotations"] |= {"meta.helm.sh/release-name": "omma", "meta.helm.sh/release-namespace": "search"}
-    in_cluster(tmp_path, {"models": {"default": "/models/siglip2", "volume": {"emptyDir": {}}}}, running)
-    with pytest.raises(Refused, match="cannot change from siglip2"):
-        in_cluster(tmp_path, {"models": {"extra": ["dinov2-small"]}}, running)
+    render_in_cluster(tmp_path, {"models": {"default": "/models/siglip2", "volume": {"emptyDir": {}}}}, running)
+    with pytest.raises(RenderError, match="cannot change from siglip2"):
+        render_in_cluster(tmp_path, {"models": {"extra": ["dinov2-small"]}}, running)
 
 
-def test_common_labels_do_not_replace_the_charts_own():
+def test_common_labels_cannot_override_chart_labels():
     for label in shard()["metadata"]["labels"]:
-        with pytest.raises(Refused, match="Remove it from commonLabels"):
+        with pytest.raises(RenderError, match="Remove it from commonLabels"):
             render({"commonLabels": {label: "x"}})
 
 
-def test_backups_use_plaintext_only_if_their_endpoint_says_so():
+def test_backups_allow_plaintext_only_for_an_http_endpoint():
     for scheme in ("http", "https"):
         backup = {"schedule": "@daily", "bucket": "s3://b", "endpoint": f"{scheme}://store:9000"}
-        [job] = [o for o in render({"backup": backup}) if o["kind"] == "CronJob"]
-        assert ("AWS_ALLOW_HTTP" in env_of(job)) == (scheme == "http")
+        [job] = [obj for obj in render({"backup": backup}) if obj["kind"] == "CronJob"]
+        assert ("AWS_ALLOW_HTTP" in container_env(job)) == (scheme == "http")
 
 
 def test_plaintext_is_only_allowed_without_tls():
-    for thing in (coordinator(PLAIN), shard(PLAIN)):
-        env = env_of(thing)
+    for obj in (coordinator(PLAINTEXT), shard(PLAINTEXT)):
+        env = container_env(obj)
         assert env["OMMA_INSECURE_PLAINTEXT"] == "true" and not any("TLS" in name for name in env)
-    for thing in (coordinator(), shard()):
-        assert "OMMA_INSECURE_PLAINTEXT" not in env_of(thing)
-    assert "OMMA_API_KEYS" not in env_of(coordinator(PLAIN))
+    for obj in (coordinator(), shard()):
+        assert "OMMA_INSECURE_PLAINTEXT" not in container_env(obj)
+    assert "OMMA_API_KEYS" not in container_env(coordinator(PLAINTEXT))
 
 
 @pytest.mark.parametrize("name", ["coordinator", "shard"])
 def test_certificates_are_mounted_where_variables_point(name):
-    spec = pod_of({"coordinator": coordinator, "shard": shard}[name]())["spec"]
+    spec = pod_template({"coordinator": coordinator, "shard": shard}[name]())["spec"]
     mounts = {m["mountPath"]: m for m in spec["containers"][0]["volumeMounts"]}
-    for variable, path in env_of({"kind": "Pod", "spec": spec}).items():
+    for variable, path in container_env({"kind": "Pod", "spec": spec}).items():
         if variable.endswith(("_CERT", "_KEY", "_CA", "_KEYS")):
             folder = path.rsplit("/", 1)[0]
             assert mounts[folder]["readOnly"] is True, variable
@@ -160,51 +160,51 @@ def test_certificates_are_mounted_where_variables_point(name):
 
 
 def test_only_coordinators_get_the_private_key_of_the_public_port():
-    for thing in render():
-        pod = pod_of(thing)
+    for obj in render():
+        pod = pod_template(obj)
         for volume in pod["spec"].get("volumes", []) if pod else []:
-            if volume.get("secret", {}).get("secretName") == "omma-tls-public" and thing["kind"] != "Deployment":
-                assert [item["key"] for item in volume["secret"]["items"]] == ["ca.crt"], thing["metadata"]["name"]
+            if volume.get("secret", {}).get("secretName") == "omma-tls-public" and obj["kind"] != "Deployment":
+                assert [item["key"] for item in volume["secret"]["items"]] == ["ca.crt"], obj["metadata"]["name"]
 
 
 def test_existing_secrets_are_used_and_none_are_created():
-    objects = render(EXISTING)
-    assert not [o for o in objects if o["metadata"]["name"].endswith("-credentials")]
+    objects = render(EXISTING_SECRETS)
+    assert not [obj for obj in objects if obj["metadata"]["name"].endswith("-credentials")]
     text = yaml.safe_dump(objects)
     assert "omma-tls-" not in text and "omma-api-keys" not in text
-    volumes = {v["name"]: v["secret"]["secretName"] for v in pod_of(coordinator(EXISTING))["spec"]["volumes"] if "secret" in v}
+    volumes = {v["name"]: v["secret"]["secretName"] for v in pod_template(coordinator(EXISTING_SECRETS))["spec"]["volumes"] if "secret" in v}
     assert volumes == {"tls-public": "a", "tls-peer": "b", "api-keys": "keys"}
 
 
 def test_gpus():
-    spec = pod_of(shard(GPU))["spec"]
+    spec = pod_template(shard(GPU))["spec"]
     container = spec["containers"][0]
     assert container["image"].startswith("omma-shard-cuda:")
     assert container["resources"]["limits"] == {"memory": "4Gi", "nvidia.com/gpu": 2}
     assert spec["runtimeClassName"] == "nvidia"
     assert spec["tolerations"] == [{"key": "nvidia.com/gpu", "operator": "Exists", "effect": "NoSchedule"}]
-    assert env_of(shard(GPU))["OMMA_DEVICE"] == "cuda:0"
-    assert "tolerations" not in pod_of(shard())["spec"]
+    assert container_env(shard(GPU))["OMMA_DEVICE"] == "cuda:0"
+    assert "tolerations" not in pod_template(shard())["spec"]
 
 
 def test_pods_spread_by_default():
-    for thing in (coordinator(), shard()):
-        spec = pod_of(thing)["spec"]
+    for obj in (coordinator(), shard()):
+        spec = pod_template(obj)["spec"]
         [spread] = spec["topologySpreadConstraints"]
         assert spread["topologyKey"] == "topology.kubernetes.io/zone" and spread["whenUnsatisfiable"] == "ScheduleAnyway"
-        [away] = spec["affinity"]["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"]
-        assert away["podAffinityTerm"]["topologyKey"] == "kubernetes.io/hostname"
-    zone = env_of(shard())["OMMA_ZONE"]["fieldRef"]["fieldPath"]
+        [anti_affinity] = spec["affinity"]["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"]
+        assert anti_affinity["podAffinityTerm"]["topologyKey"] == "kubernetes.io/hostname"
+    zone = container_env(shard())["OMMA_ZONE"]["fieldRef"]["fieldPath"]
     assert zone == "metadata.labels['topology.kubernetes.io/zone']"
 
 
 def test_a_custom_zone_replaces_the_label():
     values = {"zoneSpread": {"topologyKey": "rack"}, "shard": {"extraEnv": [{"name": "OMMA_ZONE", "value": "r1"}]}}
-    thing = shard(values)
-    variables = [e for e in pod_of(thing)["spec"]["containers"][0]["env"] if e["name"] == "OMMA_ZONE"]
+    obj = shard(values)
+    variables = [e for e in pod_template(obj)["spec"]["containers"][0]["env"] if e["name"] == "OMMA_ZONE"]
     assert variables == [{"name": "OMMA_ZONE", "value": "r1"}]
-    assert pod_of(thing)["spec"]["topologySpreadConstraints"][0]["topologyKey"] == "rack"
-    region = env_of(shard({"zoneSpread": {"topologyKey": "topology.kubernetes.io/region"}}))["OMMA_ZONE"]
+    assert pod_template(obj)["spec"]["topologySpreadConstraints"][0]["topologyKey"] == "rack"
+    region = container_env(shard({"zoneSpread": {"topologyKey": "topology.kubernetes.io/region"}}))["OMMA_ZONE"]
     assert region["fieldRef"]["fieldPath"] == "metadata.labels['topology.kubernetes.io/region']"
 
 
@@ -212,23 +212,23 @@ def test_a_custom_zone_replaces_the_label():
     ("limit", "mib"),
     [("4Gi", "2048"), ("1.5Gi", "768"), (4294967296, "2048"), ("4G", "1907"), ("2097152Ki", "1024"), ("1Gi", "512")],
 )
-def test_the_memory_limit_follows_from_that_of_the_pod(limit, mib):
-    thing = shard({"shard": {"resources": {"limits": {"memory": limit}}}})
-    assert env_of(thing)["OMMA_MEMORY_LIMIT_MIB"] == mib
-    assert not [a for a in pod_of(thing)["spec"]["containers"][0]["args"] if "cache" in a], "the cache follows from the limit, too"
+def test_memory_limit_is_derived_from_the_pod_limit(limit, mib):
+    obj = shard({"shard": {"resources": {"limits": {"memory": limit}}}})
+    assert container_env(obj)["OMMA_MEMORY_LIMIT_MIB"] == mib
+    assert not [a for a in pod_template(obj)["spec"]["containers"][0]["args"] if "cache" in a], "the cache follows from the limit, too"
 
 
 def test_users_can_set_the_memory_limit():
-    for said in (
+    for overrides in (
         {"extraArgs": ["--memory-limit-mib=700"]},
         {"extraArgs": ["--memory-limit-mib", "700"], "resources": {"limits": {"memory": "768Mi"}}},
         {"resources": {"limits": {"memory": None}}},
     ):
-        assert "OMMA_MEMORY_LIMIT_MIB" not in env_of(shard({"shard": said})), said
-    thing = shard({"shard": {"extraEnv": [{"name": "OMMA_MEMORY_LIMIT_MIB", "value": "700"}], "cacheMib": 100}})
-    values = [e["value"] for e in pod_of(thing)["spec"]["containers"][0]["env"] if e["name"] == "OMMA_MEMORY_LIMIT_MIB"]
+        assert "OMMA_MEMORY_LIMIT_MIB" not in container_env(shard({"shard": overrides})), overrides
+    obj = shard({"shard": {"extraEnv": [{"name": "OMMA_MEMORY_LIMIT_MIB", "value": "700"}], "cacheMib": 100}})
+    values = [e["value"] for e in pod_template(obj)["spec"]["containers"][0]["env"] if e["name"] == "OMMA_MEMORY_LIMIT_MIB"]
     assert values == ["700"]
-    assert "--cache-mib=100" in pod_of(thing)["spec"]["containers"][0]["args"]
+    assert "--cache-mib=100" in pod_template(obj)["spec"]["containers"][0]["args"]
 
 
 def test_disks_are_kept_by_default():
@@ -242,65 +242,65 @@ def test_the_next_pod_waits_until_dns_caches_have_expired():
 
 
 def test_the_startup_probe_waits_for_the_given_time():
-    probe = pod_of(shard({"shard": {"startupSeconds": 7200}}))["spec"]["containers"][0]["startupProbe"]
+    probe = pod_template(shard({"shard": {"startupTimeoutSeconds": 7200}}))["spec"]["containers"][0]["startupProbe"]
     assert probe["periodSeconds"] * probe["failureThreshold"] == 7200
 
 
 def test_autoscaling_owns_the_number_of_coordinators():
     values = {"coordinator": {"autoscaling": {"enabled": True}}}
     assert "replicas" not in coordinator(values)["spec"]
-    assert one(render(values), "HorizontalPodAutoscaler", "omma-coordinator")["spec"]["maxReplicas"] == 10
+    assert find_object(render(values), "HorizontalPodAutoscaler", "omma-coordinator")["spec"]["maxReplicas"] == 10
 
 
 def test_an_empty_list_closes_the_metrics_ports():
     for name in ("omma-coordinator", "omma-shard"):
-        ingress = one(render({"networkPolicy": {"metrics": []}}), "NetworkPolicy", name)["spec"]["ingress"]
+        ingress = find_object(render({"networkPolicy": {"metrics": []}}), "NetworkPolicy", name)["spec"]["ingress"]
         ports = {port["port"] for rule in ingress for port in rule["ports"]}
         assert ports and not ports & {7710, 7711}, name
 
 
 def test_metrics_of_all_pods_are_found():
     objects = render(MONITORED)
-    service = one(objects, "Service", "omma-metrics")
-    monitor = one(objects, "ServiceMonitor", "omma")["spec"]
+    service = find_object(objects, "Service", "omma-metrics")
+    monitor = find_object(objects, "ServiceMonitor", "omma")["spec"]
     assert monitor["selector"]["matchLabels"].items() <= service["metadata"]["labels"].items()
     assert [e["port"] for e in monitor["endpoints"]] == [p["name"] for p in service["spec"]["ports"]]
-    for thing in (coordinator(), shard()):
-        assert service["spec"]["selector"].items() <= pod_of(thing)["metadata"]["labels"].items()
+    for obj in (coordinator(), shard()):
+        assert service["spec"]["selector"].items() <= pod_template(obj)["metadata"]["labels"].items()
 
 
-def test_dashboards_and_alerts_are_those_of_the_repository():
+def test_dashboards_and_alerts_are_included():
     objects = render(MONITORED)
-    dashboards = one(objects, "ConfigMap", "omma-dashboards")
+    dashboards = find_object(objects, "ConfigMap", "omma-dashboards")
     assert dashboards["metadata"]["labels"]["grafana_dashboard"] == "1"
     assert dashboards["data"], "no dashboard was found"
-    groups = one(objects, "PrometheusRule", "omma")["spec"]["groups"]
+    groups = find_object(objects, "PrometheusRule", "omma")["spec"]["groups"]
     assert groups and all(rule["expr"] for group in groups for rule in group["rules"])
 
 
 @pytest.mark.parametrize(("folder", "switch"), [("grafana", "dashboards"), ("prometheus", "prometheusRule")])
-@pytest.mark.parametrize("instead", ["nothing", "the link as text"])
-def test_a_chart_without_its_linked_files_is_refused(tmp_path, folder, switch, instead):
+@pytest.mark.parametrize("replacement", ["nothing", "the link as text"])
+def test_a_chart_without_its_linked_files_is_rejected(tmp_path, folder, switch, replacement):
     chart = tmp_path / "omma"
     shutil.copytree(CHART, chart)
     shutil.rmtree(chart / "files" / folder)
-    if instead != "nothing":
+    if replacement != "nothing":
         (chart / "files" / folder).write_text(f"../../deploy/{folder}")
     assert render(chart=chart), "only needed if it is enabled"
-    with pytest.raises(Refused, match=f"helm/files/{folder} is a symbolic link"):
+    with pytest.raises(RenderError, match=f"helm/files/{folder} is a symbolic link"):
         render({"monitoring": {switch: {"enabled": True}}}, chart=chart)
 
 
 def test_traces_have_an_endpoint_and_an_open_port():
-    for thing in (coordinator(MONITORED), shard(MONITORED)):
-        arguments = pod_of(thing)["spec"]["containers"][0]["args"]
+    for obj in (coordinator(MONITORED), shard(MONITORED)):
+        arguments = pod_template(obj)["spec"]["containers"][0]["args"]
         assert "--otlp-endpoint=http://collector.monitoring:4317" in arguments and "--log-json" not in arguments
-    policy = one(render(MONITORED), "NetworkPolicy", "omma-shard")["spec"]
+    policy = find_object(render(MONITORED), "NetworkPolicy", "omma-shard")["spec"]
     assert {"ports": [{"protocol": "TCP", "port": 4317}]} in policy["egress"]
 
 
 @pytest.mark.parametrize(
-    ("values", "says"),
+    ("values", "message"),
     [
         ({"shard": {"replicas": 2}}, "below cluster.replication"),
         ({"cluster": {"replication": 5}}, "below cluster.replication"),
@@ -315,8 +315,8 @@ def test_traces_have_an_endpoint_and_an_open_port():
         ({"models": {"extra": ["siglip"]}}, "does not know the model siglip."),
         ({"models": {"default": "facebook/dinov2-base"}}, "does not know the model"),
         ({"models": {"hub": "http://mirror"}}, "hub"),
-        ({"backup": {"schedule": "@daily"}}, "need one place"),
-        ({"backup": {"bucket": "s3://a", "existingClaim": "b"}}, "need one place"),
+        ({"backup": {"schedule": "@daily"}}, "need exactly one destination"),
+        ({"backup": {"bucket": "s3://a", "existingClaim": "b"}}, "need exactly one destination"),
         ({"http": {"ingress": {"enabled": True}}}, "http.hosts"),
         ({"http": {"port": 7700}}, "must differ"),
         ({"auth": {"jwt": {"issuer": "a", "audience": "b"}}}, "jwksConfigMap"),
@@ -339,26 +339,26 @@ def test_traces_have_an_endpoint_and_an_open_port():
         ({"monitoring": {"serviceMonitor": {"interval": "2m"}}}, "interval"),
     ],
 )
-def test_invalid_values_are_refused(values, says):
-    with pytest.raises(Refused, match=re.escape(says)):
+def test_invalid_values_are_rejected(values, message):
+    with pytest.raises(RenderError, match=re.escape(message)):
         render(values)
 
 
 @pytest.mark.parametrize("name", ["1st", "a.b"])
-def test_invalid_service_names_are_refused(name):
-    with pytest.raises(Refused, match="Choose another name for the release"):
+def test_invalid_service_names_are_rejected(name):
+    with pytest.raises(RenderError, match="Choose another name for the release"):
         render(release=name)
-    assert one(render({"fullnameOverride": "eyes"}, release=name), "Service", "eyes")
+    assert find_object(render({"fullnameOverride": "eyes"}, release=name), "Service", "eyes")
 
 
 def notes(folder, values: dict | None = None) -> str:
-    """The notes after an install. `helm template` omits them, so a copy of the chart renders them as an object."""
+    """Returns the notes after an install. `helm template` omits them, so a copy of the chart renders them as an object."""
     chart = folder / "omma"
     shutil.copytree(CHART, chart, dirs_exist_ok=True)
     text = (chart / "templates" / "NOTES.txt").read_text()
     wrapped = '{{- define "notes" -}}' + text + '{{- end -}}\nkind: Notes\nmetadata: {name: notes}\ntext: {{ include "notes" . | toJson }}\n'
     (chart / "templates" / "notes.yaml").write_text(wrapped)
-    return one(render(values, chart=chart), "Notes", "notes")["text"]
+    return find_object(render(values, chart=chart), "Notes", "notes")["text"]
 
 
 def test_notes_have_the_next_commands(tmp_path):
@@ -374,5 +374,5 @@ def test_notes_have_the_next_commands(tmp_path):
     assert "WARNING" not in text and "https://localhost:7700" in text
     other = notes(tmp_path, MATRIX["cert-manager, own issuer"])
     assert "https://omma.search.svc:7700" in other and "localhost:7700" not in other, "its certificate is not for localhost"
-    assert notes(tmp_path, PLAIN).count("WARNING") == 2 and "https" not in notes(tmp_path, PLAIN)
+    assert notes(tmp_path, PLAINTEXT).count("WARNING") == 2 and "https" not in notes(tmp_path, PLAINTEXT)
     assert notes(tmp_path, {"networkPolicy": {"enabled": False}, "cluster": {"replication": 1}}).count("WARNING") == 2

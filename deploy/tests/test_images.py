@@ -38,7 +38,7 @@ def compose() -> dict:
     return yaml.safe_load((DEPLOY / "compose.yaml").read_text())
 
 
-def test_compose_is_closed_to_other_machines_and_pinned():
+def test_compose_binds_to_localhost_and_pins_images():
     for name, service in compose()["services"].items():
         assert re.fullmatch(r"[\w./-]+:(dev|v?\d+\.\d+\.\d+)", service["image"]), name
         for port in service.get("ports", []):
@@ -53,8 +53,8 @@ def test_compose_mounts_existing_files():
     for name, service in compose()["services"].items():
         for volume in service.get("volumes", []):
             source = volume.split(":")[0]
-            there = (DEPLOY / source).exists() if source.startswith(".") else source in volumes
-            assert there, f"{name}: {source}"
+            exists = (DEPLOY / source).exists() if source.startswith(".") else source in volumes
+            assert exists, f"{name}: {source}"
 
 
 def test_prometheus_scrapes_every_server_of_compose():

@@ -6,46 +6,47 @@ import subprocess
 
 import pytest
 import yaml
-from conftest import CHART, CONNECTED, OFFLINE, ROOT, Refused, egress_ports, env_of, one, pod_of, render
+from conftest import CHART, CONNECTED, OFFLINE, ROOT, RenderError, egress_ports, container_env, find_object, pod_template, render
 
 
 def test_the_chart_knows_every_recommended_model():
     source = (ROOT / "common/src/models.rs").read_text()
-    found = re.findall(r' name: "(.+?)",.+? (?:megabytes: (\d+),|\.\.SIGLIP2)', source, re.DOTALL)
-    sizes = [(name, megabytes or found[0][1]) for name, megabytes in found]
+    matches = re.findall(r' name: "(.+?)",.+? (?:megabytes: (\d+),|\.\.SIGLIP2)', source, re.DOTALL)
+    sizes = [(name, megabytes or matches[0][1]) for name, megabytes in matches]
     known = yaml.safe_load((CHART / "files/models.yaml").read_text())
     assert sizes == [(name, str(model["megabytes"])) for name, model in known.items()]
 
 
 def test_the_default_model_is_fetched_to_the_disk_without_a_key():
-    shard = one(render(CONNECTED), "StatefulSet", "omma-shard")
-    fetching, node = env_of(shard, "initContainers"), env_of(shard)
-    assert fetching["FOLDER"] == node["OMMA_MODEL"] == node["OMMA_DATA"] + "/default-model/siglip2"
-    assert fetching["HF_ENDPOINT"] == CONNECTED["models"]["hub"] and "OMMA_API_KEY" not in fetching
+    shard = find_object(render(CONNECTED), "StatefulSet", "omma-shard")
+    init_env = container_env(shard, "initContainers")
+    node_env = container_env(shard)
+    assert init_env["FOLDER"] == node_env["OMMA_MODEL"] == node_env["OMMA_DATA"] + "/default-model/siglip2"
+    assert init_env["HF_ENDPOINT"] == CONNECTED["models"]["hub"] and "OMMA_API_KEY" not in init_env
     assert egress_ports(render(CONNECTED), "omma-shard") == egress_ports(render(CONNECTED), "omma-models") == {8443}
 
 
 def test_a_model_on_a_volume_is_not_fetched():
-    shard = one(render(OFFLINE), "StatefulSet", "omma-shard")
-    assert env_of(shard)["OMMA_MODEL"] == "/models/clip" and "initContainers" not in pod_of(shard)["spec"]
+    shard = find_object(render(OFFLINE), "StatefulSet", "omma-shard")
+    assert container_env(shard)["OMMA_MODEL"] == "/models/clip" and "initContainers" not in pod_template(shard)["spec"]
     assert egress_ports(render(OFFLINE), "omma-shard") == set()
 
 
-def test_more_models_change_nothing_of_the_shard_pods():
+def test_extra_models_do_not_change_the_shard_pods():
     objects = render({"models": OFFLINE["models"] | {"default": "", "extra": ["siglip2", "/models/dino"]}})
     for kind in ("StatefulSet", "NetworkPolicy"):
-        assert one(objects, kind, "omma-shard") == one(render(), kind, "omma-shard")
+        assert find_object(objects, kind, "omma-shard") == find_object(render(), kind, "omma-shard")
     assert egress_ports(objects, "omma-models") == {443}
 
 
-@pytest.mark.parametrize(("refused", "added"), [("nothing", ["dinov2-small", "facebook/dinov2-base"]), ("dinov2-small", [])])
-def test_the_job_adds_every_model_or_fails(tmp_path, refused, added):
-    (tmp_path / "omma").write_text(f'#!/bin/sh\n[ "$3" != {refused} ] && echo "$3"\n')
+@pytest.mark.parametrize(("rejected", "added"), [("nothing", ["dinov2-small", "facebook/dinov2-base"]), ("dinov2-small", [])])
+def test_the_job_adds_every_model_or_fails(tmp_path, rejected, added):
+    (tmp_path / "omma").write_text(f'#!/bin/sh\n[ "$3" != {rejected} ] && echo "$3"\n')
     (tmp_path / "omma").chmod(0o755)
-    [job] = pod_of(one(render(CONNECTED), "Job", "omma-models"))["spec"]["containers"]
+    [job] = pod_template(find_object(render(CONNECTED), "Job", "omma-models"))["spec"]["containers"]
     environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "OMMA_CACHE": str(tmp_path / "cache")}
-    done = subprocess.run(job["command"] + job["args"], env=environment, capture_output=True, text=True, timeout=60)
-    assert (done.stdout.split(), done.returncode == 0) == (added, bool(added))
+    result = subprocess.run(job["command"] + job["args"], env=environment, capture_output=True, text=True, timeout=60)
+    assert (result.stdout.split(), result.returncode == 0) == (added, bool(added))
 
 
 @pytest.mark.parametrize(
@@ -58,22 +59,22 @@ def test_the_job_adds_every_model_or_fails(tmp_path, refused, added):
         ({"extra": ["a/large"], "memoryMib": {"a/large": 2000}}, {}, 8000),
     ],
 )
-def test_too_little_memory_is_refused_with_the_limit_that_is_enough(models, shard, mib):
+def test_insufficient_memory_is_rejected_with_the_required_limit(models, shard, mib):
     def with_limit(limit: int):
         render({"models": models, "shard": shard | {"resources": {"limits": {"memory": f"{limit}Mi"}}}})
 
-    with pytest.raises(Refused, match=f"Raise shard.resources.limits.memory to at least {mib}Mi"):
+    with pytest.raises(RenderError, match=f"Raise shard.resources.limits.memory to at least {mib}Mi"):
         with_limit(mib - 1)
     with_limit(mib)
 
 
-def test_too_small_a_disk_is_refused_with_the_size_that_is_enough():
+def test_insufficient_disk_is_rejected_with_the_required_size():
     models = {"default": "siglip2", "extra": ["dinov2-small"]}
-    with pytest.raises(Refused, match="Raise shard.persistence.size to at least 2571Mi"):
+    with pytest.raises(RenderError, match="Raise shard.persistence.size to at least 2571Mi"):
         render({"models": models, "shard": {"persistence": {"size": "2570Mi"}}})
     render({"models": models, "shard": {"persistence": {"size": "2571Mi"}}})
 
 
-def test_a_memory_limit_of_the_user_counts():
-    with pytest.raises(Refused, match="Raise --memory-limit-mib to at least 1480"):
+def test_custom_memory_limit_is_validated():
+    with pytest.raises(RenderError, match="Raise --memory-limit-mib to at least 1480"):
         render({"models": {"default": "siglip2"}, "shard": {"extraArgs": ["--memory-limit-mib=1000"]}})

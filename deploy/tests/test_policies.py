@@ -1,23 +1,23 @@
-"""Rules for every object, with any values."""
+"""Checks security and consistency rules that every object must satisfy, for all sets of values."""
 
 import re
 
-from conftest import is_hook, one, pod_of, render
+from conftest import is_hook, find_object, pod_template, render
 
 
 def pods(objects):
-    return [(o["metadata"]["name"], pod_of(o)) for o in objects if pod_of(o)]
+    return [(obj["metadata"]["name"], pod_template(obj)) for obj in objects if pod_template(obj)]
 
 
 def servers(objects):
-    return [o for o in objects if pod_of(o) and "omma.io/metrics" in pod_of(o)["metadata"]["labels"]]
+    return [obj for obj in objects if pod_template(obj) and "omma.io/metrics" in pod_template(obj)["metadata"]["labels"]]
 
 
 def containers(pod):
     return pod["spec"]["containers"] + pod["spec"].get("initContainers", [])
 
 
-def test_pods_run_without_rights(objects):
+def test_pods_run_unprivileged(objects):
     for name, pod in pods(objects):
         spec = pod["spec"]
         security = spec["securityContext"]
@@ -40,7 +40,7 @@ def test_pods_run_without_rights(objects):
 def test_only_the_hook_that_creates_secrets_may_use_the_kubernetes_api(objects):
     with_token = {name for name, pod in pods(objects) if pod["spec"]["automountServiceAccountToken"]}
     assert all(name.endswith("-credentials") for name in with_token)
-    for role in (o for o in objects if o["kind"] in ("Role", "ClusterRole")):
+    for role in (obj for obj in objects if obj["kind"] in ("Role", "ClusterRole")):
         assert role["kind"] == "Role" and is_hook(role)
         for rule in role["rules"]:
             assert rule["resources"] == ["secrets"] and set(rule["verbs"]) <= {"create", "get"}
@@ -65,7 +65,7 @@ def test_every_container_has_resources(objects):
 
 def test_servers_have_three_probes(objects):
     for server in servers(objects):
-        container = pod_of(server)["spec"]["containers"][0]
+        container = pod_template(server)["spec"]["containers"][0]
         paths = {kind: container[f"{kind}Probe"]["httpGet"]["path"] for kind in ("startup", "liveness", "readiness")}
         assert paths == {"startup": "/startupz", "liveness": "/livez", "readiness": "/readyz"}
         assert {p["name"] for p in container["ports"]} >= {"admin"}
@@ -74,9 +74,9 @@ def test_servers_have_three_probes(objects):
 
 
 def test_pods_end_gracefully(objects):
-    # No service leads to an encoder node, and it may vanish at any moment.
-    for server in (one for one in servers(objects) if not one["metadata"]["name"].endswith("-encoder")):
-        spec = pod_of(server)["spec"]
+    # Encoder nodes are not behind a Service, and may stop at any time.
+    for server in (obj for obj in servers(objects) if not obj["metadata"]["name"].endswith("-encoder")):
+        spec = pod_template(server)["spec"]
         wait = spec["containers"][0]["lifecycle"]["preStop"]["exec"]["command"]
         assert wait[0] == "sleep" and int(wait[1]) + 10 < spec["terminationGracePeriodSeconds"]
 
@@ -84,25 +84,25 @@ def test_pods_end_gracefully(objects):
 def test_selectors_find_their_pods(objects):
     labels = [pod["metadata"]["labels"] for _, pod in pods(objects)]
 
-    def found(selector):
+    def matching_pods(selector):
         return [pod for pod in labels if selector.items() <= pod.items()]
 
-    for thing in objects:
-        spec = thing.get("spec", {})
-        if thing["kind"] in ("Deployment", "StatefulSet"):
-            assert found(spec["selector"]["matchLabels"]) == [pod_of(thing)["metadata"]["labels"]]
-        elif thing["kind"] == "Service":
-            assert found(spec["selector"]), thing["metadata"]["name"]
-        elif thing["kind"] == "PodDisruptionBudget":
-            assert len(found(spec["selector"]["matchLabels"])) == 1
-        elif thing["kind"] == "NetworkPolicy":
-            assert found(spec["podSelector"]["matchLabels"]), thing["metadata"]["name"]
+    for obj in objects:
+        spec = obj.get("spec", {})
+        if obj["kind"] in ("Deployment", "StatefulSet"):
+            assert matching_pods(spec["selector"]["matchLabels"]) == [pod_template(obj)["metadata"]["labels"]]
+        elif obj["kind"] == "Service":
+            assert matching_pods(spec["selector"]), obj["metadata"]["name"]
+        elif obj["kind"] == "PodDisruptionBudget":
+            assert len(matching_pods(spec["selector"]["matchLabels"])) == 1
+        elif obj["kind"] == "NetworkPolicy":
+            assert matching_pods(spec["podSelector"]["matchLabels"]), obj["metadata"]["name"]
 
 
 def test_referenced_objects_exist(objects):
-    """Always ConfigMaps. Secrets, unless hooks, cert-manager or the user create them."""
-    configs = {o["metadata"]["name"] for o in objects if o["kind"] == "ConfigMap"} | {"theirs"}
-    accounts = {o["metadata"]["name"] for o in objects if o["kind"] == "ServiceAccount"} | {None}
+    """Checks ConfigMaps, ServiceAccounts and volumes. Secrets are created outside the release."""
+    configs = {obj["metadata"]["name"] for obj in objects if obj["kind"] == "ConfigMap"} | {"theirs"}
+    accounts = {obj["metadata"]["name"] for obj in objects if obj["kind"] == "ServiceAccount"} | {None}
     for name, pod in pods(objects):
         spec = pod["spec"]
         used = {v["configMap"]["name"] for v in spec.get("volumes", []) if "configMap" in v}
@@ -116,60 +116,60 @@ def test_referenced_objects_exist(objects):
         assert spec.get("serviceAccountName") in accounts, name
 
 
-def moments(thing: dict) -> set[str]:
+def hook_events(obj: dict) -> set[str]:
     """The events at which a hook exists; empty for objects of the release."""
-    return set(filter(None, thing["metadata"].get("annotations", {}).get("helm.sh/hook", "").split(",")))
+    return set(filter(None, obj["metadata"].get("annotations", {}).get("helm.sh/hook", "").split(",")))
 
 
-def weight(thing: dict) -> int:
-    return int(thing["metadata"]["annotations"]["helm.sh/hook-weight"])
+def weight(obj: dict) -> int:
+    return int(obj["metadata"]["annotations"]["helm.sh/hook-weight"])
 
 
-def in_force(policy: dict, pod_owner: dict) -> bool:
-    """Whether a policy exists when a pod starts."""
-    if not moments(policy):
+def is_active(policy: dict, pod_owner: dict) -> bool:
+    """Returns whether a policy exists when a pod starts."""
+    if not hook_events(policy):
         # Part of the release, which does not exist before the first install.
-        return "pre-install" not in moments(pod_owner)
-    return moments(pod_owner) <= moments(policy) and weight(policy) < weight(pod_owner)
+        return "pre-install" not in hook_events(pod_owner)
+    return hook_events(pod_owner) <= hook_events(policy) and weight(policy) < weight(pod_owner)
 
 
 def test_pods_reach_what_they_need_if_all_traffic_is_denied(objects):
-    policies = [o for o in objects if o["kind"] == "NetworkPolicy"]
-    needs = dict.fromkeys(["coordinator", "shard", "encoder"], 7701) | {"credentials": 6443}
-    needs |= dict.fromkeys(["cli", "models", "backup", "toolbox"], 7700)
-    for owner in (o for o in objects if pod_of(o) and policies):
-        labels = pod_of(owner)["metadata"]["labels"]
-        mine = [p for p in policies if p["spec"]["podSelector"]["matchLabels"].items() <= labels.items() and in_force(p, owner)]
-        assert mine, owner["metadata"]["name"]
-        assert all(set(p["spec"]["policyTypes"]) == {"Ingress", "Egress"} for p in mine)
-        rules = [rule for p in mine for rule in p["spec"]["egress"]]
-        open_to = {(port["protocol"], port["port"]) for rule in rules for port in rule["ports"]}
+    policies = [obj for obj in objects if obj["kind"] == "NetworkPolicy"]
+    required_ports = dict.fromkeys(["coordinator", "shard", "encoder"], 7701) | {"credentials": 6443}
+    required_ports |= dict.fromkeys(["cli", "models", "backup", "toolbox"], 7700)
+    for owner in (obj for obj in objects if pod_template(obj) and policies):
+        labels = pod_template(owner)["metadata"]["labels"]
+        pod_policies = [p for p in policies if p["spec"]["podSelector"]["matchLabels"].items() <= labels.items() and is_active(p, owner)]
+        assert pod_policies, owner["metadata"]["name"]
+        assert all(set(p["spec"]["policyTypes"]) == {"Ingress", "Egress"} for p in pod_policies)
+        rules = [rule for p in pod_policies for rule in p["spec"]["egress"]]
+        allowed_ports = {(port["protocol"], port["port"]) for rule in rules for port in rule["ports"]}
         component = labels["app.kubernetes.io/component"]
-        assert open_to >= {("UDP", 53), ("TCP", 53), ("TCP", needs[component])}, owner["metadata"]["name"]
+        assert allowed_ports >= {("UDP", 53), ("TCP", 53), ("TCP", required_ports[component])}, owner["metadata"]["name"]
         # The other side must allow it, too, if it belongs to the chart.
-        for partner in (p for p in policies if needs[component] in (7700, 7701) and p["spec"].get("ingress")):
-            for rule in partner["spec"]["ingress"]:
-                if {"protocol": "TCP", "port": needs[component]} in rule["ports"] and "from" in rule:
+        for peer_policy in (p for p in policies if required_ports[component] in (7700, 7701) and p["spec"].get("ingress")):
+            for rule in peer_policy["spec"]["ingress"]:
+                if {"protocol": "TCP", "port": required_ports[component]} in rule["ports"] and "from" in rule:
                     selectors = [f["podSelector"]["matchLabels"] for f in rule["from"] if f.keys() == {"podSelector"}]
                     assert any(s.items() <= labels.items() for s in selectors), owner["metadata"]["name"]
 
 
 def test_only_servers_can_be_reached(objects):
-    for policy in (o for o in objects if o["kind"] == "NetworkPolicy"):
+    for policy in (obj for obj in objects if obj["kind"] == "NetworkPolicy"):
         if policy["spec"]["podSelector"]["matchLabels"]["app.kubernetes.io/component"] not in ("coordinator", "shard", "encoder"):
             assert "ingress" not in policy["spec"], policy["metadata"]["name"]
 
 
-def test_the_peer_port_is_closed_to_strangers():
-    policy = one(render(), "NetworkPolicy", "omma-shard")["spec"]
+def test_peer_port_is_restricted_to_the_release():
+    policy = find_object(render(), "NetworkPolicy", "omma-shard")["spec"]
     assert set(policy["policyTypes"]) == {"Ingress", "Egress"}
     [peer] = [rule for rule in policy["ingress"] if {"protocol": "TCP", "port": 7701} in rule["ports"]]
     components = [f["podSelector"]["matchLabels"]["app.kubernetes.io/component"] for f in peer["from"]]
     assert sorted(components) == ["coordinator", "shard"]
-    assert all(f.keys() == {"podSelector"} for f in peer["from"]), "of this namespace only"
+    assert all(f.keys() == {"podSelector"} for f in peer["from"]), "peers must be in the same namespace"
     assert all(f["podSelector"]["matchLabels"]["app.kubernetes.io/instance"] == "omma" for f in peer["from"])
     assert all("from" in rule and rule["from"] for rule in policy["ingress"]), "no rule may be open to all"
 
 
 def test_one_shard_pod_at_a_time_may_be_evicted():
-    assert one(render(), "PodDisruptionBudget", "omma-shard")["spec"]["maxUnavailable"] == 1
+    assert find_object(render(), "PodDisruptionBudget", "omma-shard")["spec"]["maxUnavailable"] == 1

@@ -10,8 +10,8 @@ from conftest import CHART, ROOT
 
 
 def test_the_schema_is_up_to_date():
-    done = subprocess.run([sys.executable, ROOT / "scripts" / "values-schema", "--check"], capture_output=True, text=True)
-    assert done.returncode == 0, done.stderr
+    result = subprocess.run([sys.executable, ROOT / "scripts" / "values-schema", "--check"], capture_output=True, text=True)
+    assert result.returncode == 0, result.stderr
 
 
 def test_values_are_short_and_every_key_has_a_comment():
@@ -29,14 +29,14 @@ def test_values_are_short_and_every_key_has_a_comment():
     walk(yaml.safe_load(text), schema, "")
 
 
-def test_a_key_without_a_comment_is_noticed(tmp_path):
+def test_a_key_without_a_comment_is_detected(tmp_path):
     (tmp_path / "scripts").mkdir()
     (tmp_path / "helm").mkdir()
     script = tmp_path / "scripts" / "values-schema"
     script.write_text((ROOT / "scripts" / "values-schema").read_text())
     (tmp_path / "helm" / "values.yaml").write_text("# Said.\na: 1\n\nb: 2\n")
-    done = subprocess.run([sys.executable, script], capture_output=True, text=True)
-    assert done.returncode != 0 and "b has no comment" in done.stderr
+    result = subprocess.run([sys.executable, script], capture_output=True, text=True)
+    assert result.returncode != 0 and "b has no comment" in result.stderr
 
 
 @pytest.mark.parametrize("name", ["appVersion", "version"])

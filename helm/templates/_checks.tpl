@@ -1,4 +1,4 @@
-{{/* Checks of values that the schema cannot express. Included once, by the shard nodes' StatefulSet. */}}
+{{/* Validation that the schema cannot express. Included once, by the shard StatefulSet. */}}
 
 {{- define "omma.checks" -}}
 {{- include "omma.checkNames" . -}}
@@ -32,7 +32,7 @@
 {{- fail (printf "shard.replicas (%d) is below cluster.replication (%d): each replica of a group needs its own node. Raise shard.replicas, or lower cluster.replication for a new cluster." $replicas $replication) -}}
 {{- end -}}
 {{- $key := .Values.zoneSpread.topologyKey -}}
-{{- if and .Values.zoneSpread.enabled (not (include "omma.zoneLabel" .)) (not (include "omma.sets" (dict "values" $shard "env" "OMMA_ZONE"))) -}}
+{{- if and .Values.zoneSpread.enabled (not (include "omma.zoneLabel" .)) (not (include "omma.isOverridden" (dict "values" $shard "env" "OMMA_ZONE"))) -}}
 {{- fail (printf "zoneSpread.topologyKey is %s, but Kubernetes only copies the labels topology.kubernetes.io/zone and topology.kubernetes.io/region from nodes to pods, so shard nodes would not know their zone. Use one of these labels, or set OMMA_ZONE in shard.extraEnv." $key) -}}
 {{- end -}}
 {{- range $component := list "coordinator" "shard" -}}
@@ -43,7 +43,7 @@
 {{- end -}}
 {{- end -}}
 
-{{/* PodDisruptionBudgets, and the autoscaling of coordinators. */}}
+{{/* Validates the PodDisruptionBudgets and the coordinator autoscaling. */}}
 {{- define "omma.checkBudgets" -}}
 {{- $shard := .Values.shard.podDisruptionBudget -}}
 {{- $replicas := int .Values.shard.replicas -}}
@@ -55,18 +55,18 @@
 {{- fail (printf "shard.podDisruptionBudget.maxUnavailable (%d) lets all %d shard nodes be unavailable at once." (int $shard.maxUnavailable) $replicas) -}}
 {{- end -}}
 {{- $coordinator := .Values.coordinator -}}
-{{- $fewest := int (include "omma.minCoordinators" .) -}}
-{{- $away := int $coordinator.podDisruptionBudget.maxUnavailable -}}
-{{- if and $coordinator.podDisruptionBudget.enabled (gt $fewest 1) (ge $away $fewest) -}}
-{{- fail (printf "coordinator.podDisruptionBudget.maxUnavailable (%d) lets all %d coordinators be unavailable at once, and then nobody answers clients. At most %d may be unavailable." $away $fewest (sub $fewest 1)) -}}
+{{- $minReplicas := int (include "omma.minCoordinators" .) -}}
+{{- $maxUnavailable := int $coordinator.podDisruptionBudget.maxUnavailable -}}
+{{- if and $coordinator.podDisruptionBudget.enabled (gt $minReplicas 1) (ge $maxUnavailable $minReplicas) -}}
+{{- fail (printf "coordinator.podDisruptionBudget.maxUnavailable (%d) lets all %d coordinators be unavailable at once, which would take the API offline. At most %d may be unavailable." $maxUnavailable $minReplicas (sub $minReplicas 1)) -}}
 {{- end -}}
-{{- $auto := $coordinator.autoscaling -}}
-{{- if and $auto.enabled (gt (int $auto.minReplicas) (int $auto.maxReplicas)) -}}
-{{- fail (printf "coordinator.autoscaling.minReplicas (%d) is above maxReplicas (%d)." (int $auto.minReplicas) (int $auto.maxReplicas)) -}}
+{{- $autoscaling := $coordinator.autoscaling -}}
+{{- if and $autoscaling.enabled (gt (int $autoscaling.minReplicas) (int $autoscaling.maxReplicas)) -}}
+{{- fail (printf "coordinator.autoscaling.minReplicas (%d) is above maxReplicas (%d)." (int $autoscaling.minReplicas) (int $autoscaling.maxReplicas)) -}}
 {{- end -}}
 {{- $resources := $coordinator.resources | default dict -}}
-{{- if and $auto.enabled (not (or (dig "requests" "cpu" "" $resources) (dig "limits" "cpu" "" $resources))) -}}
-{{- fail "coordinator.autoscaling scales by the share of the requested CPU that is used: set coordinator.resources.requests.cpu." -}}
+{{- if and $autoscaling.enabled (not (or (dig "requests" "cpu" "" $resources) (dig "limits" "cpu" "" $resources))) -}}
+{{- fail "coordinator.autoscaling needs a CPU request to measure utilization: set coordinator.resources.requests.cpu." -}}
 {{- end -}}
 {{- end -}}
 
@@ -80,7 +80,7 @@
 {{- fail "auth.jwt needs issuer, audience and jwksConfigMap, and auth.enabled." -}}
 {{- end -}}
 {{- if and $tls.enabled (ne $tls.source "generated") -}}
-{{- range $name := include "omma.certified" . | splitList " " -}}
+{{- range $name := include "omma.certificateComponents" . | splitList " " -}}
 {{- if and (eq $tls.source "existing") (not (index $tls.existing $name)) -}}
 {{- fail (printf "tls.source is existing, but tls.existing.%s is empty. Set it to a secret with tls.crt, tls.key and ca.crt, or choose another tls.source." $name) -}}
 {{- end -}}
@@ -107,22 +107,22 @@
 
 {{/* Checks that a secret has the keys that pods mount, if Helm can see it. Without them, pods would wait forever. */}}
 {{- define "omma.checkSecret" -}}
-{{- $found := lookup "v1" "Secret" .root.Release.Namespace .secret -}}
-{{- range $key := ternary .keys list (not (empty $found)) -}}
-{{- if not (index ($found.data | default dict) $key) -}}
+{{- $existing := lookup "v1" "Secret" .root.Release.Namespace .secret -}}
+{{- range $key := ternary .keys list (not (empty $existing)) -}}
+{{- if not (index ($existing.data | default dict) $key) -}}
 {{- $hint := ternary " Public authorities and ACME provide no ca.crt: use a private authority." "" (eq $key "ca.crt") -}}
 {{- fail (printf "The secret %s has no %s, which pods need.%s" $.secret $key $hint) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
 
-{{/* Refuses ACME issuers: they sign no names within Kubernetes, which the chart's own hooks and tests use. */}}
+{{/* Rejects ACME issuers, which cannot sign the cluster-internal names that the chart's hooks and tests use. */}}
 {{- define "omma.checkIssuer" -}}
 {{- with .Values.tls.certManager -}}
 {{- if $.Capabilities.APIVersions.Has "cert-manager.io/v1" -}}
-{{- $found := lookup "cert-manager.io/v1" .kind (ternary "" $.Release.Namespace (eq .kind "ClusterIssuer")) .issuer -}}
-{{- if dig "spec" "acme" "" $found -}}
-{{- fail (printf "tls.certManager.issuer %s is an ACME issuer. ACME signs no names within Kubernetes (%s) and provides no ca.crt: use the issuer of a private authority, or leave it empty. For public names, terminate TLS at an ingress or gateway." .issuer (include "omma.serviceName" $)) -}}
+{{- $existing := lookup "cert-manager.io/v1" .kind (ternary "" $.Release.Namespace (eq .kind "ClusterIssuer")) .issuer -}}
+{{- if dig "spec" "acme" "" $existing -}}
+{{- fail (printf "tls.certManager.issuer %s is an ACME issuer. ACME does not sign cluster-internal names (%s) and provides no ca.crt: use the issuer of a private authority, or leave it empty. For public names, terminate TLS at an ingress or gateway." .issuer (include "omma.serviceName" $)) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
@@ -130,49 +130,51 @@
 
 {{- define "omma.checkScaleDown" -}}
 {{- $replicas := int .Values.shard.replicas -}}
-{{- $now := int (include "omma.shardReplicasNow" .) -}}
-{{- if and (eq .Values.shard.scaleDown "refuse") (gt $now $replicas) -}}
-{{- $last := include "omma.shardAddress" (dict "root" . "ordinal" (sub $now 1)) -}}
-{{- fail (printf "Reducing shard.replicas from %d to %d would remove pods that hold data. First run `omma cluster drain` for each of them, the last one first (%s), then upgrade with --set shard.scaleDown=unsafe. Or set shard.scaleDown=drain, so that the chart drains them." $now $replicas $last) -}}
+{{- $current := int (include "omma.currentShardReplicas" .) -}}
+{{- if and (eq .Values.shard.scaleDown "reject") (gt $current $replicas) -}}
+{{- $last := include "omma.shardAddress" (dict "root" . "ordinal" (sub $current 1)) -}}
+{{- fail (printf "Reducing shard.replicas from %d to %d would remove pods that hold data. First run `omma cluster drain` for each of them, the last one first (%s), then upgrade with --set shard.scaleDown=unsafe. Or set shard.scaleDown=drain, so that the chart drains them." $current $replicas $last) -}}
 {{- end -}}
 {{- end -}}
 
-{{/* Kubernetes also refuses to change the size of a StatefulSet's disks, but only after the hooks have run. */}}
+{{/* Rejects a changed volume size early. Kubernetes would reject it too, but only after the hooks have run. */}}
 {{- define "omma.checkDisks" -}}
-{{- $wanted := .Values.shard.persistence.size -}}
+{{- $desired := .Values.shard.persistence.size -}}
 {{- $name := include "omma.shard" . -}}
-{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
-{{- range dig "spec" "volumeClaimTemplates" list $set -}}
-{{- $now := .spec.resources.requests.storage -}}
-{{- $mib := include "omma.mebibytes" $now | int64 -}}
-{{- if lt (include "omma.mebibytes" $wanted | int64) $mib -}}
-{{- fail (printf "shard.persistence.size is %s, but the existing disks have %v and cannot be made smaller. Keep it at %v." $wanted $now $now) -}}
-{{- else if gt (include "omma.mebibytes" $wanted | int64) $mib -}}
-{{- $patch := printf `{"spec":{"resources":{"requests":{"storage":"%s"}}}}` $wanted -}}
-{{- fail (printf "Kubernetes cannot change the size of a StatefulSet's disks, here from %v to %s. First enlarge the disk of each pod: `kubectl --namespace %s patch pvc data-%s-0 --patch '%s'`, and so on. Then run `kubectl --namespace %s delete statefulset %s --cascade=orphan`, which keeps pods and disks, and upgrade again." $now $wanted $.Release.Namespace $name $patch $.Release.Namespace $name) -}}
+{{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- range dig "spec" "volumeClaimTemplates" list $statefulSet -}}
+{{- $current := .spec.resources.requests.storage -}}
+{{- $mib := include "omma.mebibytes" $current | int64 -}}
+{{- if lt (include "omma.mebibytes" $desired | int64) $mib -}}
+{{- fail (printf "shard.persistence.size is %s, but the existing disks have %v and cannot be made smaller. Keep it at %v." $desired $current $current) -}}
+{{- else if gt (include "omma.mebibytes" $desired | int64) $mib -}}
+{{- $patch := printf `{"spec":{"resources":{"requests":{"storage":"%s"}}}}` $desired -}}
+{{- fail (printf "Kubernetes cannot change the size of a StatefulSet's disks, here from %v to %s. First enlarge the disk of each pod: `kubectl --namespace %s patch pvc data-%s-0 --patch '%s'`, and so on. Then run `kubectl --namespace %s delete statefulset %s --cascade=orphan`, which keeps pods and disks, and upgrade again." $current $desired $.Release.Namespace $name $patch $.Release.Namespace $name) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
 
-{{/* Current replicas of the StatefulSet; 0 if there is none, -1 if Helm cannot access Kubernetes (helm template).
-     Looking up a single object does not distinguish the last two; a list does. */}}
-{{- define "omma.shardReplicasNow" -}}
-{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "omma.shard" .) -}}
-{{- if $set -}}{{ $set.spec.replicas }}
+{{/*
+The StatefulSet's current replica count: 0 if it does not exist, or -1 without cluster access (helm template). Only a
+list lookup can distinguish the last two cases.
+*/}}
+{{- define "omma.currentShardReplicas" -}}
+{{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "omma.shard" .) -}}
+{{- if $statefulSet -}}{{ $statefulSet.spec.replicas }}
 {{- else if .Release.IsInstall -}}0
 {{- else if lookup "apps/v1" "StatefulSet" .Release.Namespace "" -}}0
 {{- else -}}-1
 {{- end -}}
 {{- end -}}
 
-{{/* The smallest number of coordinators. */}}
+{{/* The minimum number of coordinators. */}}
 {{- define "omma.minCoordinators" -}}
 {{- $values := .Values.coordinator -}}
 {{- ternary (int $values.autoscaling.minReplicas) (int $values.replicas) $values.autoscaling.enabled -}}
 {{- end -}}
 
 {{/* Whether extraEnv or extraArgs set a variable or flag: (dict "values" .Values.shard "env" NAME "flag" NAME). */}}
-{{- define "omma.sets" -}}
+{{- define "omma.isOverridden" -}}
 {{- range .values.extraEnv -}}{{- if eq .name $.env -}}true{{- end -}}{{- end -}}
 {{- if .flag -}}
 {{- range .values.extraArgs -}}{{- if or (eq . $.flag) (hasPrefix (printf "%s=" $.flag) .) -}}true{{- end -}}{{- end -}}

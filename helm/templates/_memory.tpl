@@ -5,15 +5,15 @@
 {{- define "omma.shardMemoryMib" -}}
 {{- $shard := .Values.shard -}}
 {{- $limit := dig "limits" "memory" "" ($shard.resources | default dict) -}}
-{{- if and $limit (not (include "omma.sets" (dict "values" $shard "env" "OMMA_MEMORY_LIMIT_MIB" "flag" "--memory-limit-mib"))) -}}
+{{- if and $limit (not (include "omma.isOverridden" (dict "values" $shard "env" "OMMA_MEMORY_LIMIT_MIB" "flag" "--memory-limit-mib"))) -}}
 {{- $mib := include "omma.mebibytes" $limit | int64 -}}
 {{- if lt $mib 1024 -}}
-{{- fail (printf "shard.resources.limits.memory (%v) is below 1Gi. Half of it is for the index, and half for pictures, caches and the process, which need at least 512Mi. Raise the limit, or set --memory-limit-mib in shard.extraArgs." $limit) -}}
+{{- fail (printf "shard.resources.limits.memory (%v) is below 1Gi. Half of it is for the index, and half for images, caches and the process, which need at least 512Mi. Raise the limit, or set --memory-limit-mib in shard.extraArgs." $limit) -}}
 {{- end -}}
-{{- /* Of this half, 5/8 are for pictures, 1/16 is for responses. Two caches may take a sixth, the process needs the rest. */ -}}
+{{- /* Of this half, 5/8 is for images and 1/16 for responses. The two caches may use 1/6 together. */ -}}
 {{- $cache := int64 $shard.cacheMib -}}
 {{- if gt (mul $cache 24) $mib -}}
-{{- fail (printf "shard.cacheMib (%d, for each cache) leaves too little of shard.resources.limits.memory (%v) for pictures and the index: at most %d, or 0." $cache $limit (div $mib 24)) -}}
+{{- fail (printf "shard.cacheMib (%d, for each cache) leaves too little of shard.resources.limits.memory (%v) for images and the index: at most %d, or 0." $cache $limit (div $mib 24)) -}}
 {{- end -}}
 {{- div $mib 2 -}}
 {{- end -}}

@@ -73,5 +73,7 @@ helm.sh/chart: {{ printf "%s-%s" .root.Chart.Name .root.Chart.Version | replace 
 {{- if has $key (list "topology.kubernetes.io/zone" "topology.kubernetes.io/region") -}}{{ $key }}{{- end -}}
 {{- end -}}
 
-{{/* Scheme of the public ports. It is also the name of the page's port, by which some proxies choose their protocol. */}}
+{{/*
+The URL scheme of the public ports. It also names the HTTP port, because some proxies infer the protocol from it.
+*/}}
 {{- define "omma.scheme" -}}{{ ternary "https" "http" .Values.tls.enabled }}{{- end -}}

@@ -34,7 +34,7 @@
 {{- end }}
 {{- end -}}
 
-{{/* Egress to the port of a URL, or to that of HTTPS if the URL is empty. A policy cannot name hosts. */}}
+{{/* Allows egress to a URL's port, or to 443 if the URL is empty. NetworkPolicies cannot match host names. */}}
 {{- define "omma.egressToUrl" -}}
 {{- $port := (urlParse .).host | regexFind ":[0-9]+$" | trimPrefix ":" -}}
 - ports: [{protocol: TCP, port: {{ $port | default (ternary 80 443 (hasPrefix "http:" .)) }}}]

@@ -2,10 +2,10 @@
 
 {{/* Labels and annotations of a pod: (dict "root" . "component" "shard" "values" .Values.shard). */}}
 {{- define "omma.podMetadata" -}}
-{{- $own := include "omma.selector" . | fromYaml -}}
-{{- if has .component (list "coordinator" "shard" "encoder") -}}{{- $_ := set $own "omma.io/metrics" "true" -}}{{- end -}}
+{{- $labels := include "omma.selector" . | fromYaml -}}
+{{- if has .component (list "coordinator" "shard" "encoder") -}}{{- $_ := set $labels "omma.io/metrics" "true" -}}{{- end -}}
 labels:
-  {{- merge $own (.values.podLabels | default dict) .root.Values.commonLabels | toYaml | nindent 2 }}
+  {{- merge $labels (.values.podLabels | default dict) .root.Values.commonLabels | toYaml | nindent 2 }}
 {{- with .values.podAnnotations }}
 annotations:
   {{- toYaml . | nindent 2 }}
@@ -39,7 +39,7 @@ tolerations:
 {{- define "omma.podSecurity" -}}
 {{- $context := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") -}}
 {{- $context = mergeOverwrite $context (.Values.podSecurityContext | default dict) -}}
-{{- /* OpenShift refuses ids outside the namespace's range. */ -}}
+{{- /* OpenShift rejects user and group IDs outside the namespace's range. */ -}}
 {{- if .Capabilities.APIVersions.Has "security.openshift.io/v1" -}}
 {{- $context = omit $context "runAsUser" "runAsGroup" "fsGroup" -}}
 {{- end -}}

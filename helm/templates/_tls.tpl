@@ -1,15 +1,15 @@
-{{/* Names for the certificates, as lists. */}}
+{{/* The DNS names of the certificates, as YAML lists. */}}
 
-{{/* Whether the chart's own authority signs the public certificate. Others may refuse to sign for localhost. */}}
-{{- define "omma.ownAuthority" -}}
+{{/* Whether the chart's CA signs the public certificate. Other issuers may not sign for localhost. */}}
+{{- define "omma.usesChartCa" -}}
 {{- if or (eq .Values.tls.source "generated") (and (eq .Values.tls.source "certManager") (not .Values.tls.certManager.issuer)) -}}true{{- end -}}
 {{- end -}}
 
 {{- define "omma.publicNames" -}}
 {{- $name := include "omma.fullname" . -}}
-{{- $space := .Release.Namespace -}}
-{{- $names := list $name (printf "%s.%s" $name $space) (include "omma.serviceName" .) (printf "%s.cluster.local" (include "omma.serviceName" .)) -}}
-{{- if include "omma.ownAuthority" . -}}{{- $names = append $names "localhost" -}}{{- end -}}
+{{- $namespace := .Release.Namespace -}}
+{{- $names := list $name (printf "%s.%s" $name $namespace) (include "omma.serviceName" .) (printf "%s.cluster.local" (include "omma.serviceName" .)) -}}
+{{- if include "omma.usesChartCa" . -}}{{- $names = append $names "localhost" -}}{{- end -}}
 {{- toYaml (concat $names .Values.tls.extraNames | uniq) -}}
 {{- end -}}
 
@@ -21,8 +21,8 @@
 - {{ include "omma.encoder" . }}
 {{- end -}}
 
-{{/* The holders of certificates, separated by spaces. */}}
-{{- define "omma.certified" -}}public coordinator shard{{ if .Values.encoders.enabled }} encoder{{ end }}{{- end -}}
+{{/* The components that need a certificate, separated by spaces. */}}
+{{- define "omma.certificateComponents" -}}public coordinator shard{{ if .Values.encoders.enabled }} encoder{{ end }}{{- end -}}
 
 {{- define "omma.shardNames" -}}
 - {{ printf "*.%s.%s.svc" (include "omma.peers" .) .Release.Namespace | quote }}
@@ -30,7 +30,7 @@
 {{- end -}}
 
 {{/* Whether the hook must create secrets. */}}
-{{- define "omma.generates" -}}
+{{- define "omma.generatesSecrets" -}}
 {{- $tls := and .Values.tls.enabled (eq .Values.tls.source "generated") -}}
 {{- $keys := and .Values.auth.enabled (not .Values.auth.existingSecret) -}}
 {{- if or $tls $keys }}true{{ end -}}

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Hands the models in its arguments to the cluster, once that answers.
+# Waits until the cluster is available, and uploads the models given as arguments.
 set -eu
 until omma collection list > /dev/null; do
     sleep 5

@@ -1,19 +1,21 @@
 #!/bin/sh
-# Drains or undrains shard pods, the last one first. Skips pods that are in the wanted state already.
+# Drains or undrains shard pods, from the highest ordinal down. Skips pods that are already in the desired state.
 #
-# Environment: ACTION (drain or undrain), PODS (the prefix of the pods' names), BELOW (only pods with smaller ordinals),
-# and the first ordinal: FROM for drain, or the file NOTE for undrain, where hooks have noted the first pod that they
-# drained.
+# Environment:
+#   ACTION      drain or undrain
+#   PODS        the prefix of the pod names
+#   FROM        for drain: the first ordinal
+#   STATE_FILE  for undrain: a file with the first ordinal that the hooks have drained
+#   BELOW       the end of the range of ordinals (exclusive)
 #
-# Every error must fail the job, because a pod that is removed without draining takes its data along. Hence no pipes:
-# they would hide errors.
+# Every error must fail the Job, because removing an undrained pod loses its data. Avoid pipes, which hide errors.
 set -eu
 work=${WORK:-/tmp}
 if [ "$ACTION" = undrain ]; then
     FROM=$BELOW
-    [ ! -e "$NOTE" ] || FROM=$(cat "$NOTE")
+    [ ! -e "$STATE_FILE" ] || FROM=$(cat "$STATE_FILE")
     case $FROM in
-        '' | *[!0-9]*) echo "undrain: $NOTE contains \"$FROM\", which is not an ordinal" >&2; exit 1 ;;
+        '' | *[!0-9]*) echo "undrain: $STATE_FILE contains \"$FROM\", which is not an ordinal" >&2; exit 1 ;;
     esac
     [ "$FROM" -lt "$BELOW" ] || { echo "undrain: hooks have drained none of these pods"; exit 0; }
 fi
@@ -28,7 +30,7 @@ jq -r --arg pods "$PODS" --argjson from "$FROM" --argjson below "$BELOW" --arg a
 sort -rn "$work/unsorted" > "$work/nodes"
 while read -r ordinal address; do
     echo "$ACTION $PODS-$ordinal ($address)"
-    # Without this, omma would read the rest of the list.
+    # Redirect stdin, so that omma does not consume the rest of the list.
     omma cluster "$ACTION" "$address" < /dev/null
 done < "$work/nodes"
 echo "$ACTION: $(wc -l < "$work/nodes") done"

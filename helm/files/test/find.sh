@@ -1,11 +1,11 @@
 #!/bin/sh
-# Stores the pictures of /pictures in a temporary collection, and checks that a search with one of them finds it.
+# Stores the images of /images in a temporary collection, and checks that a search with one of them finds it.
 set -eu
 collection=helm-test-$(date +%s)
 trap 'omma collection delete "$collection" > /dev/null' EXIT
 
-omma index /pictures --collection "$collection"
-found=$(omma --json search /pictures/rings.png --collection "$collection" -k 1 | jq -r '.hits[0].id')
+omma index /images --collection "$collection"
+found=$(omma --json search /images/rings.png --collection "$collection" -k 1 | jq -r '.hits[0].id')
 if [ "$found" != rings.png ]; then
     echo "searched for rings.png, but found $found" >&2
     exit 1

@@ -1,9 +1,9 @@
-{{- define "omma.backupPlace" -}}{{ .Values.backup.bucket | default "/backups" }}{{- end -}}
+{{- define "omma.backupDestination" -}}{{ .Values.backup.bucket | default "/backups" }}{{- end -}}
 
 {{- define "omma.checkBackup" -}}
 {{- with .Values.backup -}}
 {{- if or (and .bucket .existingClaim) (and .schedule (not (or .bucket .existingClaim))) -}}
-{{- fail "Backups need one place: set either backup.bucket or backup.existingClaim." -}}
+{{- fail "Backups need exactly one destination: set either backup.bucket or backup.existingClaim." -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -1,13 +1,13 @@
 {{- $backup := .Values.backup }}
 {{- if $backup.schedule }}
-{{- $id := dict "root" . "component" "backup" "values" .Values.cli }}
-{{- $command := list "omma" "backup" "--all" "--to" (include "omma.backupPlace" .) "--keep" (int $backup.keep | toString) }}
+{{- $context := dict "root" . "component" "backup" "values" .Values.cli }}
+{{- $command := list "omma" "backup" "--all" "--to" (include "omma.backupDestination" .) "--keep" (int $backup.keep | toString) }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
   name: {{ include "omma.backup" . }}
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- include "omma.labels" $context | nindent 4 }}
 spec:
   schedule: {{ $backup.schedule | quote }}
   timeZone: Etc/UTC
@@ -15,14 +15,14 @@ spec:
   jobTemplate:
     metadata:
       labels:
-        {{- include "omma.labels" $id | nindent 8 }}
+        {{- include "omma.labels" $context | nindent 8 }}
     spec:
       backoffLimit: 3
-      # A job that never ends would hold up all later ones.
+      # A stuck Job would block all later backups.
       activeDeadlineSeconds: {{ mul $backup.maxAgeHours 3600 }}
       template:
         metadata:
-          {{- include "omma.podMetadata" $id | nindent 10 }}
+          {{- include "omma.podMetadata" $context | nindent 10 }}
         spec:
           restartPolicy: Never
           {{- if and $backup.existingClaim .Values.cli.toolbox }}
@@ -35,5 +35,5 @@ spec:
                     matchLabels:
                       {{- include "omma.selector" (dict "root" . "component" "toolbox") | nindent 22 }}
           {{- end }}
-          {{- include "omma.podWithBackups" (set $id "command" $command) | nindent 10 }}
+          {{- include "omma.podWithBackups" (set $context "command" $command) | nindent 10 }}
 {{- end }}

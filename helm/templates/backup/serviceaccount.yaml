@@ -1,5 +1,5 @@
 {{- if or .Values.backup.schedule .Values.cli.toolbox }}
-# An account of its own, so that the servers get no access to the bucket.
+# A separate ServiceAccount, so that the servers have no access to the bucket.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

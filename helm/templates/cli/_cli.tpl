@@ -1,4 +1,4 @@
-{{/* Parts of the pods with the command line. */}}
+{{/* Shared settings of the pods that run the CLI. */}}
 
 {{- define "omma.cliContainer" -}}
 image: {{ include "omma.image" (dict "root" . "name" "cli") }}
@@ -49,7 +49,7 @@ securityContext:
 {{- end }}
 {{- end -}}
 
-{{/* /tmp has room for a model. Of the public certificate's secret, the command line only gets the authority. */}}
+{{/* /tmp is large enough for a model. Only ca.crt is mounted from the public TLS Secret, not the private key. */}}
 {{- define "omma.cliVolumes" -}}
 - name: tmp
   emptyDir: {sizeLimit: 16Gi}

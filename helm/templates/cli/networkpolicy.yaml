@@ -1,24 +1,24 @@
 {{- if .Values.networkPolicy.enabled }}
 {{- /* The URLs outside the release that each component needs. */}}
 {{- $store := ternary list (list .Values.backup.endpoint) (empty .Values.backup.bucket) }}
-{{- $needs := dict "cli" list }}
-{{- if .Values.models.extra }}{{ $_ := set $needs "models" (list .Values.models.hub) }}{{ end }}
-{{- if .Values.backup.schedule }}{{ $_ := set $needs "backup" $store }}{{ end }}
-{{- if .Values.cli.toolbox }}{{ $_ := set $needs "toolbox" $store }}{{ end }}
-{{- range $component, $urls := $needs }}
-{{- $id := dict "root" $ "component" $component }}
+{{- $externalUrls := dict "cli" list }}
+{{- if .Values.models.extra }}{{ $_ := set $externalUrls "models" (list .Values.models.hub) }}{{ end }}
+{{- if .Values.backup.schedule }}{{ $_ := set $externalUrls "backup" $store }}{{ end }}
+{{- if .Values.cli.toolbox }}{{ $_ := set $externalUrls "toolbox" $store }}{{ end }}
+{{- range $component, $urls := $externalUrls }}
+{{- $context := dict "root" $ "component" $component }}
 ---
-# Lets pods with the command line use the API, also in a namespace that denies all traffic. Nobody may connect to them.
+# Allows CLI pods to reach the API, even in a default-deny namespace. Denies all ingress.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ include "omma.fullname" $ }}-{{ $component }}
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- include "omma.labels" $context | nindent 4 }}
 spec:
   podSelector:
     matchLabels:
-      {{- include "omma.selector" $id | nindent 6 }}
+      {{- include "omma.selector" $context | nindent 6 }}
   policyTypes: [Ingress, Egress]
   egress:
     {{- include "omma.egressTo" (dict "root" $ "component" "coordinator" "ports" (list 7700 8080)) | nindent 4 }}

@@ -1,4 +1,4 @@
-{{- $id := dict "root" . "component" "coordinator" "values" .Values.coordinator -}}
+{{- $context := dict "root" . "component" "coordinator" "values" .Values.coordinator -}}
 {{- $values := .Values.coordinator -}}
 {{- $jwt := .Values.auth.jwt -}}
 apiVersion: apps/v1
@@ -6,7 +6,7 @@ kind: Deployment
 metadata:
   name: {{ include "omma.coordinator" . }}
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- include "omma.labels" $context | nindent 4 }}
 spec:
   {{- if not $values.autoscaling.enabled }}
   replicas: {{ $values.replicas }}
@@ -16,16 +16,16 @@ spec:
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   selector:
     matchLabels:
-      {{- include "omma.selector" $id | nindent 6 }}
+      {{- include "omma.selector" $context | nindent 6 }}
   template:
     metadata:
-      {{- include "omma.podMetadata" $id | nindent 6 }}
+      {{- include "omma.podMetadata" $context | nindent 6 }}
     spec:
       serviceAccountName: {{ include "omma.fullname" . }}
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: {{ $values.terminationGracePeriodSeconds }}
-      {{- include "omma.podSettings" $id | nindent 6 }}
-      {{- include "omma.scheduling" $id | nindent 6 }}
+      {{- include "omma.podSettings" $context | nindent 6 }}
+      {{- include "omma.scheduling" $context | nindent 6 }}
       containers:
         - name: coordinator
           image: {{ include "omma.image" (dict "root" . "name" "coordinator") }}
@@ -39,7 +39,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           env:
-            {{- include "omma.env" $id | nindent 12 }}
+            {{- include "omma.env" $context | nindent 12 }}
             - name: OMMA_ADMIN_LISTEN
               value: {{ printf "%s:7710" .Values.bindAddress | quote }}
             # One name for all shard nodes, so that scaling does not restart coordinators.

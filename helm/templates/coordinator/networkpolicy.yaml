@@ -1,15 +1,15 @@
 {{- if .Values.networkPolicy.enabled }}
-{{- $id := dict "root" . "component" "coordinator" }}
+{{- $context := dict "root" . "component" "coordinator" }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ include "omma.coordinator" . }}
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- include "omma.labels" $context | nindent 4 }}
 spec:
   podSelector:
     matchLabels:
-      {{- include "omma.selector" $id | nindent 6 }}
+      {{- include "omma.selector" $context | nindent 6 }}
   policyTypes: [Ingress, Egress]
   ingress:
     - ports:

@@ -1,10 +1,10 @@
-{{- $id := dict "root" . "component" "coordinator" -}}
+{{- $context := dict "root" . "component" "coordinator" -}}
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "omma.fullname" . }}
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- include "omma.labels" $context | nindent 4 }}
   {{- with .Values.coordinator.service.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
@@ -12,7 +12,7 @@ metadata:
 spec:
   type: {{ .Values.coordinator.service.type }}
   selector:
-    {{- include "omma.selector" $id | nindent 4 }}
+    {{- include "omma.selector" $context | nindent 4 }}
   ports:
     - name: grpc
       port: {{ .Values.coordinator.service.port }}

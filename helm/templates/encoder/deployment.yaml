@@ -1,30 +1,30 @@
 {{- if .Values.encoders.enabled }}
 {{- $values := .Values.encoders -}}
 {{- $gpu := .Values.shard.gpu -}}
-{{- $id := dict "root" . "component" "encoder" "values" $values "tolerations" (ternary $gpu.tolerations list $values.gpu) }}
+{{- $context := dict "root" . "component" "encoder" "values" $values "tolerations" (ternary $gpu.tolerations list $values.gpu) }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ include "omma.encoder" . }}
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- include "omma.labels" $context | nindent 4 }}
 spec:
   {{- if not $values.autoscaling.prometheus }}
   replicas: {{ $values.replicas }}
   {{- end }}
-  # There may be no free card for a further pod, and the shard nodes encode meanwhile.
+  # Do not surge, because there may be no free GPU. The shard nodes run the models during the rollout.
   strategy: {type: RollingUpdate, rollingUpdate: {maxSurge: 0, maxUnavailable: 1}}
   selector:
     matchLabels:
-      {{- include "omma.selector" $id | nindent 6 }}
+      {{- include "omma.selector" $context | nindent 6 }}
   template:
     metadata:
-      {{- include "omma.podMetadata" $id | nindent 6 }}
+      {{- include "omma.podMetadata" $context | nindent 6 }}
     spec:
       serviceAccountName: {{ include "omma.fullname" . }}
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 5
-      {{- include "omma.podSettings" $id | nindent 6 }}
+      {{- include "omma.podSettings" $context | nindent 6 }}
       {{- if and $values.gpu $gpu.runtimeClassName }}
       runtimeClassName: {{ $gpu.runtimeClassName }}
       {{- end }}
@@ -41,7 +41,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           env:
-            {{- include "omma.env" $id | nindent 12 }}
+            {{- include "omma.env" $context | nindent 12 }}
             - name: OMMA_ADMIN_LISTEN
               value: {{ printf "%s:7711" .Values.bindAddress | quote }}
             - name: OMMA_DATA
@@ -55,7 +55,7 @@ spec:
             {{- end }}
           ports:
             - {name: admin, containerPort: 7711}
-          {{- /* For a new card, the driver first compiles the kernels. */}}
+          {{- /* Startup can be slow, because the driver compiles the kernels for newer GPUs. */}}
           {{- include "omma.probes" (dict "startup" 1200) | nindent 10 }}
           {{- $resources := deepCopy ($values.resources | default dict) }}
           {{- if $values.gpu }}

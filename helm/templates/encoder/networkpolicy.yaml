@@ -1,17 +1,17 @@
 {{- if and .Values.encoders.enabled .Values.networkPolicy.enabled }}
-{{- $id := dict "root" . "component" "encoder" }}
+{{- $context := dict "root" . "component" "encoder" }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ include "omma.encoder" . }}
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- include "omma.labels" $context | nindent 4 }}
 spec:
   podSelector:
     matchLabels:
-      {{- include "omma.selector" $id | nindent 6 }}
+      {{- include "omma.selector" $context | nindent 6 }}
   policyTypes: [Ingress, Egress]
-  # Nobody calls an encoder but for its metrics.
+  # Encoder nodes only accept connections for metrics.
   ingress:
     {{- include "omma.metricsIngress" (dict "root" . "port" 7711) | default "[]" | nindent 4 }}
   egress:

@@ -3,8 +3,8 @@
 {{- if not $.Values.monitoring.serviceMonitor.enabled }}
 {{- fail "encoders.autoscaling reads the metrics that monitoring.serviceMonitor collects: enable that, too." }}
 {{- end }}
-{{- $of := printf "namespace=%q,service=%q" $.Release.Namespace (printf "%s-metrics" (include "omma.fullname" $)) }}
-# KEDA, because a HorizontalPodAutoscaler does not scale to zero.
+{{- $selector := printf "namespace=%q,service=%q" $.Release.Namespace (printf "%s-metrics" (include "omma.fullname" $)) }}
+# Uses KEDA, because a HorizontalPodAutoscaler cannot scale to zero.
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
 metadata:
@@ -21,13 +21,13 @@ spec:
     - type: prometheus
       metadata:
         serverAddress: {{ .prometheus | quote }}
-        query: {{ printf "max(omma_job_remaining_images{%s,kind=\"backfill\"})" $of | quote }}
+        query: {{ printf "max(omma_job_remaining_images{%s,kind=\"backfill\"})" $selector | quote }}
         threshold: {{ int .jobImagesPerPod | quote }}
         activationThreshold: {{ div .jobImagesPerPod 100 | quote }}
     - type: prometheus
       metadata:
         serverAddress: {{ .prometheus | quote }}
-        query: {{ printf "sum(avg_over_time(omma_queue_length{%s,queue=\"encoder\"}[2m]))" $of | quote }}
+        query: {{ printf "sum(avg_over_time(omma_queue_length{%s,queue=\"encoder\"}[2m]))" $selector | quote }}
         threshold: {{ int .imagesPerPod | quote }}
         activationThreshold: {{ div .imagesPerPod 10 | quote }}
 {{- end }}

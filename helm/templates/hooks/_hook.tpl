@@ -1,6 +1,7 @@
-{{/* Annotations of a hook: (dict "on" "pre-install" "weight" 0). It is deleted after it succeeds. If it fails, it
-     stays, and Helm shows its log. Tests always show theirs here, because `helm test --logs` looks for the pod after
-     its deletion. */}}
+{{/*
+Hook annotations: (dict "on" "pre-install" "weight" 0). A successful hook is deleted. A failed one is kept, and Helm
+prints its log. Tests always print their log, because `helm test --logs` runs after the pod is deleted.
+*/}}
 {{- define "omma.hook" -}}
 helm.sh/hook: {{ .on }}
 helm.sh/hook-weight: {{ .weight | quote }}

@@ -2,13 +2,13 @@
      When it undrains, the first ordinal comes from the ConfigMap below. */}}
 {{- define "omma.scaleJob" -}}
 {{- $name := printf "%s-%s" (include "omma.fullname" .root) .name -}}
-{{- $id := dict "root" .root "component" "cli" "values" .root.Values.cli -}}
+{{- $context := dict "root" .root "component" "cli" "values" .root.Values.cli -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- include "omma.labels" $context | nindent 4 }}
   annotations:
     {{- include "omma.hook" (dict "on" .on "weight" -5) | nindent 4 }}
 data:
@@ -20,19 +20,19 @@ kind: Job
 metadata:
   name: {{ $name }}
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- include "omma.labels" $context | nindent 4 }}
   annotations:
     {{- include "omma.hook" (dict "on" .on "weight" 0) | nindent 4 }}
 spec:
   backoffLimit: 2
-  activeDeadlineSeconds: {{ .root.Values.shard.drainSeconds }}
+  activeDeadlineSeconds: {{ .root.Values.shard.drainTimeoutSeconds }}
   template:
     metadata:
-      {{- include "omma.podMetadata" $id | nindent 6 }}
+      {{- include "omma.podMetadata" $context | nindent 6 }}
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false
-      {{- include "omma.podSettings" $id | nindent 6 }}
+      {{- include "omma.podSettings" $context | nindent 6 }}
       containers:
         - name: {{ .name }}
           {{- include "omma.cliContainer" .root | nindent 10 }}
@@ -44,7 +44,7 @@ spec:
             {{- if eq .name "drain" }}
             - {name: FROM, value: {{ .from | quote }}}
             {{- else }}
-            - {name: NOTE, value: /drained/from}
+            - {name: STATE_FILE, value: /drained/from}
             {{- end }}
             - {name: BELOW, value: {{ .below | quote }}}
           volumeMounts:
@@ -58,20 +58,20 @@ spec:
           configMap: {name: {{ $name }}}
         {{- if eq .name "undrain" }}
         - name: drained
-          configMap: {name: {{ include "omma.drained" .root }}, optional: true}
+          configMap: {name: {{ include "omma.drainStateName" .root }}, optional: true}
         {{- end }}
         {{- include "omma.cliVolumes" .root | nindent 8 }}
 {{- end -}}
 
-{{- define "omma.drained" -}}{{ include "omma.fullname" . }}-drained{{- end -}}
+{{- define "omma.drainStateName" -}}{{ include "omma.fullname" . }}-drained{{- end -}}
 
 {{/* A ConfigMap with the first ordinal that hooks have drained: (dict "root" . "on" HOOK "weight" 0 "from" ORDINAL). It
      is kept until a hook replaces it. */}}
-{{- define "omma.drainedNote" -}}
+{{- define "omma.drainState" -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ include "omma.drained" .root }}
+  name: {{ include "omma.drainStateName" .root }}
   labels:
     {{- include "omma.labels" (dict "root" .root "component" "cli") | nindent 4 }}
   annotations:
@@ -83,11 +83,11 @@ data:
 {{- end -}}
 
 {{/* Number of shard pods that hooks have not drained: all, or fewer after an interrupted upgrade or rollback. Like
-     omma.shardReplicasNow if Helm cannot access Kubernetes. */}}
+     omma.currentShardReplicas if Helm cannot access Kubernetes. */}}
 {{- define "omma.shardsInUse" -}}
-{{- $now := int (include "omma.shardReplicasNow" .) -}}
-{{- if gt $now 0 -}}
-{{- $note := lookup "v1" "ConfigMap" .Release.Namespace (include "omma.drained" .) -}}
-{{- min $now (dig "data" "from" $now $note | int) -}}
-{{- else -}}{{ $now }}{{- end -}}
+{{- $current := int (include "omma.currentShardReplicas" .) -}}
+{{- if gt $current 0 -}}
+{{- $note := lookup "v1" "ConfigMap" .Release.Namespace (include "omma.drainStateName" .) -}}
+{{- min $current (dig "data" "from" $current $note | int) -}}
+{{- else -}}{{ $current }}{{- end -}}
 {{- end -}}

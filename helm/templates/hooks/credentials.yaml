@@ -1,7 +1,7 @@
-{{- if include "omma.generates" . }}
+{{- if include "omma.generatesSecrets" . }}
 {{- $name := printf "%s-credentials" (include "omma.fullname" .) }}
-{{- $full := include "omma.fullname" . }}
-{{- $id := dict "root" . "component" "credentials" "values" .Values.cli }}
+{{- $fullname := include "omma.fullname" . }}
+{{- $context := dict "root" . "component" "credentials" "values" .Values.cli }}
 {{- $tls := and .Values.tls.enabled (eq .Values.tls.source "generated") }}
 {{- $keys := and .Values.auth.enabled (not .Values.auth.existingSecret) }}
 # Creates missing secrets before an install or upgrade. They are not part of the release, so upgrades and uninstalls
@@ -11,7 +11,7 @@ kind: ServiceAccount
 metadata:
   name: {{ $name }}
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- include "omma.labels" $context | nindent 4 }}
   annotations:
     {{- include "omma.hook" (dict "on" "pre-install,pre-upgrade" "weight" -20) | nindent 4 }}
 automountServiceAccountToken: false
@@ -21,7 +21,7 @@ kind: Role
 metadata:
   name: {{ $name }}
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- include "omma.labels" $context | nindent 4 }}
   annotations:
     {{- include "omma.hook" (dict "on" "pre-install,pre-upgrade" "weight" -20) | nindent 4 }}
 rules:
@@ -33,7 +33,7 @@ rules:
     verbs: [get]
     resourceNames:
       {{- range list "tls-ca" "tls-public" "tls-coordinator" "tls-shard" "tls-encoder" "api-keys" }}
-      - {{ $full }}-{{ . }}
+      - {{ $fullname }}-{{ . }}
       {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -41,7 +41,7 @@ kind: RoleBinding
 metadata:
   name: {{ $name }}
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- include "omma.labels" $context | nindent 4 }}
   annotations:
     {{- include "omma.hook" (dict "on" "pre-install,pre-upgrade" "weight" -20) | nindent 4 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
@@ -55,13 +55,13 @@ kind: NetworkPolicy
 metadata:
   name: {{ $name }}
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- include "omma.labels" $context | nindent 4 }}
   annotations:
     {{- include "omma.hook" (dict "on" "pre-install,pre-upgrade" "weight" -20) | nindent 4 }}
 spec:
   podSelector:
     matchLabels:
-      {{- include "omma.selector" $id | nindent 6 }}
+      {{- include "omma.selector" $context | nindent 6 }}
   policyTypes: [Ingress, Egress]
   egress:
     - ports: [{protocol: UDP, port: 53}, {protocol: TCP, port: 53}]
@@ -76,7 +76,7 @@ kind: ConfigMap
 metadata:
   name: {{ $name }}
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- include "omma.labels" $context | nindent 4 }}
   annotations:
     {{- include "omma.hook" (dict "on" "pre-install,pre-upgrade" "weight" -20) | nindent 4 }}
 data:
@@ -88,7 +88,7 @@ kind: Job
 metadata:
   name: {{ $name }}
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- include "omma.labels" $context | nindent 4 }}
   annotations:
     {{- include "omma.hook" (dict "on" "pre-install,pre-upgrade" "weight" -10) | nindent 4 }}
 spec:
@@ -96,18 +96,18 @@ spec:
   activeDeadlineSeconds: 300
   template:
     metadata:
-      {{- include "omma.podMetadata" $id | nindent 6 }}
+      {{- include "omma.podMetadata" $context | nindent 6 }}
     spec:
       restartPolicy: Never
       serviceAccountName: {{ $name }}
       automountServiceAccountToken: true
-      {{- include "omma.podSettings" $id | nindent 6 }}
+      {{- include "omma.podSettings" $context | nindent 6 }}
       containers:
         - name: credentials
           {{- include "omma.cliContainer" . | nindent 10 }}
           command: [sh, /scripts/credentials.sh]
           env:
-            - {name: NAME, value: {{ $full | quote }}}
+            - {name: NAME, value: {{ $fullname | quote }}}
             - {name: NAMESPACE, value: {{ .Release.Namespace | quote }}}
             - {name: MAKE_TLS, value: {{ ternary "true" "false" $tls | quote }}}
             - {name: MAKE_KEYS, value: {{ ternary "true" "false" $keys | quote }}}

@@ -9,7 +9,7 @@
 {{- .Values.models.default -}}
 {{- end -}}
 
-{{/* The init container of shard pods. It checks a model that is there, and replaces a damaged one. */}}
+{{/* The init container of shard pods. It downloads the default model, or verifies it and replaces it if damaged. */}}
 {{- define "omma.fetchDefaultModel" -}}
 - name: fetch-model
   {{- include "omma.cliContainer" . | nindent 2 }}
@@ -46,13 +46,15 @@
 {{- include "omma.checkDefaultModel" . -}}
 {{- end -}}
 
-{{/* A pod with another default model than the running ones would never become ready. The model's source may change. */}}
+{{/*
+A pod whose default model differs from the running pods' would never become ready. Only its location may change.
+*/}}
 {{- define "omma.checkDefaultModel" -}}
-{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "omma.shard" .) -}}
-{{- $first := dig "metadata" "annotations" "omma.io/default-model" "" $set -}}
-{{- $wanted := include "omma.defaultModelName" . -}}
-{{- if and $first (dig "status" "readyReplicas" 0 $set) (ne $first $wanted) -}}
-{{- fail (printf "models.default cannot change from %s to %s. Add other models to models.extra. If you have not changed it, look for a second `models:` in your values, which replaces the first." $first $wanted) -}}
+{{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "omma.shard" .) -}}
+{{- $current := dig "metadata" "annotations" "omma.io/default-model" "" $statefulSet -}}
+{{- $desired := include "omma.defaultModelName" . -}}
+{{- if and $current (dig "status" "readyReplicas" 0 $statefulSet) (ne $current $desired) -}}
+{{- fail (printf "models.default cannot change from %s to %s. Add other models to models.extra. If you have not changed it, look for a second `models:` in your values, which replaces the first." $current $desired) -}}
 {{- end -}}
 {{- end -}}
 
@@ -61,32 +63,32 @@
 {{/* A node gives its models half of --memory-limit-mib, which is a quarter of the pod's limit unless the user sets the flag. */}}
 {{- define "omma.checkModelMemory" -}}
 {{- $shard := .root.Values.shard -}}
-{{- $precision := include "omma.setting" (dict "values" $shard "env" "OMMA_MODEL_PRECISION" "flag" "--model-precision") | default (ternary "float" "int8" $shard.gpu.enabled) -}}
+{{- $precision := include "omma.overrideValue" (dict "values" $shard "env" "OMMA_MODEL_PRECISION" "flag" "--model-precision") | default (ternary "float" "int8" $shard.gpu.enabled) -}}
 {{- $needed := 0 -}}
 {{- range .models -}}
 {{- $needed = add $needed (dig . (dig (base .) $precision 0 $.known) $.root.Values.models.memoryMib) -}}
 {{- end -}}
-{{- $own := include "omma.setting" (dict "values" $shard "env" "OMMA_MEMORY_LIMIT_MIB" "flag" "--memory-limit-mib") -}}
-{{- $planned := $own | default (include "omma.shardMemoryMib" .root) | int64 -}}
-{{- if and $planned (gt (mul $needed 2) $planned) -}}
-{{- $advice := ternary (printf "shard.resources.limits.memory to at least %dMi" (mul $needed 4)) (printf "--memory-limit-mib to at least %d" (mul $needed 2)) (empty $own) -}}
-{{- fail (printf "The models (%s) need %d MiB of memory, but a shard node has %d MiB for models. Raise %s." (join ", " .models) $needed (div $planned 2) $advice) -}}
+{{- $override := include "omma.overrideValue" (dict "values" $shard "env" "OMMA_MEMORY_LIMIT_MIB" "flag" "--memory-limit-mib") -}}
+{{- $limit := $override | default (include "omma.shardMemoryMib" .root) | int64 -}}
+{{- if and $limit (gt (mul $needed 2) $limit) -}}
+{{- $advice := ternary (printf "shard.resources.limits.memory to at least %dMi" (mul $needed 4)) (printf "--memory-limit-mib to at least %d" (mul $needed 2)) (empty $override) -}}
+{{- fail (printf "The models (%s) need %d MiB of memory, but a shard node has %d MiB for models. Raise %s." (join ", " .models) $needed (div $limit 2) $advice) -}}
 {{- end -}}
 {{- end -}}
 
-{{/* Every shard pod keeps the files of the models that it has not mounted, and needs a GiB for its logs and first pictures. */}}
+{{/* Each shard pod stores all models that are not mounted, and needs 1 GiB for its logs and first images. */}}
 {{- define "omma.checkModelDisk" -}}
 {{- $megabytes := 0 -}}
 {{- range .models -}}{{- $megabytes = add $megabytes (dig . "megabytes" 0 $.known) -}}{{- end -}}
 {{- $needed := printf "%dM" $megabytes | include "omma.mebibytes" | add 1024 -}}
 {{- $size := .root.Values.shard.persistence.size -}}
 {{- if and $megabytes (lt (include "omma.mebibytes" $size | int64) $needed) -}}
-{{- fail (printf "The models (%s) take %d MB of each disk, which has %s. Raise shard.persistence.size to at least %dMi, plus what your pictures need." (join ", " .models) $megabytes $size $needed) -}}
+{{- fail (printf "The models (%s) take %d MB of each disk, which has %s. Raise shard.persistence.size to at least %dMi, plus what your images need." (join ", " .models) $megabytes $size $needed) -}}
 {{- end -}}
 {{- end -}}
 
 {{/* The literal value that extraArgs or extraEnv give a flag, or nothing: (dict "values" .Values.shard "env" NAME "flag" NAME). */}}
-{{- define "omma.setting" -}}
+{{- define "omma.overrideValue" -}}
 {{- $value := "" -}}
 {{- range .values.extraEnv -}}{{- if eq .name $.env -}}{{- $value = .value | default "" -}}{{- end -}}{{- end -}}
 {{- join " " .values.extraArgs | regexFind (printf "%s[= ][^ ]+" .flag) | regexFind "[^= ]+$" | default $value -}}

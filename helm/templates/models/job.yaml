@@ -1,13 +1,13 @@
 {{- $models := .Values.models }}
 {{- if $models.extra }}
-{{- $id := dict "root" . "component" "models" "values" .Values.cli }}
-# Hands models to the cluster. The shard nodes get them from one another, so no pod restarts.
+{{- $context := dict "root" . "component" "models" "values" .Values.cli }}
+# Uploads models to the cluster. The shard nodes copy them from each other, so no pod has to restart.
 apiVersion: batch/v1
 kind: Job
 metadata:
   name: {{ include "omma.fullname" . }}-models
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- include "omma.labels" $context | nindent 4 }}
   annotations:
     {{- include "omma.hook" (dict "on" "post-install,post-upgrade" "weight" 10) | nindent 4 }}
 spec:
@@ -15,11 +15,11 @@ spec:
   activeDeadlineSeconds: 7200
   template:
     metadata:
-      {{- include "omma.podMetadata" $id | nindent 6 }}
+      {{- include "omma.podMetadata" $context | nindent 6 }}
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false
-      {{- include "omma.podSettings" $id | nindent 6 }}
+      {{- include "omma.podSettings" $context | nindent 6 }}
       containers:
         - name: models
           {{- include "omma.cliContainer" . | nindent 10 }}

@@ -1,4 +1,4 @@
-# For metrics of all pods, even if they are not ready.
+# Exposes the metrics of all pods, including those that are not ready.
 apiVersion: v1
 kind: Service
 metadata:

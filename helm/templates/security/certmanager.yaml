@@ -1,8 +1,8 @@
 {{- if and .Values.tls.enabled (eq .Values.tls.source "certManager") }}
 {{- $name := include "omma.fullname" . }}
 {{- $labels := include "omma.labels" (dict "root" . "component" "tls") }}
-{{- $private := dict "name" (printf "%s-ca" $name) "kind" "Issuer" "group" "cert-manager.io" }}
-# Servers trust every peer with a certificate of this authority, so use it for nothing else.
+{{- $chartIssuer := dict "name" (printf "%s-ca" $name) "kind" "Issuer" "group" "cert-manager.io" }}
+# Servers trust every peer with a certificate from this CA, so do not use it for anything else.
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:
@@ -34,31 +34,31 @@ metadata:
     {{- $labels | nindent 4 }}
 spec:
   ca: {secretName: {{ $name }}-tls-ca}
-{{- range $part := include "omma.certified" . | splitList " " }}
+{{- range $component := include "omma.certificateComponents" . | splitList " " }}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
-  name: {{ $name }}-{{ $part }}
+  name: {{ $name }}-{{ $component }}
   labels:
     {{- $labels | nindent 4 }}
 spec:
-  secretName: {{ include "omma.tlsSecret" (dict "root" $ "name" $part) }}
+  secretName: {{ include "omma.tlsSecret" (dict "root" $ "name" $component) }}
   duration: 2160h
   renewBefore: 720h
   privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Always}
   usages: [digital signature, server auth, client auth]
   dnsNames:
-    {{- include (printf "omma.%sNames" $part) $ | nindent 4 }}
-  {{- if ne $part "public" }}
-  uris: ["omma://{{ $part }}"]
+    {{- include (printf "omma.%sNames" $component) $ | nindent 4 }}
+  {{- if ne $component "public" }}
+  uris: ["omma://{{ $component }}"]
   {{- end }}
   {{- with $.Values.tls.certManager }}
-  {{- if and (eq $part "public") .issuer }}
+  {{- if and (eq $component "public") .issuer }}
   issuerRef: {name: {{ .issuer }}, kind: {{ .kind }}, group: cert-manager.io}
   {{- else }}
   issuerRef:
-    {{- toYaml $private | nindent 4 }}
+    {{- toYaml $chartIssuer | nindent 4 }}
   {{- end }}
   {{- end }}
 {{- end }}

@@ -1,15 +1,15 @@
 {{- if .Values.networkPolicy.enabled }}
-{{- $id := dict "root" . "component" "shard" }}
+{{- $context := dict "root" . "component" "shard" }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ include "omma.shard" . }}
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- include "omma.labels" $context | nindent 4 }}
 spec:
   podSelector:
     matchLabels:
-      {{- include "omma.selector" $id | nindent 6 }}
+      {{- include "omma.selector" $context | nindent 6 }}
   policyTypes: [Ingress, Egress]
   ingress:
     # Only shard nodes, coordinators and encoders may use the port for Raft and internal calls.

@@ -1,16 +1,16 @@
-{{- $id := dict "root" . "component" "shard" -}}
+{{- $context := dict "root" . "component" "shard" -}}
 # Gives each pod a DNS name even before it is ready: nodes must reach each other to become ready.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "omma.peers" . }}
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- include "omma.labels" $context | nindent 4 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
   selector:
-    {{- include "omma.selector" $id | nindent 4 }}
+    {{- include "omma.selector" $context | nindent 4 }}
   ports:
     - {name: peer, port: 7701, targetPort: peer}
 ---
@@ -20,10 +20,10 @@ kind: Service
 metadata:
   name: {{ include "omma.shard" . }}
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- include "omma.labels" $context | nindent 4 }}
 spec:
   clusterIP: None
   selector:
-    {{- include "omma.selector" $id | nindent 4 }}
+    {{- include "omma.selector" $context | nindent 4 }}
   ports:
     - {name: peer, port: 7701, targetPort: peer}

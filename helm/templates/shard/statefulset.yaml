@@ -1,7 +1,7 @@
 {{- include "omma.checks" . -}}
 {{- $values := .Values.shard -}}
 {{- $gpu := $values.gpu -}}
-{{- $id := dict "root" . "component" "shard" "values" $values "tolerations" (ternary $gpu.tolerations list $gpu.enabled) -}}
+{{- $context := dict "root" . "component" "shard" "values" $values "tolerations" (ternary $gpu.tolerations list $gpu.enabled) -}}
 {{- $mountsModels := hasPrefix "/models/" .Values.models.default -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -10,11 +10,11 @@ metadata:
   annotations:
     omma.io/default-model: {{ include "omma.defaultModelName" . | quote }}
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- include "omma.labels" $context | nindent 4 }}
 spec:
   replicas: {{ $values.replicas }}
   serviceName: {{ include "omma.peers" . }}
-  # A new cluster forms once all nodes run, so no pod may wait until another is ready.
+  # A new cluster only forms once all nodes are running, so pods must start in parallel.
   podManagementPolicy: Parallel
   updateStrategy: {type: RollingUpdate}
   minReadySeconds: {{ $values.minReadySeconds }}
@@ -23,17 +23,17 @@ spec:
     whenScaled: {{ $values.persistence.whenScaled }}
   selector:
     matchLabels:
-      {{- include "omma.selector" $id | nindent 6 }}
+      {{- include "omma.selector" $context | nindent 6 }}
   template:
     metadata:
-      {{- include "omma.podMetadata" $id | nindent 6 }}
+      {{- include "omma.podMetadata" $context | nindent 6 }}
     spec:
       serviceAccountName: {{ include "omma.fullname" . }}
       automountServiceAccountToken: false
-      # After SIGTERM, the node hands over its leaderships, finishes running requests and flushes.
+      # On SIGTERM, the node transfers leadership, finishes in-flight requests and flushes its state.
       terminationGracePeriodSeconds: {{ $values.terminationGracePeriodSeconds }}
-      {{- include "omma.podSettings" $id | nindent 6 }}
-      {{- include "omma.scheduling" $id | nindent 6 }}
+      {{- include "omma.podSettings" $context | nindent 6 }}
+      {{- include "omma.scheduling" $context | nindent 6 }}
       {{- if and $gpu.enabled $gpu.runtimeClassName }}
       runtimeClassName: {{ $gpu.runtimeClassName }}
       {{- end }}
@@ -57,7 +57,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           env:
-            {{- include "omma.env" $id | nindent 12 }}
+            {{- include "omma.env" $context | nindent 12 }}
             - name: OMMA_ADMIN_LISTEN
               value: {{ printf "%s:7711" .Values.bindAddress | quote }}
             - name: OMMA_DATA
@@ -66,7 +66,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: OMMA_ADVERTISE
               value: $(POD_NAME).{{ include "omma.peers" . }}.{{ .Release.Namespace }}.svc:7701
-            # From a ConfigMap, so that scaling does not restart the pods that stay.
+            # Read from a ConfigMap, so that scaling does not restart the remaining pods.
             - name: OMMA_PEERS
               valueFrom: {configMapKeyRef: {name: {{ include "omma.peers" . }}, key: peers}}
             - name: OMMA_GROUPS
@@ -74,12 +74,12 @@ spec:
             - name: OMMA_REPLICATION
               value: {{ .Values.cluster.replication | quote }}
             {{- with include "omma.shardMemoryMib" . }}
-            # Sets the defaults for caches, memory for pictures, and the largest picture.
+            # Determines the default cache sizes, the memory for image processing, and the maximum image size.
             - name: OMMA_MEMORY_LIMIT_MIB
               value: {{ . | quote }}
             {{- end }}
-            {{- if and .Values.zoneSpread.enabled (not (include "omma.sets" (dict "values" $values "env" "OMMA_ZONE"))) }}
-            # Kubernetes copies this label from the node to the pod since 1.35. Before, the variable is empty.
+            {{- if and .Values.zoneSpread.enabled (not (include "omma.isOverridden" (dict "values" $values "env" "OMMA_ZONE"))) }}
+            # Kubernetes 1.35 and later copy this label from the node to the pod. On older versions, it is empty.
             - name: OMMA_ZONE
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['{{ .Values.zoneSpread.topologyKey }}']"}}
             {{- end }}
@@ -95,7 +95,7 @@ spec:
           ports:
             - {name: peer, containerPort: 7701}
             - {name: admin, containerPort: 7711}
-          {{- include "omma.probes" (dict "startup" $values.startupSeconds) | nindent 10 }}
+          {{- include "omma.probes" (dict "startup" $values.startupTimeoutSeconds) | nindent 10 }}
           lifecycle:
             preStop:
               exec:
@@ -147,7 +147,7 @@ spec:
       metadata:
         name: data
         labels:
-          {{- include "omma.selector" $id | nindent 10 }}
+          {{- include "omma.selector" $context | nindent 10 }}
       spec:
         accessModes: [ReadWriteOnce]
         {{- with $values.persistence.storageClass }}

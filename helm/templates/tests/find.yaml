@@ -1,28 +1,28 @@
 {{- $name := printf "%s-test" (include "omma.fullname" .) }}
-{{- $id := dict "root" . "component" "cli" "values" .Values.cli }}
+{{- $context := dict "root" . "component" "cli" "values" .Values.cli }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- include "omma.labels" $context | nindent 4 }}
   annotations:
     {{- include "omma.hook" (dict "on" "test" "weight" -1) | nindent 4 }}
 data:
   find.sh: |
     {{- .Files.Get "files/test/find.sh" | nindent 4 }}
 binaryData:
-  {{- range $path, $picture := .Files.Glob "files/test/*.png" }}
-  {{ base $path }}: {{ toString $picture | b64enc }}
+  {{- range $path, $image := .Files.Glob "files/test/*.png" }}
+  {{ base $path }}: {{ toString $image | b64enc }}
   {{- end }}
 ---
-# `helm test`: stores pictures, searches for one of them, and deletes them.
+# `helm test`: stores images, searches for one of them, and deletes them.
 apiVersion: v1
 kind: Pod
 metadata:
   name: {{ $name }}
   labels:
-    {{- merge (include "omma.labels" $id | fromYaml) (.Values.cli.podLabels | default dict) | toYaml | nindent 4 }}
+    {{- merge (include "omma.labels" $context | fromYaml) (.Values.cli.podLabels | default dict) | toYaml | nindent 4 }}
   annotations:
     {{- include "omma.hook" (dict "on" "test" "weight" 0) | nindent 4 }}
     {{- with .Values.cli.podAnnotations }}
@@ -32,7 +32,7 @@ spec:
   restartPolicy: Never
   activeDeadlineSeconds: 300
   automountServiceAccountToken: false
-  {{- include "omma.podSettings" $id | nindent 2 }}
+  {{- include "omma.podSettings" $context | nindent 2 }}
   containers:
     - name: find
       {{- include "omma.cliContainer" . | nindent 6 }}
@@ -41,12 +41,12 @@ spec:
         {{- include "omma.cliEnv" . | nindent 8 }}
       volumeMounts:
         - {name: scripts, mountPath: /scripts, readOnly: true}
-        - {name: pictures, mountPath: /pictures, readOnly: true}
+        - {name: images, mountPath: /images, readOnly: true}
         {{- include "omma.cliMounts" . | nindent 8 }}
   volumes:
     - name: scripts
       configMap: {name: {{ $name }}, items: [{key: find.sh, path: find.sh}]}
-    - name: pictures
+    - name: images
       configMap:
         name: {{ $name }}
         items:
