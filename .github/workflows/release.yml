@@ -1,5 +1,6 @@
-# A tag publishes a release: see docs/internals/releasing.md. Started by hand, this builds everything and publishes nothing.
-# Jobs that compile have no right to publish, and each job that publishes has the right for one destination.
+# Publishes a release when a tag is pushed (see docs/internals/releasing.md). A manual run builds everything, but
+# publishes nothing. Build jobs have no publishing permissions, and each publishing job can write to only one
+# destination.
 name: release
 on:
   push:
@@ -32,7 +33,7 @@ jobs:
         include:
           - { runner: ubuntu-24.04, target: x86_64 }
           - { runner: ubuntu-24.04-arm, target: aarch64 }
-          # Not for Intel: ONNX Runtime has no wheels for it since 1.24.
+          # Intel Macs are not supported, because ONNX Runtime dropped their wheels in 1.24.
           - { runner: macos-15, target: aarch64 }
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
@@ -43,11 +44,11 @@ jobs:
         with: { python-version: "3.13" }
       - id: prepare
         run: .github/prepare-runner rust
-      # These two steps are client/python/wheel, on Linux in a container with an old glibc.
+      # The next two steps mirror client/python/wheel. On Linux, the build runs in a container with an old glibc.
       - run: scripts/sbom --licenses > client/python/LICENSE-THIRD-PARTY
       - uses: PyO3/maturin-action@86b9d133d34bc1b40018696f782949dac11bd380 # v1.49.4
         env:
-          # The same as the wheels of ONNX Runtime, as is manylinux below.
+          # This target and the manylinux version below match the ONNX Runtime wheels.
           MACOSX_DEPLOYMENT_TARGET: "14.0"
         with:
           maturin-version: v1.16.0
@@ -56,7 +57,7 @@ jobs:
           manylinux: "2_28"
           working-directory: client/python
           args: --release --out dist
-      # The container may leave target/ to root.
+      # Use a different output folder, because the container may leave target/ owned by root.
       - run: DIST=$PWD/dist scripts/release/programs client/python/dist/*.whl
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with: { name: "programs-${{ matrix.runner }}", path: dist/files, if-no-files-found: error, retention-days: 7 }
@@ -123,7 +124,7 @@ jobs:
           TOKEN: ${{ github.token }}
       - run: scripts/release/push "$REGISTRY"
 
-  # This follows the images, because a published wheel can never be replaced.
+  # Runs after the images are published, because a published wheel can never be replaced.
   publish-wheels:
     needs: publish-images
     runs-on: ubuntu-24.04
@@ -136,7 +137,7 @@ jobs:
         with: { name: files, path: files }
       - run: mkdir dist && mv files/*.whl dist
       - uses: pypa/gh-action-pypi-publish@ed0c53931b1dc9bd32cbe73a98c7f6766f8a527e # v1.13.0
-        # A second attempt adds the wheels that the first has left out.
+        # Lets a rerun upload the remaining wheels after a partial failure.
         with: { skip-existing: true }
 
   publish-release:

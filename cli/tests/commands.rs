@@ -1,6 +1,6 @@
-//! The built binary against a server of the public API in this process.
+//! Runs the `omma` binary against an in-process fake of the public API.
 
-// Helpers of tests fail by panicking, as tests do.
+// Test helpers may panic.
 #![allow(clippy::unwrap_used)]
 
 mod model_names;
@@ -25,7 +25,7 @@ fn omma(endpoint: &str, arguments: &[&str]) -> Command {
     command
 }
 
-/// Runs to the end, on a thread that may block while the server works.
+/// Runs `omma` to completion on a blocking thread, so that the fake server keeps running.
 async fn run(endpoint: &str, arguments: &[&str]) -> Output {
     let mut command = omma(endpoint, arguments);
     tokio::task::spawn_blocking(move || command.output().unwrap())
@@ -41,7 +41,7 @@ fn json(output: &Output) -> Value {
     serde_json::from_slice(&output.stdout).unwrap_or_else(|e| panic!("{e}: {}", text(&output.stdout)))
 }
 
-fn write_pictures(folder: &Path) {
+fn write_images(folder: &Path) {
     std::fs::create_dir_all(folder.join("sub dir")).unwrap();
     for (name, bytes) in [
         ("a.jpg", "aaaaaaaaaaaa"),
@@ -81,24 +81,24 @@ fn help_names_commands_and_exit_codes() {
 #[test]
 fn commands_explain_how_to_start_a_missing_server() {
     let folder = tempfile::tempdir().unwrap();
-    write_pictures(folder.path());
-    let picture = folder.path().join("a.jpg").display().to_string();
-    let free = std::net::TcpListener::bind("127.0.0.1:0")
+    write_images(folder.path());
+    let image = folder.path().join("a.jpg").display().to_string();
+    let unused_address = std::net::TcpListener::bind("127.0.0.1:0")
         .unwrap()
         .local_addr()
         .unwrap();
     let folder = folder.path().display().to_string();
     for arguments in [
-        &["search", &picture][..],
+        &["search", &image][..],
         &["status"],
         &["index", &folder],
         &["collection", "list"],
     ] {
-        let output = omma(&format!("http://{free}"), arguments).output().unwrap();
+        let output = omma(&format!("http://{unused_address}"), arguments).output().unwrap();
         let error = text(&output.stderr);
         assert_eq!(output.status.code(), Some(3), "{arguments:?}: {error}");
         assert!(
-            error.contains("omma serve") && error.contains(&free.to_string()),
+            error.contains("omma serve") && error.contains(&unused_address.to_string()),
             "{error}"
         );
     }
@@ -106,10 +106,10 @@ fn commands_explain_how_to_start_a_missing_server() {
 
 #[test]
 fn missing_files_and_bad_endpoints_are_named() {
-    let output = omma("http://127.0.0.1:1", &["search", "/no/such/picture.jpg"])
+    let output = omma("http://127.0.0.1:1", &["search", "/no/such/image.jpg"])
         .output()
         .unwrap();
-    assert!(text(&output.stderr).contains("/no/such/picture.jpg"));
+    assert!(text(&output.stderr).contains("/no/such/image.jpg"));
     assert_eq!(
         omma("http://127.0.0.1:1", &["index", "/no/such/folder"])
             .output()
@@ -129,7 +129,7 @@ async fn a_folder_is_indexed_and_the_second_time_nothing_is_sent() {
     let server = FakeServer::start(Faults::default()).await;
     let endpoint = server.endpoint();
     let folder = tempfile::tempdir().unwrap();
-    write_pictures(folder.path());
+    write_images(folder.path());
     let path = folder.path().display().to_string();
 
     let first = run(&endpoint, &["index", &path, "--json"]).await;
@@ -151,15 +151,15 @@ async fn a_folder_is_indexed_and_the_second_time_nothing_is_sent() {
     assert_eq!(
         server.state.lock().arrivals.len(),
         sent + 1,
-        "only the changed picture was sent"
+        "only the changed image was sent"
     );
 
-    let got = json(&run(&endpoint, &["get", "sub dir/z.webp", "--json"]).await);
-    assert_eq!(got["images"][0]["id"], "sub dir/z.webp");
+    let response = json(&run(&endpoint, &["get", "sub dir/z.webp", "--json"]).await);
+    assert_eq!(response["images"][0]["id"], "sub dir/z.webp");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_bad_picture_is_listed_and_the_others_go_in() {
+async fn invalid_image_is_reported_and_the_others_are_stored() {
     let server = FakeServer::start(Faults {
         break_stream_after: vec![1],
         ..Faults::default()
@@ -167,20 +167,20 @@ async fn a_bad_picture_is_listed_and_the_others_go_in() {
     .await;
     let endpoint = server.endpoint();
     let folder = tempfile::tempdir().unwrap();
-    write_pictures(folder.path());
+    write_images(folder.path());
     std::fs::write(folder.path().join("bad.gif"), "broken").unwrap();
     let path = folder.path().display().to_string();
 
     let output = run(&endpoint, &["index", &path]).await;
-    let said = text(&output.stdout);
-    assert_eq!(output.status.code(), Some(1), "{said}");
+    let stdout = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(1), "{stdout}");
     assert!(
-        said.contains("failed: bad.gif:") && said.contains("INVALID_IMAGE"),
-        "{said}"
+        stdout.contains("failed: bad.gif:") && stdout.contains("INVALID_IMAGE"),
+        "{stdout}"
     );
     assert!(
-        said.contains("3 of 4 pictures are in photos: 3 new, 1 failed"),
-        "{said}"
+        stdout.contains("3 of 4 pictures are in photos: 3 new, 1 failed"),
+        "{stdout}"
     );
     assert_eq!(server.state.lock().store.count(), 3);
     let kept_going = run(&endpoint, &["index", &path, "--keep-going"]).await;
@@ -188,16 +188,16 @@ async fn a_bad_picture_is_listed_and_the_others_go_in() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn full_disks_end_it_at_once() {
+async fn full_disk_aborts_the_run() {
     let server = FakeServer::start(Faults {
         disk_full: true,
         ..Faults::default()
     })
     .await;
     let folder = tempfile::tempdir().unwrap();
-    write_pictures(folder.path());
+    write_images(folder.path());
     let output = run(&server.endpoint(), &["index", &folder.path().display().to_string()]).await;
-    let said = text(&output.stdout);
+    let stdout = text(&output.stdout);
     let error = text(&output.stderr);
     assert_eq!(
         (output.status.code(), error.matches("DISK_FULL").count()),
@@ -205,8 +205,8 @@ async fn full_disks_end_it_at_once() {
         "{error}"
     );
     assert!(
-        said.contains("Stopped: 0 of 3 pictures are known to be in photos") && !said.contains("failed"),
-        "{said}"
+        stdout.contains("Stopped: 0 of 3 pictures are known to be in photos") && !stdout.contains("failed"),
+        "{stdout}"
     );
     // Unlike other temporary errors, a full disk is not retried.
     let attempts = server.state.lock().tries.clone();
@@ -214,40 +214,40 @@ async fn full_disks_end_it_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn searches_answer_for_people_and_programs() {
+async fn search_prints_text_and_json() {
     let server = FakeServer::start(Faults::default()).await;
     let endpoint = server.endpoint();
     let folder = tempfile::tempdir().unwrap();
-    write_pictures(folder.path());
+    write_images(folder.path());
     let path = folder.path().display().to_string();
     run(&endpoint, &["index", &path]).await;
-    let picture = folder.path().join("a.jpg").display().to_string();
+    let image = folder.path().join("a.jpg").display().to_string();
 
-    let people = run(&endpoint, &["search", &picture, "-k", "2"]).await;
-    let lines = text(&people.stdout);
+    let human_output = run(&endpoint, &["search", &image, "-k", "2"]).await;
+    let lines = text(&human_output.stdout);
     assert!(lines.lines().nth(1).unwrap().ends_with("1.0000  a.jpg"), "{lines}");
     assert!(lines.contains("Took 0.90 ms"), "{lines}");
 
-    let programs = json(&run(&endpoint, &["search", "--id", "a.jpg", "-k", "1", "--json"]).await);
-    assert_eq!(programs["hits"][0]["id"], "b.png");
-    assert_eq!(programs["coverage"]["successful_groups"], 3);
+    let json_output = json(&run(&endpoint, &["search", "--id", "a.jpg", "-k", "1", "--json"]).await);
+    assert_eq!(json_output["hits"][0]["id"], "b.png");
+    assert_eq!(json_output["coverage"]["successful_groups"], 3);
 
-    let numbers = folder.path().join("vector.json");
+    let vector_file = folder.path().join("vector.json");
     let vector: Vec<f32> = (0..support::DIMENSION)
         .map(|i| if i == 24 { 1.0 } else { 0.0 })
         .collect();
-    std::fs::write(&numbers, serde_json::to_string(&vector).unwrap()).unwrap();
-    let numbers = numbers.display().to_string();
+    std::fs::write(&vector_file, serde_json::to_string(&vector).unwrap()).unwrap();
+    let vector_file = vector_file.display().to_string();
     let by_vector = json(
         &run(
             &endpoint,
-            &["search", "--embedding", &numbers, "--min-score", "0.9", "--json"],
+            &["search", "--embedding", &vector_file, "--min-score", "0.9", "--json"],
         )
         .await,
     );
     assert_eq!(by_vector["hits"].as_array().unwrap().len(), 2, "{by_vector}");
 
-    let unknown = run(&endpoint, &["search", &picture, "--collection", "nowhere"]).await;
+    let unknown = run(&endpoint, &["search", &image, "--collection", "nowhere"]).await;
     assert_eq!(unknown.status.code(), Some(1));
     assert!(text(&unknown.stderr).contains("COLLECTION_NOT_FOUND"));
 }
@@ -257,7 +257,7 @@ async fn attributes_come_from_a_file_and_searches_filter_by_them() {
     let server = FakeServer::start(Faults::default()).await;
     let endpoint = server.endpoint();
     let folder = tempfile::tempdir().unwrap();
-    write_pictures(folder.path());
+    write_images(folder.path());
     let path = folder.path().display().to_string();
     let table = folder.path().join("attributes.csv");
     let table_path = table.display().to_string();
@@ -266,16 +266,16 @@ async fn attributes_come_from_a_file_and_searches_filter_by_them() {
         "id,color,price\na.jpg,red,1\nb.png,red,2.5\nnowhere.jpg,red,3\n",
     )
     .unwrap();
-    let index = async |more: &[&str]| run(&endpoint, &[&["index", &path, "--json"], more].concat()).await;
-    let found = async |filter: &str| {
-        let answer = json(
+    let index = async |extra_args: &[&str]| run(&endpoint, &[&["index", &path, "--json"], extra_args].concat()).await;
+    let search_ids = async |filter: &str| {
+        let response = json(
             &run(
                 &endpoint,
                 &["search", "--id", "sub dir/z.webp", "--where", filter, "--json"],
             )
             .await,
         );
-        let hits = answer["hits"].as_array().unwrap().iter();
+        let hits = response["hits"].as_array().unwrap().iter();
         hits.map(|hit| hit["id"].as_str().unwrap().to_owned())
             .collect::<std::collections::BTreeSet<_>>()
     };
@@ -283,20 +283,20 @@ async fn attributes_come_from_a_file_and_searches_filter_by_them() {
     let first = index(&["--attributes", &table_path]).await;
     assert_eq!(json(&first)["created"], 3, "{}", text(&first.stderr));
     assert!(
-        text(&first.stderr).contains("1 of 3 ids with attributes name no picture"),
+        text(&first.stderr).contains("1 of 3 IDs with attributes match no image"),
         "{}",
         text(&first.stderr)
     );
     assert_eq!(
-        found("color = 'red'").await,
+        search_ids("color = 'red'").await,
         ["a.jpg".to_owned(), "b.png".to_owned()].into()
     );
-    assert_eq!(found("price = 2.5").await, ["b.png".to_owned()].into());
+    assert_eq!(search_ids("price = 2.5").await, ["b.png".to_owned()].into());
 
-    // Without the file nothing is lost; with another one only what differs is sent.
+    // Attributes are kept without --attributes. With a changed file, only the differences are sent.
     std::fs::write(folder.path().join("b.png"), "other bytes").unwrap();
     assert_eq!(json(&index(&[]).await)["replaced"], 1);
-    assert_eq!(found("price = 2.5").await, ["b.png".to_owned()].into());
+    assert_eq!(search_ids("price = 2.5").await, ["b.png".to_owned()].into());
     std::fs::write(&table, "id,color,price\na.jpg,blue,1.0\nb.png,red,2.5\n").unwrap();
     let third = json(&index(&["--attributes", &table_path]).await);
     assert_eq!(
@@ -307,7 +307,7 @@ async fn attributes_come_from_a_file_and_searches_filter_by_them() {
         ),
         (Some(1), Some(0), Some(2))
     );
-    assert_eq!(found("color = 'blue'").await, ["a.jpg".to_owned()].into());
+    assert_eq!(search_ids("color = 'blue'").await, ["a.jpg".to_owned()].into());
 
     std::fs::write(&table, "id,color:integer,price\na.jpg,5,9\n").unwrap();
     let other_type = text(&index(&["--attributes", &table_path]).await.stderr);
@@ -316,6 +316,7 @@ async fn attributes_come_from_a_file_and_searches_filter_by_them() {
         other_type.contains(&warning) && !other_type.contains("price is a number in"),
         "{other_type}"
     );
+
     std::fs::write(&table, "id,price:integer\na.jpg,cheap\n").unwrap();
     let bad = index(&["--attributes", &table_path]).await;
     assert_eq!(bad.status.code(), Some(2));
@@ -324,14 +325,17 @@ async fn attributes_come_from_a_file_and_searches_filter_by_them() {
         "{}",
         text(&bad.stderr)
     );
+
     std::fs::write(&table, "id,price:integer\na.jpg,cheap\nb.png,7\n").unwrap();
-    let odd = run(&endpoint, &["index", &path, "--attributes", &table_path]).await;
-    let said = text(&odd.stdout);
+    let partial = run(&endpoint, &["index", &path, "--attributes", &table_path]).await;
+    let stdout = text(&partial.stdout);
     assert!(
-        odd.status.code() == Some(1) && said.contains("1 attribute: line 2, price: \"cheap\" is not of type Integer"),
-        "{said}"
+        partial.status.code() == Some(1)
+            && stdout.contains("1 attribute: line 2, price: \"cheap\" is not of type Integer"),
+        "{stdout}"
     );
-    assert_eq!(found("price = 7").await, ["b.png".to_owned()].into());
+    assert_eq!(search_ids("price = 7").await, ["b.png".to_owned()].into());
+
     let bad = run(&endpoint, &["search", "--id", "a.jpg", "--where", "color = red and"]).await;
     assert_eq!(bad.status.code(), Some(2));
     assert!(
@@ -345,7 +349,7 @@ async fn attributes_come_from_a_file_and_searches_filter_by_them() {
 async fn collections_images_and_status_round_trip() {
     let server = FakeServer::start(Faults::default()).await;
     let endpoint = server.endpoint();
-    let made = json(
+    let collection = json(
         &run(
             &endpoint,
             &[
@@ -362,7 +366,10 @@ async fn collections_images_and_status_round_trip() {
         .await,
     );
     assert_eq!(
-        (made["name"].as_str(), made["vector_space"]["dimension"].as_u64()),
+        (
+            collection["name"].as_str(),
+            collection["vector_space"]["dimension"].as_u64()
+        ),
         (Some("mine"), Some(64))
     );
     assert!(text(&run(&endpoint, &["collection", "list"]).await.stdout).contains("mine"));
@@ -376,11 +383,11 @@ async fn collections_images_and_status_round_trip() {
     );
 
     let status = json(&run(&endpoint, &["status", "--json"]).await);
-    assert_eq!(status["groups"][1]["agreement"], "equal");
-    let people = text(&run(&endpoint, &["status"]).await.stdout);
+    assert_eq!(status["groups"][1]["sync_state"], "in_sync");
+    let human_output = text(&run(&endpoint, &["status"]).await.stdout);
     assert!(
-        people.contains("metadata") && people.contains("127.0.0.1:7711"),
-        "{people}"
+        human_output.contains("metadata") && human_output.contains("127.0.0.1:7711"),
+        "{human_output}"
     );
 
     assert_eq!(
@@ -406,7 +413,7 @@ async fn a_closed_output_causes_no_panic() {
             .create(&format!("collection-{n:03}-{}", "x".repeat(40)), None)
             .unwrap();
     }
-    let ended = tokio::task::spawn_blocking(move || {
+    let task = tokio::task::spawn_blocking(move || {
         let mut command = omma(&endpoint, &["collection", "list", "--json"]);
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let mut line = String::new();
@@ -416,7 +423,7 @@ async fn a_closed_output_causes_no_panic() {
             .unwrap();
         child.wait_with_output().unwrap()
     });
-    let output = ended.await.unwrap();
+    let output = task.await.unwrap();
     assert_eq!((output.status.code(), text(&output.stderr).as_str()), (Some(0), ""));
 }
 
@@ -429,9 +436,9 @@ async fn nodes_are_drained_and_moves_shown() {
     assert!(text(&unknown.stderr).contains("nowhere:1"));
     assert!(text(&run(&endpoint, &["cluster", "moves"]).await.stdout).contains("No replica"));
 
-    let begun = json(&run(&endpoint, &["cluster", "drain", "11", "--no-wait", "--json"]).await);
+    let response = json(&run(&endpoint, &["cluster", "drain", "11", "--no-wait", "--json"]).await);
     assert_eq!(
-        (begun["node_id"].as_str(), begun["state"].as_str()),
+        (response["node_id"].as_str(), response["state"].as_str()),
         (Some("11"), Some("draining"))
     );
     let moves = json(&run(&endpoint, &["cluster", "moves", "--json"]).await);
@@ -485,9 +492,9 @@ async fn moving_slots_are_shown() {
             .code(),
         Some(2)
     );
-    let begun = json(&run(&endpoint, &["cluster", "groups", "4", "--no-wait", "--json"]).await);
+    let response = json(&run(&endpoint, &["cluster", "groups", "4", "--no-wait", "--json"]).await);
     assert_eq!(
-        (begun["groups"].as_u64(), begun["done"].as_bool()),
+        (response["groups"].as_u64(), response["done"].as_bool()),
         (Some(4), Some(false))
     );
     let moves = json(&run(&endpoint, &["cluster", "moves", "--json"]).await);
@@ -501,6 +508,6 @@ async fn moving_slots_are_shown() {
         (Some("copying"), Some(1200))
     );
     assert!(text(&run(&endpoint, &["cluster", "moves"]).await.stdout).contains("copying"));
-    // The server says that other numbers are wanted.
+    // The fake server reports a different target group count.
     assert_eq!(run(&endpoint, &["cluster", "groups", "5"]).await.status.code(), Some(1));
 }

@@ -7,23 +7,23 @@ trap 'echo "FAILED: $BASH_COMMAND" >&2' ERR
 # skip REASON: the block cannot run in a test. test_text.py still checks its flags.
 skip() { :; }
 
-# save FILE: the block is the content of a file.
+# save FILE: writes the block to FILE.
 save() { printf %s "$2" > "$1"; }
 
-# prints TEXT: the block's output must have this text.
+# prints TEXT: runs the block, and checks that its output contains TEXT.
 prints() {
     eval "$2" > output.log
     cat output.log
-    grep -qF -- "$1" output.log || { echo "FAILED: the output lacks: $1" >&2 && exit 1; }
+    grep -qF -- "$1" output.log || { echo "FAILED: the output does not contain: $1" >&2 && exit 1; }
 }
 
-# background TEXT: the block runs until Ctrl-C. The page goes on once it has printed this text.
+# background TEXT: starts the block in the background, and continues once it has printed TEXT.
 background() {
     eval "$2" &> background.log &
     await "$1" background.log
 }
 
-# on_each_machine TEXT: the same, on the three machines of docs/operations/cluster.md.
+# on_each_machine TEXT: like `background`, once for each of the three machines in docs/operations/cluster.md.
 on_each_machine() {
     for ME in "${A:?}" "${B:?}" "${C:?}"; do
         eval "$2" &> "$ME.log" &
@@ -38,7 +38,7 @@ await() {
     until grep -qsF -- "$1" "$2"; do
         if [ "$SECONDS" -gt "$deadline" ] || ! kill -0 $!; then
             cat "$2"
-            echo "FAILED: the output lacks: $1" >&2
+            echo "FAILED: the output does not contain: $1" >&2
             exit 1
         fi
         sleep 0.1

@@ -17,15 +17,16 @@ from pages import DOCS, LINK, ROOT, SUMMARY, chapters
 GENERATED = "<!-- generated -->"
 
 
-def place(file, folder):
-    """Where a file of the repository is in the book. Source files become .txt, which browsers show."""
+def book_path(file, folder):
+    """Returns the path of a repository file in the book. Source files get a .txt suffix, so that browsers display them.
+    """
     if file.is_relative_to(DOCS):
         return folder / file.relative_to(DOCS)
     return folder / "repository" / f"{file.relative_to(ROOT)}{'' if file in chapters() else '.txt'}"
 
 
 def copy(file, folder):
-    target = place(file, folder)
+    target = book_path(file, folder)
     target.parent.mkdir(parents=True, exist_ok=True)
     if not target.exists():
         shutil.copyfile(file, target)
@@ -36,14 +37,14 @@ def gather(page, generated, folder):
     """Copies a page and all that it links to."""
     target = copy(page, folder)
 
-    def relink(found):
-        file = (page.parent / found[0]).resolve()
+    def relink(match):
+        file = (page.parent / match[0]).resolve()
         if not file.is_file():
-            sys.exit(f"{page.relative_to(ROOT)} links to {found[0]}, which is no file")
+            sys.exit(f"{page.relative_to(ROOT)} links to {match[0]}, which is not a file")
         return os.path.relpath(copy(file, folder), target.parent)
 
-    written = page.read_text().partition(GENERATED)[0]
-    target.write_text(LINK.sub(relink, written) + "\n\n".join(generated) + "\n")
+    handwritten = page.read_text().partition(GENERATED)[0]
+    target.write_text(LINK.sub(relink, handwritten) + "\n\n".join(generated) + "\n")
 
 
 def main(descriptors, folder):

@@ -1,4 +1,4 @@
-"""Makes the home folder of a reader, with all files that the manual's commands name."""
+"""Creates a reader's home folder, with all files that the manual's commands refer to."""
 
 import base64
 import json
@@ -27,7 +27,7 @@ def add_products(home, numbers):
 
 
 def add_tiny_models(home):
-    """Omma takes a folder with the name of a model in place of the hub's."""
+    """Adds tiny test models. Omma prefers a local folder with a model's name to downloading that model."""
     scores = {"unrelated": 0.0, "alike": 0.5}
     for name, tiny in {"siglip2": "siglip", "dinov2-small": "dinov2"}.items():
         shutil.copytree(TINY_MODELS / tiny, home / name)
@@ -35,7 +35,7 @@ def add_tiny_models(home):
 
 
 def add_clone(home):
-    """Adds the parts of a fresh clone that programs are built with."""
+    """Copies the parts of the repository that the example programs are built from."""
     for part in ("client/go", "client/typescript", "integration-tests/stubs", "proto"):
         shutil.copytree(ROOT / part, home / "omma" / part, ignore=shutil.ignore_patterns("node_modules", "dist", "target"))
     shutil.copy(ROOT / "LICENSE", home / "omma")
@@ -49,7 +49,7 @@ def create(home, http):
     Image.open(home / "products/a.jpg").rotate(7).save(home / "products/b.jpg")
     (home / "labels.csv").write_text("id,label,product,stock\n")
     add_products(home, [1, 2, 7, 9])
-    picture = base64.b64encode((home / "cat.jpg").read_bytes()).decode()
-    (home / "images.jsonl").write_text(json.dumps({"id": "c.jpg", "picture": picture}) + "\n")
+    content = base64.b64encode((home / "cat.jpg").read_bytes()).decode()
+    (home / "images.jsonl").write_text(json.dumps({"id": "c.jpg", "content": content}) + "\n")
     (home / "list.txt").write_text(f"http://{http}/v1/collections/photos/images/room.jpg/thumbnail\n")
     (home / ".curlrc").write_text('fail-with-body\nno-progress-meter\nnoproxy = "*"\n')

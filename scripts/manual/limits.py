@@ -15,7 +15,7 @@ import sys
 from typing import NamedTuple
 
 from pages import DOCS, ROOT
-from program import help_of
+from program import help_text
 
 PAGE = DOCS / "reference/limits.md"
 SERVERS = {"coordinator": "coordinator", "shard": "shard node"}
@@ -25,7 +25,7 @@ OPTION = re.compile(r"^ +(--[\w-]+) <(\w+)>\n((?:(?: {10}.*)?\n)+)", re.MULTILIN
 LIMIT_FLAG = re.compile(r"--(?!max-batch$)(max|min-free|ingest|idle|handshake|request|memory)-")
 CONSTANT = re.compile(r"^pub const (MAX_\w+): [^=]+= \(?([^;)]+)\)?;", re.MULTILINE)
 
-FLAG_UNITS = {"MIB": "MiB", "PICTURES": "images"}
+FLAG_UNITS = {"MIB": "MiB"}
 BYTE_UNITS = {"GiB": 1 << 30, "MiB": 1 << 20, "KiB": 1 << 10}
 
 
@@ -41,7 +41,7 @@ def read_flags():
     """Returns the servers' flags that take a value, by name."""
     flags = {}
     for command, server in SERVERS.items():
-        for name, value_name, description in OPTION.findall(help_of(command)):
+        for name, value_name, description in OPTION.findall(help_text(command)):
             match = re.search(r"\[default: (\d+)\]", description)
             default = int(match[1]) if match else None
             unit = FLAG_UNITS.get(value_name, value_name.lower())
@@ -85,7 +85,7 @@ def format_default(flag):
     return f"{flag.default:,}"
 
 
-def page():
+def render_page():
     """Returns the page with current values."""
     flags = read_flags()
     constants = read_constants()
@@ -120,4 +120,4 @@ def page():
 
 
 if __name__ == "__main__":
-    PAGE.write_text(page())
+    PAGE.write_text(render_page())

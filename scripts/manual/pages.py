@@ -1,4 +1,4 @@
-"""Reads the pages of the manual, and writes pieces of Markdown."""
+"""Helpers for parsing the manual's pages and generating Markdown."""
 
 import re
 from pathlib import Path
@@ -7,13 +7,13 @@ from typing import NamedTuple
 ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
 SUMMARY = DOCS / "SUMMARY.md"
-# The file that a link or a picture names, without its fragment.
+# Matches the relative path in a link or image, without the fragment.
 LINK = re.compile(r"(?<=\]\()(?!\w+:)[^)#\s]+(?=[)#])")
 BLOCK = re.compile(r"^(?:<!-- test: ([^\n]+) -->\n)?```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
 class Block(NamedTuple):
-    """A block of code, with the directive of the comment before it: see directives.sh."""
+    """A code block, with the test directive from the preceding comment (see directives.sh)."""
 
     directive: str
     language: str
@@ -25,12 +25,12 @@ def chapters():
 
 
 def blocks(page):
-    return [Block(*found) for found in BLOCK.findall(page.read_text())]
+    return [Block(*match) for match in BLOCK.findall(page.read_text())]
 
 
 def prose(text):
-    """Plain text as one line of Markdown, in which only `code` is markup."""
-    escape = lambda found: found[1] or "\\" + found[0]
+    """Converts plain text to one line of Markdown, escaping everything except `code` spans."""
+    escape = lambda match: match[1] or "\\" + match[0]
     return re.sub(r"(`[^`]*`)|[<*\[~]", escape, " ".join(text.split()))
 
 
@@ -39,6 +39,6 @@ def link(heading):
 
 
 def table(headings, rows):
-    """A table without its empty columns."""
+    """Formats a Markdown table, omitting empty columns."""
     columns = [(heading, "---", *cells) for heading, *cells in zip(headings, *rows) if any(cells)]
     return "\n".join("| " + " | ".join(cell.replace("|", r"\|") for cell in line) + " |" for line in zip(*columns))

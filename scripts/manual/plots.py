@@ -1,30 +1,40 @@
-"""Draws docs/internals/NAME.svg from the table below it in NAME.md. Run this file after a change of such a table."""
+"""Renders docs/internals/NAME.svg from the table that follows it in NAME.md. Run it after changing such a table."""
 
 from pages import DOCS
 
 PLOTS = [DOCS / f"internals/{name}.svg" for name in ("quality", "performance", "reliability")]
-WIDTH, NAMES, TOP, ROW, LABEL = 880, 200, 46, 30, 70
-IRIS, GREY = "#e2951b", "#b8b8b8"
+WIDTH = 880
+NAME_WIDTH = 200
+TOP_MARGIN = 46
+ROW_HEIGHT = 30
+LABEL_WIDTH = 70
+HIGHLIGHT_COLOR = "#e2951b"
+BAR_COLOR = "#b8b8b8"
 
 
-def table_below(plot):
+def read_table(plot):
     lines = plot.with_suffix(".md").read_text().partition(f"({plot.name})\n\n")[2].partition("\n\n")[0].splitlines()
     headings, _, *rows = [[cell.strip(" *") for cell in line.strip("|").split("|")] for line in lines]
     return headings, rows
 
 
-def bars(plot):
-    """A bar chart for each column of numbers, side by side."""
-    headings, rows = table_below(plot)
-    height, panel = TOP + ROW * len(rows) + 12, (WIDTH - NAMES) // (len(headings) - 1)
-    shapes = [f'<text x="20" y="{TOP + ROW * n + 15}">{row[0]}</text>' for n, row in enumerate(rows)]
+def render(plot):
+    """Returns an SVG with one bar chart for each numeric column."""
+    headings, rows = read_table(plot)
+    height = TOP_MARGIN + ROW_HEIGHT * len(rows) + 12
+    panel_width = (WIDTH - NAME_WIDTH) // (len(headings) - 1)
+
+    shapes = [f'<text x="20" y="{TOP_MARGIN + ROW_HEIGHT * n + 15}">{row[0]}</text>' for n, row in enumerate(rows)]
     for column, heading in enumerate(headings[1:], 1):
-        x, most = NAMES + panel * (column - 1), max(float(row[column]) for row in rows)
+        x = NAME_WIDTH + panel_width * (column - 1)
+        max_value = max(float(row[column]) for row in rows)
         shapes.append(f'<text x="{x}" y="30" font-weight="600">{heading}</text>')
         for n, row in enumerate(rows):
-            y, length = TOP + ROW * n, round(float(row[column]) / most * (panel - LABEL))
-            shapes.append(f'<rect x="{x}" y="{y}" width="{length}" height="20" fill="{IRIS if row[0] == "Omma" else GREY}"/>')
+            y = TOP_MARGIN + ROW_HEIGHT * n
+            length = round(float(row[column]) / max_value * (panel_width - LABEL_WIDTH))
+            shapes.append(f'<rect x="{x}" y="{y}" width="{length}" height="20" fill="{HIGHLIGHT_COLOR if row[0] == "Omma" else BAR_COLOR}"/>')
             shapes.append(f'<text x="{x + length + 6}" y="{y + 15}">{row[column]}</text>')
+
     size = f'width="{WIDTH}" height="{height}" viewBox="0 0 {WIDTH} {height}"'
     head = f'<svg xmlns="http://www.w3.org/2000/svg" {size} font-family="system-ui, sans-serif" font-size="13" fill="#1a1a1a">'
     return "\n".join([head, '<rect width="100%" height="100%" fill="white"/>', *shapes, "</svg>", ""])
@@ -32,4 +42,4 @@ def bars(plot):
 
 if __name__ == "__main__":
     for plot in PLOTS:
-        plot.write_text(bars(plot))
+        plot.write_text(render(plot))

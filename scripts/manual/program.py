@@ -1,4 +1,4 @@
-"""Runs the program `omma`: for its help, and as a server."""
+"""Runs the `omma` binary, to read its help or to start a server."""
 
 import contextlib
 import functools
@@ -8,23 +8,23 @@ import socket
 import subprocess
 
 OMMA = os.environ["OMMA_BINARY"]
-# A developer's OMMA_ENDPOINT must not lead the manual's commands to a real cluster.
+# Drop variables such as OMMA_ENDPOINT, so that the manual's commands never reach a real cluster.
 ENVIRONMENT = {k: v for k, v in os.environ.items() if not k.startswith("OMMA_") or k in ("OMMA_CACHE", "OMMA_ONNXRUNTIME")}
 
 
 @functools.cache
-def help_of(*command):
-    # Without an environment, because the help shows the values of variables.
+def help_text(*command):
+    # Use an empty environment, because the help prints the values of environment variables.
     return subprocess.check_output([OMMA, *command, "--help"], text=True, env={})
 
 
 def subcommands(*command):
-    listed = help_of(*command).partition("\nCommands:\n")[2].partition("\n\n")[0]
-    return [name for name in re.findall(r"^  (\S+)", listed, re.MULTILINE) if name != "help"]
+    section = help_text(*command).partition("\nCommands:\n")[2].partition("\n\n")[0]
+    return [name for name in re.findall(r"^  (\S+)", section, re.MULTILINE) if name != "help"]
 
 
 def commands(*command):
-    """This command and all below it, each as a tuple of words."""
+    """Yields this command and all its subcommands, each as a tuple of words."""
     yield command
     for name in subcommands(*command):
         yield from commands(*command, name)
@@ -33,7 +33,7 @@ def commands(*command):
 def free_addresses(count):
     with contextlib.ExitStack() as stack:
         sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
-        return [f"127.0.0.1:{each.getsockname()[1]}" for each in sockets]
+        return [f"127.0.0.1:{listener.getsockname()[1]}" for listener in sockets]
 
 
 @contextlib.contextmanager

@@ -1,41 +1,41 @@
-"""Makes the reference of the command line from its help."""
+"""Generates the CLI reference from the output of `--help`."""
 
 import re
 import textwrap
 
 from pages import link, prose, table
-from program import commands, help_of, subcommands
+from program import commands, help_text, subcommands
 
 HEADING = re.compile(r"\n\n([A-Z][^\n]*):\n")
 # An option or an argument, and the more deeply indented text below it.
 OPTION = re.compile(r"^ {2,6}([-<\[].*)((?:\n {10}.*|\n$)*)", re.MULTILINE)
 
 
-def options(text):
-    # In a short help, the text is on the option's line.
+def parse_options(text):
+    # In short help, the description is on the same line as the option.
     text = re.sub(r"(?m)^( {2,6}[-<\[].*?) {2,}", r"\1\n" + " " * 10, text)
-    return [(name, about.strip()) for name, about in OPTION.findall(text)]
+    return [(name, description.strip()) for name, description in OPTION.findall(text)]
 
 
-def definition(name, about):
-    about = re.sub(r"\[env: (\w+)=?\]", r"Variable: `\1`.", about)
-    about = re.sub(r"\[default: (.*?)\]", r"Default: `\1`.", about)
-    return f"`{name}`\n: " + "\n".join(f"  {prose(line)}" for line in about.splitlines()).lstrip()
+def definition(name, description):
+    description = re.sub(r"\[env: (\w+)=?\]", r"Variable: `\1`.", description)
+    description = re.sub(r"\[default: (.*?)\]", r"Default: `\1`.", description)
+    return f"`{name}`\n: " + "\n".join(f"  {prose(line)}" for line in description.splitlines()).lstrip()
 
 
-def describe(command, shared):
-    head, *sections = HEADING.split(help_of(*command))
-    about, _, usage = head.partition("Usage: ")
+def describe(command, global_options):
+    head, *sections = HEADING.split(help_text(*command))
+    description, _, usage = head.partition("Usage: ")
     yield f"{'###' if len(command) > 1 else '##'} {' '.join(['omma', *command])}"
-    yield from map(prose, about.split("\n\n"))
+    yield from map(prose, description.split("\n\n"))
     yield "```text\n" + "\n".join(line.strip() for line in usage.splitlines()) + "\n```"
     for heading, body in zip(sections[::2], sections[1::2]):
         if heading == "Commands":
-            below = [(*command, name) for name in subcommands(*command)]
-            rows = [[link(" ".join(["omma", *each])), prose(help_of(*each).splitlines()[0])] for each in below]
+            children = [(*command, name) for name in subcommands(*command)]
+            rows = [[link(" ".join(["omma", *child])), prose(help_text(*child).splitlines()[0])] for child in children]
             yield table(["command", "purpose"], rows)
         elif OPTION.match(body):
-            yield from (definition(*option) for option in options(body) if option not in shared and "--help" not in option[0])
+            yield from (definition(*option) for option in parse_options(body) if option not in global_options and "--help" not in option[0])
         else:
             has_columns = re.search(r"\S  +\S", body)
             yield f"**{heading}**"
@@ -44,4 +44,4 @@ def describe(command, shared):
 
 def paragraphs():
     for command in commands():
-        yield from describe(command, shared=options(help_of()) if command else [])
+        yield from describe(command, global_options=parse_options(help_text()) if command else [])

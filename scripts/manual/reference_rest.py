@@ -1,4 +1,4 @@
-"""Makes the reference of the REST API from a server's OpenAPI document."""
+"""Generates the REST API reference from a server's OpenAPI document."""
 
 import json
 import tempfile
@@ -16,60 +16,60 @@ def openapi():
         return json.load(connection.getresponse())
 
 
-def type_of(schema):
+def format_type(schema):
     match schema:
         case {"$ref": path}:
             return link(path.rpartition("/")[2])
         case {"anyOf": choices} | {"oneOf": choices}:
-            return " or ".join(type_of(choice) for choice in choices)
+            return " or ".join(format_type(choice) for choice in choices)
         case {"enum": values}:
             return " or ".join(f"`{value}`" for value in values)
         case {"items": item}:
-            return f"list of {type_of(item)}"
+            return f"list of {format_type(item)}"
         case {"properties": fields}:
-            return "{" + ", ".join(f"`{name}`: {type_of(field)}" for name, field in fields.items()) + "}"
+            return "{" + ", ".join(f"`{name}`: {format_type(field)}" for name, field in fields.items()) + "}"
         case {"additionalProperties": dict(value)}:
-            return f"map to {type_of(value)}"
+            return f"map to {format_type(value)}"
         case {"contentEncoding": name} | {"format": name} | {"type": str(name)}:
             return name
     raise ValueError(f"unknown kind of schema: {schema}")
 
 
-def about(described):
-    return prose(described.get("description", ""))
+def description(item):
+    return prose(item.get("description", ""))
 
 
-def fields_of(schema):
-    name_of = lambda name: f"`{name}`" + (" (required)" if name in schema.get("required", []) else "")
-    rows = [[name_of(name), type_of(field), about(field)] for name, field in schema["properties"].items()]
+def field_table(schema):
+    format_name = lambda name: f"`{name}`" + (" (required)" if name in schema.get("required", []) else "")
+    rows = [[format_name(name), format_type(field), description(field)] for name, field in schema["properties"].items()]
     return table(["field", "type", "meaning"], rows)
 
 
 def bodies(title, body):
     for media_type, content in body.get("content", {}).items():
         schema = content.get("schema", {"format": "binary"})
-        yield f"**{title}** as `{media_type}`: " + (f"\n\n{fields_of(schema)}" if schema.get("properties") else type_of(schema))
+        yield f"**{title}** as `{media_type}`: " + (f"\n\n{field_table(schema)}" if schema.get("properties") else format_type(schema))
 
 
 def route(method, path, operation):
     yield f"### {operation['operationId']}"
     yield f"```text\n{method.upper()} {path}\n```"
-    yield about(operation)
-    parameters = [each for each in operation.get("parameters", []) if each["in"] != "path"]
-    rows = [[f"`{each['name']}`", each["in"], type_of(each["schema"]), about(each["schema"])] for each in parameters]
+    yield description(operation)
+    parameters = [parameter for parameter in operation.get("parameters", []) if parameter["in"] != "path"]
+    rows = [[f"`{parameter['name']}`", parameter["in"], format_type(parameter["schema"]), description(parameter["schema"])] for parameter in parameters]
     yield table(["parameter", "in", "type", "meaning"], rows)
     yield from bodies("Request", operation.get("requestBody", {}))
-    yield from bodies("Answer", operation["responses"]["200"])
+    yield from bodies("Response", operation["responses"]["200"])
 
 
 def paragraphs(document):
     yield "## Routes"
-    yield f"A route that fails answers with an {link('Error')}."
+    yield f"A failed request returns an {link('Error')}."
     for path, operations in document["paths"].items():
         for method, operation in operations.items():
             yield from route(method, path, operation)
     yield "## Types"
     for name, schema in document["components"]["schemas"].items():
         yield f"### {name}"
-        yield about(schema)
-        yield fields_of(schema) if "properties" in schema else type_of(schema)
+        yield description(schema)
+        yield field_table(schema) if "properties" in schema else format_type(schema)

@@ -1,4 +1,4 @@
-"""Runs the commands of each page, as a reader who has a server and an indexed folder. directives.sh says how."""
+"""Runs the commands on each page against a server with an indexed folder. See directives.sh for the directives."""
 
 import contextlib
 import os
@@ -15,7 +15,7 @@ from pages import DOCS, ROOT, blocks, chapters
 from program import ENVIRONMENT, OMMA, server
 
 REAL_MODELS = bool(os.environ.get("CHECK_REAL_MODELS"))
-# scripts/check-stubs sets this, and provides the tools of that page.
+# Set by scripts/check-stubs, which installs the tools for the gRPC stubs page.
 STUBS = bool(os.environ.get("CHECK_STUBS"))
 
 
@@ -33,21 +33,21 @@ class Network:
         return f"export OMMA_ENDPOINT=http://{self.grpc}\n{script}"
 
 
-def runs(page):
-    """The pages for Docker and Kubernetes need those; deploy/kind/try is their test."""
+def is_runnable(page):
+    """Returns whether a page has commands to test. deploy/kind/try covers the Docker and Kubernetes pages instead."""
     if page.stem == "grpc-stubs":
         return STUBS
     is_local = page.is_relative_to(DOCS) and not page.name.startswith(("kubernetes", "containers"))
     return is_local and any(block.language == "sh" and not block.directive.startswith("skip") for block in blocks(page))
 
 
-def script_of(page):
-    chosen = [block for block in blocks(page) if block.directive or block.language == "sh"]
-    return "\n".join(f"{block.directive or 'eval'} {shlex.quote(block.code)}" for block in chosen)
+def page_script(page):
+    test_blocks = [block for block in blocks(page) if block.directive or block.language == "sh"]
+    return "\n".join(f"{block.directive or 'eval'} {shlex.quote(block.code)}" for block in test_blocks)
 
 
 def run(script, folder):
-    """Runs a script in this home folder, and ends all processes that it has started."""
+    """Runs a script with `folder` as its home, and then kills all processes that it started."""
     environment = ENVIRONMENT | {
         "HOME": str(folder),
         "PATH": f"{Path(OMMA).parent}:{os.environ['PATH']}",
@@ -64,7 +64,7 @@ def run(script, folder):
 
 @pytest.fixture(scope="session")
 def homes(tmp_path_factory):
-    """The parent of all home folders. They share a cache, which has the developer's ONNX Runtime and gets each model once."""
+    """Provides the parent of all home folders, with a shared cache for ONNX Runtime and models."""
     parent = tmp_path_factory.mktemp("manual")
     runtime = Path(subprocess.check_output([OMMA, "runtime-library"], text=True).strip()).parent
     (parent / "cache").mkdir()
@@ -73,9 +73,10 @@ def homes(tmp_path_factory):
     shutil.rmtree(parent)
 
 
-@pytest.mark.parametrize("page", list(filter(runs, chapters())), ids=lambda page: page.stem)
+@pytest.mark.parametrize("page", list(filter(is_runnable, chapters())), ids=lambda page: page.stem)
 def test_the_commands_succeed(page, homes):
-    folder, network = homes / page.stem, Network()
+    folder = homes / page.stem
+    network = Network()
     home.create(folder, network.http)
     if not REAL_MODELS:
         home.add_tiny_models(folder)
@@ -85,12 +86,13 @@ def test_the_commands_succeed(page, homes):
     if page.stem in ("go-and-typescript", "grpc-stubs"):
         home.add_clone(folder)
     if page.stem == "quickstart":
-        run(network.adapt(script_of(page)), folder)
+        run(network.adapt(page_script(page)), folder)
         return
-    before = "omma index ~/Pictures --attributes labels.csv\n"
+
+    setup = "omma index ~/Pictures --attributes labels.csv\n"
     if page.stem == "cluster" and REAL_MODELS:
-        # The reader brings this model along from the first steps.
-        before += "omma collection add-model photos siglip2\n"
-    after = (ROOT / "integration-tests/stubs/calls.sh").read_text() if page.stem == "grpc-stubs" else ""
+        # The page assumes that the reader added this model in the quickstart.
+        setup += "omma collection add-model photos siglip2\n"
+    extra_checks = (ROOT / "integration-tests/stubs/calls.sh").read_text() if page.stem == "grpc-stubs" else ""
     with server(folder / "omma-data", network.grpc, network.shard, network.http):
-        run(network.adapt(f"{before}{script_of(page)}\n{after}"), folder)
+        run(network.adapt(f"{setup}{page_script(page)}\n{extra_checks}"), folder)

@@ -1,4 +1,4 @@
-"""Compares the text with the program and the repository. This also covers commands that no test can run."""
+"""Checks the manual's text against the CLI and the repository, including commands that no test can run."""
 
 import json
 import re
@@ -8,27 +8,28 @@ import plots
 import pytest
 import reasons
 from pages import BLOCK, DOCS, ROOT, SUMMARY, blocks, chapters
-from program import help_of, subcommands
+from program import help_text, subcommands
 
 FLAG = re.compile(r"(?<![\w-])--?[a-z][\w-]*")
-# `omma` where a command begins, and its arguments. Elsewhere the word may be the name of a Helm release.
+# Matches `omma` at the start of a command, and its arguments. Elsewhere, the word may be a Helm release name.
 OMMA = re.compile(r"(?:^|[(|;&]|bin/|release/| -- )\s*(?:\w+=\S+ )*(?:omma|cargo run -p omma-cli --) ([^|;&)]*)")
 each_page = pytest.mark.parametrize("page", [ROOT / "README.md", *chapters()], ids=lambda page: str(page.relative_to(ROOT)))
 
 
 def code_lines(page):
-    """The lines of all `sh` blocks and the code within sentences, without quoted texts and comments."""
+    """Returns the lines of all `sh` blocks and inline code spans, without quoted strings and comments."""
     lines = [line for block in blocks(page) if block.language == "sh" for line in block.code.replace("\\\n", "").splitlines()]
     lines += [" ".join(span.split()) for span in re.findall(r"`([^`]+)`", BLOCK.sub("", page.read_text()))]
     return [re.sub(r""""[^"]*"|'[^']*'| #.*""", "", line) for line in lines]
 
 
 def unknown_flags(arguments):
-    """Raises an error if the command itself is unknown."""
-    command, words = [], arguments.split()
+    """Returns the flags that the command does not accept. Raises an error if the command itself is unknown."""
+    command = []
+    words = arguments.split()
     while words and subcommands(*command) and re.fullmatch(r"[a-z][a-z-]*", words[0]):
         command.append(words.pop(0))
-    known = FLAG.findall(" ".join(re.findall(r"^ {2,6}((?:-\w, )?-[\w-]+)", help_of(*command), re.MULTILINE)))
+    known = FLAG.findall(" ".join(re.findall(r"^ {2,6}((?:-\w, )?-[\w-]+)", help_text(*command), re.MULTILINE)))
     # A word such as -taken is a value.
     return [flag for flag in FLAG.findall(arguments) if flag not in known and (flag.startswith("--") or len(flag) == 2)]
 
@@ -61,15 +62,15 @@ def test_the_repository_has_the_files(page):
 
 
 def test_the_limits_page_is_current():
-    assert limits.PAGE.read_text() == limits.page(), "run scripts/manual/limits.py"
+    assert limits.PAGE.read_text() == limits.render_page(), "run scripts/manual/limits.py"
 
 
 def test_the_table_has_all_reasons():
-    assert reasons.PAGE.read_text() == reasons.page(), "run scripts/manual/reasons.py"
+    assert reasons.PAGE.read_text() == reasons.render_page(), "run scripts/manual/reasons.py"
 
 
 @pytest.mark.parametrize("language", ["go", "ts"])
-def test_the_first_program_of_a_service_is_short(language):
+def test_first_client_example_is_short(language):
     [program] = [block.code for block in blocks(DOCS / "guides/go-and-typescript.md") if block.language == language]
     assert len(program.splitlines()) <= 30
 
@@ -80,4 +81,4 @@ def test_every_page_is_in_the_summary():
 
 @pytest.mark.parametrize("plot", plots.PLOTS, ids=lambda plot: plot.name)
 def test_the_plot_shows_its_table(plot):
-    assert plot.read_text() == plots.bars(plot), "run scripts/manual/plots.py"
+    assert plot.read_text() == plots.render(plot), "run scripts/manual/plots.py"

@@ -17,12 +17,14 @@ RELEASE = pathlib.Path(os.environ.get("OMMA_RELEASE", ROOT / "target/release"))
 WORK = ROOT / "target/measure"
 OMMA = RELEASE / "omma"
 BENCH = RELEASE / "omma-bench"
-# Each cluster has a folder of its own.
-NUMBERS = itertools.count()
+# Numbers the data folders of successive clusters.
+CLUSTER_COUNTER = itertools.count()
 # The allocator of Omma's container images.
 JEMALLOC = "LD_PRELOAD=libjemalloc.so.2"
-# Longest wait in seconds: until processes are ready, until all images are in graphs, and until the servers are idle.
-START, SETTLE, IDLE = 120, 4 * 3600, 1800
+# Timeouts in seconds for startup, for indexing all images, and for the servers to become idle.
+START_TIMEOUT = 120
+INDEXING_TIMEOUT = 4 * 3600
+IDLE_TIMEOUT = 1800
 
 
 def free_port():
@@ -36,29 +38,30 @@ def cpu_seconds(pid):
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-def run(*words, check=True):
+def run(*args, check=True):
     """Runs a command and returns its output, parsed if it is JSON. A report about failed requests is not an error."""
-    done = subprocess.run([str(word) for word in words], capture_output=True, text=True)
+    result = subprocess.run([str(word) for word in args], capture_output=True, text=True)
     try:
-        report = json.loads(done.stdout)
+        report = json.loads(result.stdout)
     except ValueError:
         report = None
     if check and isinstance(report, dict) and report.get("errors"):
-        print(f"{words[1]}: some requests failed: {report['errors']}", file=sys.stderr, flush=True)
-    elif check and done.returncode != 0:
-        raise SystemExit(f"{' '.join(map(str, words))} failed:\n{done.stderr}{done.stdout}")
-    return done.stdout if report is None and done.returncode == 0 else report
+        print(f"{args[1]}: some requests failed: {report['errors']}", file=sys.stderr, flush=True)
+    elif check and result.returncode != 0:
+        raise SystemExit(f"{' '.join(map(str, args))} failed:\n{result.stderr}{result.stdout}")
+    return result.stdout if report is None and result.returncode == 0 else report
 
 
 class Cgroup:
-    """Limits the memory of processes, with their page cache. Needs root. In version 1 it lies below this process's own group."""
+    """Limits the memory of processes, including page cache. Requires root. With cgroup v1, nests in the current group.
+    """
 
     def __init__(self, limit):
         root = pathlib.Path("/sys/fs/cgroup")
-        own = [line.split(":memory:/")[1] for line in open("/proc/self/cgroup").read().split() if ":memory:/" in line]
-        self.path = (root / "memory" / own[0] if own else root) / f"omma-measure-{os.getpid()}"
+        v1_groups = [line.split(":memory:/")[1] for line in open("/proc/self/cgroup").read().split() if ":memory:/" in line]
+        self.path = (root / "memory" / v1_groups[0] if v1_groups else root) / f"omma-measure-{os.getpid()}"
         self.path.mkdir()
-        (self.path / ("memory.limit_in_bytes" if own else "memory.max")).write_text(str(limit))
+        (self.path / ("memory.limit_in_bytes" if v1_groups else "memory.max")).write_text(str(limit))
 
     def join(self):
         (self.path / "cgroup.procs").write_text(str(os.getpid()))
@@ -73,16 +76,21 @@ class Server:
     """A shard node, a coordinator, or both in one process."""
 
     def __init__(self, name, kind, log, flags):
-        self.name, self.kind, self.log = name, kind, log
-        self.address, self.admin = f"127.0.0.1:{free_port()}", f"127.0.0.1:{free_port()}"
-        self.flags, self.process, self.cgroup = flags, None, None
+        self.name = name
+        self.kind = kind
+        self.log = log
+        self.address = f"127.0.0.1:{free_port()}"
+        self.admin = f"127.0.0.1:{free_port()}"
+        self.flags = flags
+        self.process = None
+        self.cgroup = None
 
     def start(self):
-        words = [OMMA, self.kind, "--listen", self.address, "--admin-listen", self.admin, "--log", "warn", *self.flags]
+        args = [OMMA, self.kind, "--listen", self.address, "--admin-listen", self.admin, "--log", "warn", *self.flags]
         with open(self.log, "ab") as log:
-            words = ["env", JEMALLOC, *map(str, words)]
+            args = ["env", JEMALLOC, *map(str, args)]
             join = self.cgroup and self.cgroup.join
-            self.process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=join)
+            self.process = subprocess.Popen(args, stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=join)
 
     def kill(self):
         if self.process:
@@ -96,31 +104,36 @@ class Cluster:
     `omma serve`. Use it in a `with` statement, which stops it at the end."""
 
     def __init__(self, nodes=1, groups=None, memory=None, shard_flags=()):
-        """`memory` limits a single node, in bytes. `shard_flags` are like "name=value"."""
-        self.nodes, self.groups, self.shard_flags = nodes, groups or nodes, shard_flags
+        """`memory` is the limit for a single node, in bytes. Each of `shard_flags` has the form `name=value`."""
+        self.nodes = nodes
+        self.groups = groups or nodes
+        self.shard_flags = shard_flags
         self.cgroup = memory and Cgroup(memory)
-        self.folder = WORK / f"data-{os.getpid()}-{next(NUMBERS)}"
+        self.folder = WORK / f"data-{os.getpid()}-{next(CLUSTER_COUNTER)}"
 
     def __enter__(self):
         shutil.rmtree(self.folder, ignore_errors=True)
         self.folder.mkdir(parents=True)
+
         encoder = ["--onnxruntime", run(OMMA, "runtime-library").strip(), "--device", "cpu"]
-        self.shards, kind = [], "serve" if self.nodes == 1 else "shard"
+        self.shards = []
+        kind = "serve" if self.nodes == 1 else "shard"
         for i in range(self.nodes):
             flags = ["--data", self.folder / f"shard-{i}", "--groups", self.groups, *encoder]
             flags += [f"--shard-flag={flag}" if kind == "serve" else f"--{flag}" for flag in self.shard_flags]
             self.shards.append(Server(f"shard-{i}", kind, self.folder / f"shard-{i}.log", flags))
+
         if self.nodes == 1:
             self.coordinator = self.shards[0]
             self.coordinator.flags += ["--shard-listen", f"127.0.0.1:{free_port()}", "--http", f"127.0.0.1:{free_port()}"]
             self.coordinator.cgroup = self.cgroup
             self.coordinator.start()
         else:
-            self.start_apart()
+            self.start_separate_processes()
         self.wait_ready()
         return self
 
-    def start_apart(self):
+    def start_separate_processes(self):
         peers = ",".join(shard.address for shard in self.shards)
         for shard in self.shards:
             shard.flags += ["--advertise", shard.address, "--peers", peers, "--replication", self.nodes]
@@ -138,23 +151,23 @@ class Cluster:
     def servers(self):
         return self.shards if self.nodes == 1 else [*self.shards, self.coordinator]
 
-    def omma(self, *words, check=True):
+    def omma(self, *args, check=True):
         """Runs a command of `omma`, or `omma-bench` for `bench`, and returns its output."""
-        words = [BENCH, *words[1:]] if words[0] == "bench" else [OMMA, *words, "--json"]
-        return run(*words, "--endpoint", f"http://{self.coordinator.address}", check=check)
+        args = [BENCH, *args[1:]] if args[0] == "bench" else [OMMA, *args, "--json"]
+        return run(*args, "--endpoint", f"http://{self.coordinator.address}", check=check)
 
-    def bench(self, *words):
-        """The report of `omma-bench`, with the CPU time of all servers."""
-        return self.omma("bench", *words, "--admin", ",".join(server.admin for server in self.servers()))
+    def bench(self, *args):
+        """Returns the report of `omma-bench`, with the CPU time of all servers."""
+        return self.omma("bench", *args, "--admin", ",".join(server.admin for server in self.servers()))
 
-    def wait(self, what, timeout, done):
-        begin = time.monotonic()
-        while not done():
+    def wait(self, description, timeout, condition):
+        started_at = time.monotonic()
+        while not condition():
             for server in self.servers():
                 if server.process and server.process.poll() is not None:
-                    raise SystemExit(f"{server.name} ended while waiting until {what}:\n{server.log.read_text()[-3000:]}")
-            if time.monotonic() - begin > timeout:
-                raise SystemExit(f"not {what} after {timeout} s")
+                    raise SystemExit(f"{server.name} ended while waiting until {description}:\n{server.log.read_text()[-3000:]}")
+            if time.monotonic() - started_at > timeout:
+                raise SystemExit(f"not {description} after {timeout} s")
             time.sleep(0.2)
 
     def wait_ready(self):
@@ -163,7 +176,7 @@ class Cluster:
             groups = status["groups"] if status else []
             return len(groups) > self.groups and all(int(g["leader_node_id"] or 0) for g in groups)
 
-        self.wait("ready", START, ready)
+        self.wait("ready", START_TIMEOUT, ready)
 
     def wait_idle(self):
         """Waits until graphs are verified and checkpoints are written, so that only heartbeats use the CPU."""
@@ -174,13 +187,13 @@ class Cluster:
             after = [cpu_seconds(server.process.pid) for server in self.servers()]
             return sum(after) - sum(before) < 0.05 * 2 * len(before)
 
-        self.wait("idle", IDLE, idle)
+        self.wait("idle", IDLE_TIMEOUT, idle)
 
     def resident_bytes(self):
-        """The memory of all servers, without files."""
+        """Returns the anonymous resident memory of all servers."""
 
-        def of(pid):
+        def anonymous_bytes(pid):
             status = pathlib.Path(f"/proc/{pid}/status").read_text()
             return int(status.split("RssAnon:")[1].split()[0]) * 1024
 
-        return sum(of(server.process.pid) for server in self.servers())
+        return sum(anonymous_bytes(server.process.pid) for server in self.servers())

@@ -1,4 +1,4 @@
-"""Measures Omma alone: millions of vectors, their replacement, many shard groups or collections, and single writes."""
+"""Benchmarks Omma with millions of vectors, churn, many shard groups or collections, and single writes."""
 
 import contextlib
 import json
@@ -9,38 +9,39 @@ import threading
 import time
 
 from . import plot
-from .cluster import IDLE, SETTLE, WORK, Cluster, cpu_seconds
-from .table import head, row
+from .cluster import IDLE_TIMEOUT, INDEXING_TIMEOUT, WORK, Cluster, cpu_seconds
+from .table import print_header, print_row
 
-# Recall is that of so many queries. Costs are those of so many others, each asked once: no cache has their candidates.
-CHECKED, TIMED = 500, 2_000
+# The number of queries for measuring recall and cost. Each timed query runs only once, to avoid cache hits.
+RECALL_QUERIES = 500
+TIMED_QUERIES = 2_000
 SIZES = (100_000, 300_000, 1_000_000, 2_000_000, 3_000_000, 5_000_000)
 OTHER_SEARCHES = {"accuracy 0.7": ["--accuracy", 0.7], "filter of 30 %": ["--share", 0.3], "filter of 1 %": ["--share", 0.01]}
 
 
-def store(cluster, data, *more):
+def store(cluster, data, *extra_flags):
     """Stores vectors, and returns the CPU seconds until the servers are idle again."""
-    taken = lambda: sum(cpu_seconds(server.process.pid) for server in cluster.servers())
-    before = taken()
-    cluster.bench("ingest", *data, *more, "--settle", f"{SETTLE}s")
+    total_cpu_seconds = lambda: sum(cpu_seconds(server.process.pid) for server in cluster.servers())
+    before = total_cpu_seconds()
+    cluster.bench("ingest", *data, *extra_flags, "--settle", f"{INDEXING_TIMEOUT}s")
     cluster.wait_idle()
-    return taken() - before
+    return total_cpu_seconds() - before
 
 
-def search(cluster, data, *more):
-    """Recall@10, CPU time, and the median and the 99th percentile of one client's waits, in milliseconds."""
-    once = lambda count: ["--queries", count, "--requests", count, "--warm-up", "0s", "--clients", 1]
-    recall = cluster.bench("search", *data, *more, *once(CHECKED))["recall"]["mean"]
-    # In a pause an index tries the queries that it has got.
+def search(cluster, data, *extra_flags):
+    """Returns recall@10, and the CPU time, median latency and p99 latency in milliseconds with one client."""
+    single_pass_flags = lambda count: ["--queries", count, "--requests", count, "--warm-up", "0s", "--clients", 1]
+    recall = cluster.bench("search", *data, *extra_flags, *single_pass_flags(RECALL_QUERIES))["recall"]["mean"]
+    # Give the index idle time to calibrate itself with the queries that it has received.
     time.sleep(3)
     if cluster.nodes == 1:
         cluster.wait_idle()
-    report = cluster.bench("search", *data, *more, *once(TIMED), "--no-recall")
+    report = cluster.bench("search", *data, *extra_flags, *single_pass_flags(TIMED_QUERIES), "--no-recall")
     return recall, report["server_cpu_milliseconds_each"], report["latency"]["p50"] * 1e3, report["latency"]["p99"] * 1e3
 
 
-def shown(searched):
-    return [f"{searched[0]:.3f}", *(f"{milliseconds:.1f}" for milliseconds in searched[1:])]
+def format_metrics(metrics):
+    return [f"{metrics[0]:.3f}", *(f"{milliseconds:.1f}" for milliseconds in metrics[1:])]
 
 
 def disk_bytes(cluster):
@@ -48,11 +49,11 @@ def disk_bytes(cluster):
 
 
 def watch_peak(cluster):
-    """A list whose only item is the most memory that the servers have taken, without files."""
+    """Tracks the servers' peak anonymous memory in the background. Returns a list whose only item is that peak."""
     peak = [0]
 
     def watch():
-        # It ends with the first kill.
+        # The thread stops when a server is killed.
         with contextlib.suppress(AttributeError, IndexError, OSError):
             while True:
                 peak[0] = max(peak[0], cluster.resident_bytes())
@@ -62,130 +63,139 @@ def watch_peak(cluster):
     return peak
 
 
-def first_answer_after_kill(cluster, data):
+def restart_seconds(cluster, data):
     cluster.coordinator.kill()
-    begun = time.monotonic()
+    started_at = time.monotonic()
     cluster.coordinator.start()
-    one = ["bench", "search", *data, "--no-recall", "--queries", 1, "--requests", 1, "--warm-up", "0s"]
-    cluster.wait("it answers", 600, lambda: (cluster.omma(*one, check=False) or {}).get("images"))
-    return time.monotonic() - begun
+    single_search = ["bench", "search", *data, "--no-recall", "--queries", 1, "--requests", 1, "--warm-up", "0s"]
+    cluster.wait("available", 600, lambda: (cluster.omma(*single_search, check=False) or {}).get("images"))
+    return time.monotonic() - started_at
 
 
 def growth(count, dimension, memory, shard_flags):
-    """One server within `memory` bytes, while it grows to `count` vectors. Writes a plot."""
-    head("images", "memory, MB", "at the peak", "disk, MB", "CPU min per million", "recall@10", "CPU ms", "median ms", "p99 ms")
+    """Measures one server, limited to `memory` bytes, while it grows to `count` vectors. Writes a plot."""
+    print_header("images", "memory, MB", "at the peak", "disk, MB", "CPU min per million", "recall@10", "CPU ms", "median ms", "p99 ms")
     with Cluster(memory=memory, shard_flags=shard_flags) as cluster:
-        peak, stored, points = watch_peak(cluster), 0, []
+        peak = watch_peak(cluster)
+        stored = 0
+        points = []
         for size in [*(size for size in SIZES if size < count), count]:
             data = ["--count", size, "--dimension", dimension]
             minutes = store(cluster, data, "--skip", stored) / 60 / (size - stored) * 1e6
-            searched = search(cluster, data)
-            resident, disk = cluster.resident_bytes() / 1e6, disk_bytes(cluster) / 1e6
-            row(f"{size:,}", f"{resident:,.0f}", f"{peak[0] / 1e6:,.0f}", f"{disk:,.0f}", f"{minutes:.1f}", *shown(searched))
+            metrics = search(cluster, data)
+            resident = cluster.resident_bytes() / 1e6
+            disk = disk_bytes(cluster) / 1e6
+            print_row(f"{size:,}", f"{resident:,.0f}", f"{peak[0] / 1e6:,.0f}", f"{disk:,.0f}", f"{minutes:.1f}", *format_metrics(metrics))
             stored = size
-            points.append((size, resident / 1e3, disk / 1e3, searched[1]))
+            points.append((size, resident / 1e3, disk / 1e3, metrics[1]))
+
         titles = ["memory, GB", "disk, GB", "CPU ms for a search"]
         plots = [(title, [(point[0], point[i]) for point in points]) for i, title in enumerate(titles, 1)]
         (WORK / "large-growth.svg").write_text(plot.panels(plots))
-        head("search", "recall@10", "CPU ms", "median ms", "p99 ms")
+
+        print_header("search", "recall@10", "CPU ms", "median ms", "p99 ms")
         for name, flags in OTHER_SEARCHES.items():
-            row(name, *shown(search(cluster, data, *flags)))
-        seconds = [f"{first_answer_after_kill(cluster, data):.1f}" for _ in range(3)]
-        print(f"\nFirst answer after kill -9: {', '.join(seconds)} s")
+            print_row(name, *format_metrics(search(cluster, data, *flags)))
+        seconds = [f"{restart_seconds(cluster, data):.1f}" for _ in range(3)]
+        print(f"\nFirst response after kill -9: {', '.join(seconds)} s")
 
 
 def churn(count, dimension, memory, shard_flags):
-    """Replaces a third of the vectors, scattered over all, by others from new clusters."""
-    head("", "CPU min for the writes", "memory at the peak, MB", "recall@10", "CPU ms", "median ms", "p99 ms")
+    """Replaces a scattered third of the vectors with vectors from new clusters."""
+    print_header("", "CPU min for the writes", "memory at the peak, MB", "recall@10", "CPU ms", "median ms", "p99 ms")
     with Cluster(memory=memory, shard_flags=shard_flags) as cluster:
         peak = watch_peak(cluster)
         for name, replaced in (("before", 0), ("after", 34)):
             data = ["--count", count, "--dimension", dimension, "--replaced", replaced]
             minutes = store(cluster, data) / 60
-            row(name, f"{minutes:.1f}", f"{peak[0] / 1e6:,.0f}", *shown(search(cluster, data)))
+            print_row(name, f"{minutes:.1f}", f"{peak[0] / 1e6:,.0f}", *format_metrics(search(cluster, data)))
 
 
 def full(count, dimension, memory, shard_flags):
-    """Sends four groups more than `memory` holds. Fails unless the server refuses, goes on answering, and can start again."""
-    head("images", "memory, MB", "at the peak")
+    """Exceeds the memory limit, and checks that the server rejects writes, stays available and can restart."""
+    print_header("images", "memory, MB", "at the peak")
     with Cluster(groups=4, memory=memory, shard_flags=shard_flags) as cluster:
-        peak, step, vectors = watch_peak(cluster), 50_000, ["--dimension", dimension]
+        peak = watch_peak(cluster)
+        step = 50_000
+        vectors = ["--dimension", dimension]
         for stored in range(0, count, step):
             errors = cluster.bench("ingest", *vectors, "--count", stored + step, "--skip", stored)["errors"]
-            row(f"{stored + step:,}", f"{cluster.resident_bytes() / 1e6:,.0f}", f"{peak[0] / 1e6:,.0f}")
+            print_row(f"{stored + step:,}", f"{cluster.resident_bytes() / 1e6:,.0f}", f"{peak[0] / 1e6:,.0f}")
             if errors:
                 break
+
         if set(errors) != {"ResourceExhausted MEMORY_FULL"}:
-            raise SystemExit(f"the server should have said that its memory is full, not {errors}")
+            raise SystemExit(f"expected MEMORY_FULL, but got {errors}")
         cluster.wait_idle()
-        print(f"\nFirst answer after kill -9: {first_answer_after_kill(cluster, [*vectors, '--count', stored]):.1f} s")
+        print(f"\nFirst response after kill -9: {restart_seconds(cluster, [*vectors, '--count', stored]):.1f} s")
         cluster.wait_idle()
 
 
 def idle_percent(pid):
-    """What a process takes of a core once that has stayed the same for half a minute, and is not a whole builder's share."""
-    taken = []
-    for _ in range(IDLE // 10):
+    """Returns a process's CPU usage in percent of a core, once it has been low and stable for 30 seconds."""
+    samples = []
+    for _ in range(IDLE_TIMEOUT // 10):
         before = cpu_seconds(pid)
         time.sleep(10)
-        taken = [*taken[-2:], (cpu_seconds(pid) - before) * 10]
-        if len(taken) == 3 and max(taken) < min(1.25 * min(taken) + 1, 40):
-            return statistics.median(taken)
-    raise SystemExit(f"not idle after {IDLE} s")
+        samples = [*samples[-2:], (cpu_seconds(pid) - before) * 10]
+        if len(samples) == 3 and max(samples) < min(1.25 * min(samples) + 1, 40):
+            return statistics.median(samples)
+    raise SystemExit(f"not idle after {IDLE_TIMEOUT} s")
 
 
 def groups(count, dimension, _memory, shard_flags):
-    """Three nodes with three replicas of 4, 16 and 64 groups, and the same vectors in each cluster."""
-    head("groups", "idle node, % of a core", "its memory, MB", "its threads", "status, KB", "recall@10", "CPU ms", "median ms", "p99 ms")
+    """Compares three-node clusters with 4, 16 and 64 shard groups, three replicas and the same vectors."""
+    print_header("groups", "idle node, % of a core", "its memory, MB", "its threads", "status, KB", "recall@10", "CPU ms", "median ms", "p99 ms")
     data = ["--count", count, "--dimension", dimension]
     for number in (4, 16, 64):
         with Cluster(nodes=3, groups=number, shard_flags=shard_flags) as cluster:
-            cluster.bench("ingest", *data, "--settle", f"{SETTLE}s")
+            cluster.bench("ingest", *data, "--settle", f"{INDEXING_TIMEOUT}s")
             node = cluster.shards[0].process.pid
             idle = idle_percent(node)
             memory, threads = subprocess.check_output(["ps", "-o", "rss=,nlwp=", "-p", str(node)]).split()
             status = len(json.dumps(cluster.omma("status"))) / 1e3
-            row(number, f"{idle:.1f}", int(memory) * 1024 // 10**6, int(threads), f"{status:.0f}", *shown(search(cluster, data)))
+            print_row(number, f"{idle:.1f}", int(memory) * 1024 // 10**6, int(threads), f"{status:.0f}", *format_metrics(search(cluster, data)))
 
 
 def tiny(_count, dimension, _memory, shard_flags):
-    """What each of many collections with one image adds to a server."""
-    head("collections", "memory, KB each", "disk, KB each")
+    """Measures the memory and disk overhead of a collection with one image."""
+    print_header("collections", "memory, KB each", "disk, KB each")
     with Cluster(shard_flags=shard_flags) as cluster:
 
-        def after(numbers):
+        def create_collections(numbers):
             for number in numbers:
                 cluster.bench("ingest", "-c", f"tiny-{number}", "--count", 1, "--dimension", dimension, "--clusters", 1)
             cluster.wait_idle()
             return cluster.resident_bytes(), disk_bytes(cluster)
 
-        # The first ones also start threads and fill caches.
-        before, then = after(range(100)), after(range(100, 900))
-        row(800, *(f"{(more - less) / 800 / 1e3:.0f}" for less, more in zip(before, then)))
+        # Exclude the first 100 collections, which also start threads and fill caches.
+        before = create_collections(range(100))
+        after = create_collections(range(100, 900))
+        print_row(800, *(f"{(new - old) / 800 / 1e3:.0f}" for old, new in zip(before, after)))
 
 
 def sync_seconds(path):
-    """The median time to append as many bytes as a log entry has, with fdatasync."""
-    took = []
+    """Returns the median time to append and fdatasync as many bytes as a typical log entry."""
+    durations = []
     with open(path, "wb", buffering=0) as file:
         for _ in range(200):
-            begun = time.perf_counter()
+            started_at = time.perf_counter()
             file.write(os.urandom(2_500))
             os.fdatasync(file.fileno())
-            took.append(time.perf_counter() - begun)
-    return statistics.median(took)
+            durations.append(time.perf_counter() - started_at)
+    return statistics.median(durations)
 
 
 def writes(count, dimension, _memory, shard_flags):
-    """Three nodes store one vector for each request: `count` from 128 writers, and a twentieth of that from one."""
-    head("writers", "stored in a second", "median ms")
+    """Writes one vector per request to three nodes: `count` from 128 clients, and `count` / 20 from one client."""
+    print_header("writers", "writes per second", "median ms")
     with Cluster(nodes=3, shard_flags=shard_flags) as cluster:
         syncs = []
-        for writers, share in ((128, count), (1, max(count // 20, 1))):
-            data = ["-c", f"by-{writers}", "--count", share, "--dimension", dimension]
+        for writers, vector_count in ((128, count), (1, max(count // 20, 1))):
+            data = ["-c", f"by-{writers}", "--count", vector_count, "--dimension", dimension]
             report = cluster.bench("ingest", *data, "--batch", 1, "--clients", writers)
-            row(writers, f"{report['images_per_second']:,.0f}", f"{report['latency']['p50'] * 1e3:.1f}")
-            # The speed of a disk varies, so it is taken before and after the lone writer.
+            print_row(writers, f"{report['images_per_second']:,.0f}", f"{report['latency']['p50'] * 1e3:.1f}")
+            # Disk speed varies, so measure it before and after the single-client run.
             cluster.wait_idle()
             syncs.append(sync_seconds(cluster.folder / "sync"))
-        print(f"\nA sync of the disk: {statistics.mean(syncs) * 1e3:.2f} ms")
+        print(f"\nfdatasync latency: {statistics.mean(syncs) * 1e3:.2f} ms")

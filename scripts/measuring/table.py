@@ -1,11 +1,11 @@
 """Prints Markdown tables, a row at a time."""
 
 
-def row(*cells):
+def print_row(*cells):
     print("| " + " | ".join(f"{cell:.3f}" if isinstance(cell, float) else str(cell) for cell in cells) + " |", flush=True)
 
 
-def head(*cells):
+def print_header(*cells):
     print()
-    row(*cells)
-    row(*["---"] * len(cells))
+    print_row(*cells)
+    print_row(*["---"] * len(cells))

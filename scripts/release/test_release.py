@@ -1,4 +1,4 @@
-"""Runs the scripts of a release. `check` provides the tools."""
+"""Tests the release scripts. Run it through scripts/release/check, which provides the tools."""
 
 import json
 import os
@@ -13,18 +13,19 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 SCRIPTS = ROOT / "scripts/release"
-HELM, CRANE = os.environ["HELM"], os.environ["CRANE"]
+HELM = os.environ["HELM"]
+CRANE = os.environ["CRANE"]
 VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
 CLIENTS = [f"omma-go-{VERSION}.tar.gz", f"omma-proto-{VERSION}.tar.gz", f"omma-typescript-{VERSION}.tgz"]
-BOTH = ["amd64", "arm64"]
-IMAGES = {"coordinator": BOTH, "shard": BOTH, "shard-cuda": ["amd64"], "cli": BOTH}
+ALL_ARCHITECTURES = ["amd64", "arm64"]
+IMAGES = {"coordinator": ALL_ARCHITECTURES, "shard": ALL_ARCHITECTURES, "shard-cuda": ["amd64"], "cli": ALL_ARCHITECTURES}
 
 
 def run(*command, **options) -> str:
     return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, timeout=300, **options).stdout
 
 
-def rejection(*command) -> str:
+def run_failing(*command) -> str:
     with pytest.raises(subprocess.CalledProcessError) as failure:
         run(*command, stderr=subprocess.PIPE)
     return failure.value.stderr
@@ -40,7 +41,7 @@ def dist(tmp_path, monkeypatch) -> Path:
 
 @pytest.fixture
 def checkout(tmp_path) -> Path:
-    """The repository's versions, with a changelog that is ready for the tag."""
+    """Creates a minimal checkout whose changelog is ready for the tag."""
     for name in (".ci/tools", "scripts/release/common", "scripts/release/notes", "Cargo.toml", "helm/Chart.yaml"):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / name, tmp_path / name)
@@ -51,7 +52,7 @@ def checkout(tmp_path) -> Path:
 
 @pytest.fixture
 def files(dist) -> Path:
-    """Small files in place of those that the three platforms build."""
+    """Creates placeholders for the build artifacts of the three platforms."""
     targets = ["x86_64-unknown-linux-gnu", "aarch64-unknown-linux-gnu", "aarch64-apple-darwin"]
     names = [f"{target}.{extension}" for target in targets for extension in ("tar.gz", "cdx.json")]
     names += [f"py3-none-{tag}.whl" for tag in ("manylinux_2_28_x86_64", "manylinux_2_28_aarch64", "macosx_14_0_arm64")]
@@ -86,13 +87,13 @@ def test_the_notes_are_the_section_of_the_tag(checkout):
 
 
 @pytest.mark.parametrize(
-    ("name", "before"),
+    ("name", "prefix"),
     [("Cargo.toml", 'version = "'), ("helm/Chart.yaml", "version: "), ("helm/Chart.yaml", "appVersion: "), ("CHANGELOG.md", "# ")],
 )
-def test_a_tag_is_refused_if_one_version_differs(checkout, name, before):
+def test_a_tag_is_rejected_if_one_version_differs(checkout, name, prefix):
     path = checkout / name
-    path.write_text(path.read_text().replace(before + VERSION, before + VERSION + "1"))
-    assert name in rejection(checkout / "scripts/release/notes", f"v{VERSION}")
+    path.write_text(path.read_text().replace(prefix + VERSION, prefix + VERSION + "1"))
+    assert name in run_failing(checkout / "scripts/release/notes", f"v{VERSION}")
 
 
 def test_wheels_have_the_version_of_cargo_and_one_builder():
@@ -101,17 +102,17 @@ def test_wheels_have_the_version_of_cargo_and_one_builder():
     assert f"maturin-version: v{maturin}\n" in (ROOT / ".github/workflows/release.yml").read_text()
 
 
-def test_an_archive_runs_a_cluster_and_has_the_licence_of_every_crate(dist, tmp_path):
+def test_an_archive_runs_a_cluster_and_has_the_license_of_every_crate(dist, tmp_path):
     # Compressing the debugging information would take most of the time.
     run("strip", "-o", tmp_path / "omma", os.environ["OMMA_BINARY"])
     run(SCRIPTS / "archive", tmp_path / "omma")
     name = f"omma-{VERSION}-{run('rustc', '--print', 'host-tuple').strip()}"
     with tarfile.open(dist / f"files/{name}.tar.gz") as archive:
-        licences = archive.extractfile(f"{name}/share/doc/omma/LICENSE-THIRD-PARTY").read().decode()
+        licenses = archive.extractfile(f"{name}/share/doc/omma/LICENSE-THIRD-PARTY").read().decode()
     components = json.loads((dist / f"files/{name}.cdx.json").read_text())["components"]
     crates = {f"{component['name']} {component['version']}" for component in components if "hashes" in component}
-    assert crates and crates <= set(licences.splitlines())
-    assert "Tokio Contributors" in licences and "WordNet" in licences
+    assert crates and crates <= set(licenses.splitlines())
+    assert "Tokio Contributors" in licenses and "WordNet" in licenses
 
 
 def test_the_archives_of_the_clients_work_without_the_repository(dist, tmp_path):
@@ -134,16 +135,16 @@ def test_the_checksums_cover_every_file(files):
 
 def test_a_release_needs_every_platform(files):
     next(files.glob("*macosx*")).unlink()
-    assert "macosx" in rejection(SCRIPTS / "assemble", "registry.example.com")
+    assert "macosx" in run_failing(SCRIPTS / "assemble", "registry.example.com")
     assert not (files / "SHA256SUMS").exists()
 
 
 def test_nothing_is_pushed_to_another_registry_or_after_damage(files, images, registry):
     run(SCRIPTS / "assemble", registry)
-    assert "another registry" in rejection(SCRIPTS / "push", f"{registry}/other")
+    assert "another registry" in run_failing(SCRIPTS / "push", f"{registry}/other")
     wheel = next(files.glob("*.whl"))
     wheel.write_text("damaged")
-    assert wheel.name in rejection(SCRIPTS / "push", registry)
+    assert wheel.name in run_failing(SCRIPTS / "push", registry)
     assert run(CRANE, "catalog", registry.split("/")[0]) == ""
 
 

@@ -1,4 +1,4 @@
-//! Folders, both on the disk and as the model knows them.
+//! Applies changes to a real folder, and tracks its expected state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, Permissions};
@@ -6,17 +6,17 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
-/// Stands for the bytes of a picture, and for the time of its file.
-pub(super) type Picture = usize;
+/// A number that determines the content and modification time of a file.
+pub(super) type ContentId = usize;
 
 /// The subfolder at which a disk is mounted.
 pub(super) const USB: &str = "usb/";
 
-/// Several pictures have the same size.
-pub(super) fn bytes(picture: Picture) -> Vec<u8> {
+/// Returns a file's content. Different contents often have the same size, to challenge rename detection.
+pub(super) fn file_bytes(content: ContentId) -> Vec<u8> {
     [
         b"\xFF\xD8\xFF",
-        format!("{picture:04}{}", "x".repeat(picture % 3)).as_bytes(),
+        format!("{content:04}{}", "x".repeat(content % 3)).as_bytes(),
     ]
     .concat()
 }
@@ -31,13 +31,13 @@ pub(super) enum Usb {
 #[derive(Debug)]
 pub(super) struct Folder {
     pub(super) path: PathBuf,
-    /// All files by id, also those that cannot be read now.
-    pub(super) files: BTreeMap<String, Picture>,
+    /// All files by ID, including currently unreadable ones.
+    pub(super) files: BTreeMap<String, ContentId>,
     pub(super) usb: Usb,
-    /// Pictures whose files may not be read.
-    pub(super) forbidden: BTreeSet<Picture>,
-    /// The whole folder is on a disk that was taken away.
-    is_away: bool,
+    /// The contents of the files that have no read permission.
+    pub(super) forbidden: BTreeSet<ContentId>,
+    /// Whether the whole folder is on an unmounted disk.
+    is_offline: bool,
 }
 
 impl Folder {
@@ -48,34 +48,34 @@ impl Folder {
             files: BTreeMap::new(),
             usb: Usb::Mounted,
             forbidden: BTreeSet::new(),
-            is_away: false,
+            is_offline: false,
         }
     }
 
-    /// Whether a list of the folder would show a file with this id.
-    pub(super) fn shows(&self, id: &str) -> bool {
+    /// Returns whether a listing would include a file with this ID.
+    pub(super) fn is_visible(&self, id: &str) -> bool {
         self.usb == Usb::Mounted || !id.starts_with(USB)
     }
 
-    pub(super) fn readable(&self) -> impl Iterator<Item = (&String, Picture)> {
-        let files = self.files.iter().map(|(id, picture)| (id, *picture));
-        files.filter(|(id, picture)| self.shows(id) && !self.forbidden.contains(picture))
+    pub(super) fn readable(&self) -> impl Iterator<Item = (&String, ContentId)> {
+        let files = self.files.iter().map(|(id, content)| (id, *content));
+        files.filter(|(id, content)| self.is_visible(id) && !self.forbidden.contains(content))
     }
 
-    pub(super) fn write(&mut self, id: &str, picture: Picture) {
+    pub(super) fn write(&mut self, id: &str, content: ContentId) {
         let temporary = self.path.with_extension("new");
-        fs::write(&temporary, bytes(picture)).unwrap();
+        fs::write(&temporary, file_bytes(content)).unwrap();
         let file = fs::File::options().append(true).open(&temporary).unwrap();
-        file.set_modified(UNIX_EPOCH + Duration::from_secs(1_600_000_000 + picture as u64))
+        file.set_modified(UNIX_EPOCH + Duration::from_secs(1_600_000_000 + content as u64))
             .unwrap();
         fs::rename(temporary, self.path.join(id)).unwrap();
-        self.files.insert(id.to_owned(), picture);
+        self.files.insert(id.to_owned(), content);
     }
 
     pub(super) fn rename(&mut self, from: &str, to: &str) {
         fs::rename(self.path.join(from), self.path.join(to)).unwrap();
-        let picture = self.files.remove(from).unwrap();
-        self.files.insert(to.to_owned(), picture);
+        let content = self.files.remove(from).unwrap();
+        self.files.insert(to.to_owned(), content);
     }
 
     pub(super) fn delete(&mut self, id: &str) {
@@ -93,11 +93,11 @@ impl Folder {
         self.usb = Usb::Forbidden;
     }
 
-    /// Leaves a mount point with the empty file `litter`.
-    pub(super) fn unplug_usb(&mut self, litter: &str) {
+    /// Unmounts the disk, leaving a mount point that contains the empty file `stray_file`.
+    pub(super) fn unplug_usb(&mut self, stray_file: &str) {
         let mount_point = self.path.with_extension("mount-point");
-        fs::create_dir_all(mount_point.join(litter).parent().unwrap()).unwrap();
-        fs::write(mount_point.join(litter), "").unwrap();
+        fs::create_dir_all(mount_point.join(stray_file).parent().unwrap()).unwrap();
+        fs::write(mount_point.join(stray_file), "").unwrap();
         self.swap_usb();
         self.usb = Usb::Unplugged;
     }
@@ -110,30 +110,32 @@ impl Folder {
         renameat_with(CWD, usb, CWD, other, RenameFlags::EXCHANGE).unwrap();
     }
 
-    pub(super) fn set_away(&mut self, is_away: bool) {
-        let away = self.path.with_extension("away");
-        match (std::mem::replace(&mut self.is_away, is_away), is_away) {
-            (false, true) => fs::rename(&self.path, away).unwrap(),
-            (true, false) => fs::rename(away, &self.path).unwrap(),
+    pub(super) fn set_offline(&mut self, is_offline: bool) {
+        let offline_path = self.path.with_extension("away");
+        match (std::mem::replace(&mut self.is_offline, is_offline), is_offline) {
+            (false, true) => fs::rename(&self.path, offline_path).unwrap(),
+            (true, false) => fs::rename(offline_path, &self.path).unwrap(),
             _ => {}
         }
     }
 
-    /// Plugs in all disks, and permits everything.
+    /// Mounts all disks, and restores all permissions.
     pub(super) fn restore(&mut self) {
-        self.set_away(false);
+        self.set_offline(false);
         match std::mem::replace(&mut self.usb, Usb::Mounted) {
             Usb::Unplugged => self.swap_usb(),
             Usb::Forbidden => set_mode(&self.path.join(USB), 0o755),
             Usb::Mounted => {}
         }
-        self.files.keys().for_each(|id| set_mode(&self.path.join(id), 0o644));
+        for id in self.files.keys() {
+            set_mode(&self.path.join(id), 0o644);
+        }
         self.forbidden.clear();
     }
 }
 
 impl Drop for Folder {
-    /// Only root could delete a forbidden folder.
+    /// Restores the permissions, so that the folder can be deleted.
     fn drop(&mut self) {
         self.restore();
     }

@@ -1,4 +1,4 @@
-//! Starts and ends `omma index` for the model, and checks what it has done.
+//! Runs `omma index` for the model-based test, and checks its results.
 
 use std::os::unix::fs::PermissionsExt;
 use std::sync::OnceLock;
@@ -7,16 +7,16 @@ use omma_client::attributes::integer;
 use omma_client::image_from_content;
 use omma_client::proto::NewImage;
 
-use super::disk::bytes;
+use super::disk::file_bytes;
 use super::rules::{Image, Images, Run};
 use super::*;
 
-/// Time between two lists of a watched folder.
-pub(super) const ROUND: Duration = Duration::from_millis(15);
+/// The interval between two listings of a watched folder.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(15);
 
 pub(super) struct Indexer {
     process: Child,
-    /// File with its output.
+    /// The file that receives the process's output.
     log: PathBuf,
     replace: bool,
 }
@@ -37,15 +37,15 @@ impl Drop for Indexer {
     }
 }
 
-/// The words before a command that make permissions apply to it, even for root; `None` if there are none.
+/// Returns a command prefix that enforces file permissions even for root, or `None` if that is not possible.
 pub(crate) fn without_privileges() -> Option<&'static [&'static str]> {
-    static WORDS: OnceLock<Option<&[&str]>> = OnceLock::new();
-    *WORDS.get_or_init(|| {
+    static PREFIX: OnceLock<Option<&[&str]>> = OnceLock::new();
+    *PREFIX.get_or_init(|| {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let can_read = |words: &[&str], mode| {
+        let can_read = |prefix: &[&str], mode| {
             file.as_file().set_permissions(PermissionsExt::from_mode(mode)).unwrap();
             Command::new("env")
-                .args(words)
+                .args(prefix)
                 .arg("cat")
                 .arg(file.path())
                 .output()
@@ -53,16 +53,17 @@ pub(crate) fn without_privileges() -> Option<&'static [&'static str]> {
                 .status
                 .success()
         };
-        let ways: [&'static [&str]; 2] = [&[], &["setpriv", "--bounding-set=-dac_override,-dac_read_search"]];
-        ways.into_iter()
-            .find(|words| can_read(words, 0o600) && !can_read(words, 0))
+        let candidates: [&'static [&str]; 2] = [&[], &["setpriv", "--bounding-set=-dac_override,-dac_read_search"]];
+        candidates
+            .into_iter()
+            .find(|prefix| can_read(prefix, 0o600) && !can_read(prefix, 0))
     })
 }
 
-impl World {
+impl Simulation {
     fn start(&mut self, watch: bool, replace: bool) {
         let flags = [
-            (watch, format!("--watch={ROUND:?}")),
+            (watch, format!("--watch={POLL_INTERVAL:?}")),
             (self.prune, "--prune".into()),
             (replace, "--replace".into()),
         ];
@@ -72,58 +73,62 @@ impl World {
             .map(|(_, flag)| flag)
             .collect();
         println!("index folder-{} {flags:?}", self.current);
-        let log = self.place.disk.path().join("log");
-        let plain = self.place.omma(&[]);
+
+        let log = self.fixture.disk.path().join("log");
+        let base_command = self.fixture.omma(&[]);
         let output = std::fs::File::create(&log).unwrap();
         let mut command = Command::new("env");
         command
             .args(without_privileges().unwrap_or_default())
-            .arg(plain.get_program());
+            .arg(base_command.get_program());
         command
             .arg("index")
             .arg(&self.folder().path)
             .args(["--collection", "live"])
             .args(flags);
-        command.envs(plain.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        command.envs(base_command.get_envs().filter_map(|(name, value)| Some((name, value?))));
         command
             .stdin(Stdio::null())
             .stdout(output.try_clone().unwrap())
             .stderr(output);
+
         self.indexer = Some(Indexer {
             process: command.spawn().unwrap(),
             log,
             replace,
         });
-        self.changed();
+        self.record_change();
     }
 
-    /// Waits until `holds`, or until the indexer has ended.
-    async fn wait(&mut self, what: &str, holds: impl Fn(&Place) -> bool) {
-        let place = &self.place;
+    /// Waits until `condition` is true or the indexer has exited.
+    async fn wait(&mut self, description: &str, condition: impl Fn(&Fixture) -> bool) {
+        let fixture = &self.fixture;
         let indexer = self.indexer.as_mut().unwrap();
-        until(what, || indexer.has_ended() || holds(place)).await;
+        wait_until(description, || indexer.has_ended() || condition(fixture)).await;
     }
 
-    /// Adds a picture with a name of its own, and returns the name.
-    fn mark(&mut self) -> String {
-        let id = format!("mark {}.jpg", self.pictures);
+    /// Adds a marker file with a unique name, and returns its ID.
+    fn add_marker(&mut self) -> String {
+        let id = format!("mark {}.jpg", self.last_content);
         self.write(&id);
         id
     }
 
-    /// Lets `omma index` deal with all changes so far, and checks the result.
+    /// Lets `omma index` process all changes so far, and checks the result.
     pub(super) async fn index(&mut self, replace: bool) {
         let watch = self.watch && !replace;
         if self.indexer.is_none() {
             self.start(watch, replace);
         }
-        // When the second of two new pictures is stored, the round that has stored the first one has ended.
+        // Once the second marker is stored, the pass that stored the first one must have finished.
         for _ in 0..if watch { 2 } else { 0 } {
-            let id = self.mark();
+            let id = self.add_marker();
             let live = COLLECTIONS[self.live];
-            let what = format!("storing {id} in {live}");
-            self.wait(&what, |place| place.server.state.lock().store.ids(live).contains(&id))
-                .await;
+            let description = format!("storing {id} in {live}");
+            self.wait(&description, |fixture| {
+                fixture.server.state.lock().store.ids(live).contains(&id)
+            })
+            .await;
         }
         if !watch {
             self.wait("the end of the run", |_| false).await;
@@ -131,7 +136,7 @@ impl World {
         self.check(true);
     }
 
-    /// Ends a run that watches.
+    /// Stops a running watcher.
     pub(super) async fn stop(&mut self) {
         if self.indexer.is_some() {
             self.index(false).await;
@@ -139,52 +144,57 @@ impl World {
         self.end("-INT").await;
     }
 
-    /// Ends a run in the middle of its work.
+    /// Kills or interrupts a run in the middle of an upload.
     pub(super) async fn interrupt(&mut self) {
-        self.place.server.state.lock().faults.stall_after = Some(self.random.random_range(0..3));
-        (0..3).for_each(|_| drop(self.mark()));
+        self.fixture.server.state.lock().faults.stall_after = Some(self.random.random_range(0..3));
+        for _ in 0..3 {
+            self.add_marker();
+        }
         if self.indexer.is_none() {
             self.start(self.watch, false);
         }
-        self.wait("a stall", |place| place.server.state.lock().has_stalled)
+        self.wait("a stall", |fixture| fixture.server.state.lock().has_stalled)
             .await;
         let signal = if self.random.random_bool(0.5) { "-KILL" } else { "-INT" };
         self.end(signal).await;
-        let mut state = self.place.server.state.lock();
-        (state.faults.stall_after, state.has_stalled) = (None, false);
+        let mut state = self.fixture.server.state.lock();
+        state.faults.stall_after = None;
+        state.has_stalled = false;
     }
 
-    async fn end(&mut self, with: &str) {
+    async fn end(&mut self, signal_name: &str) {
         let Some(indexer) = &mut self.indexer else { return };
         if !indexer.has_ended() {
-            println!("kill {with}");
-            signal(&indexer.process, with);
+            println!("kill {signal_name}");
+            signal(&indexer.process, signal_name);
         }
         self.wait("the end of the run", |_| false).await;
         self.check(false);
     }
 
-    /// `is_complete`: the run has had the time for all its work.
+    /// Checks the invariants. `is_complete` means that the run was not interrupted.
     fn check(&mut self, is_complete: bool) {
         let images = COLLECTIONS.map(|name| self.images(name));
         let indexer = self.indexer.as_mut().unwrap();
         let has_ended = indexer.has_ended();
-        let said = text(&std::fs::read(&indexer.log).unwrap());
+        let output = text(&std::fs::read(&indexer.log).unwrap());
         let run = Run {
             folder: self.current,
             prune: self.prune,
             replace: indexer.replace,
-            said: &said,
+            output: &output,
         };
-        assert!(!said.contains("panicked"));
-        for (number, (history, now)) in self.histories.iter_mut().zip(images).enumerate() {
+
+        assert!(!output.contains("panicked"));
+        for (number, (history, current_images)) in self.histories.iter_mut().zip(images).enumerate() {
             assert!(
-                self.touched.contains(&number) || history.images == now,
+                self.touched.contains(&number) || history.images == current_images,
                 "a collection without the alias has changed"
             );
-            history.check_losses(&run, now);
+            history.check_losses(&run, current_images);
         }
-        if is_complete && !said.contains("Nothing was sent") {
+
+        if is_complete && !output.contains("Nothing was sent") {
             self.histories[self.live].check_work(&run, &self.folders[self.current]);
             let labeled = self.label(COLLECTIONS[self.live]);
             self.histories[self.live].finish(self.current, &self.folders[self.current], labeled);
@@ -194,38 +204,38 @@ impl World {
     }
 
     fn images(&self, collection: &str) -> Images {
-        let digests: Vec<_> = (0..=self.pictures)
-            .map(|picture| blake3::hash(&bytes(picture)))
+        let digests: Vec<_> = (0..=self.last_content)
+            .map(|content| blake3::hash(&file_bytes(content)))
             .collect();
-        let state = self.place.server.state.lock();
+        let state = self.fixture.server.state.lock();
         let image = |id: String| {
             let image = state.store.image(collection, &id, false).unwrap().unwrap();
-            let picture = digests
+            let content = digests
                 .iter()
                 .position(|digest| image.content_digest == digest.as_bytes())
                 .unwrap();
             let label =
-                (0..=self.pictures).find(|label| image.attributes.get("label") == Some(&integer(*label as i64)));
-            (id, Image { picture, label })
+                (0..=self.last_content).find(|label| image.attributes.get("label") == Some(&integer(*label as i64)));
+            (id, Image { content, label })
         };
         state.store.ids(collection).into_iter().map(image).collect()
     }
 
-    /// Gives each image the number of its picture as an attribute, as another client would. Returns these images.
+    /// Labels each image with its content ID, as another client would, and returns the labeled images.
     fn label(&self, collection: &str) -> Images {
         let mut images = self.histories[self.live].images.clone();
-        let store = &mut self.place.server.state.lock().store;
+        let store = &mut self.fixture.server.state.lock().store;
         for (id, image) in &mut images {
-            image.label = Some(image.picture);
-            let attributes = [("label".to_owned(), integer(image.picture as i64))].into();
-            // A run that watches may just have deleted it.
+            image.label = Some(image.content);
+            let attributes = [("label".to_owned(), integer(image.content as i64))].into();
+            // A watcher may have just deleted the image.
             if store.image(collection, id, false).unwrap().is_some() {
                 store
                     .put(
                         collection,
                         NewImage {
                             attributes,
-                            ..image_from_content(id, bytes(image.picture))
+                            ..image_from_content(id, file_bytes(image.content))
                         },
                         "",
                     )

@@ -1,5 +1,7 @@
-//! Does random things to folders, and checks after each step that `omma index` has deleted and replaced only what it
-//! may, and has done the rest. `OMMA_TEST_SEED` repeats a run, and `OMMA_SIMULATIONS` sets the number of seeds.
+//! A model-based test of `omma index`. It applies random changes to folders, and checks that each run indexes all files
+//! and never deletes or replaces an image that it should keep.
+//!
+//! `OMMA_TEST_SEED` reproduces a run, and `OMMA_SIMULATIONS` sets the number of seeds.
 
 mod disk;
 pub(crate) mod indexer;
@@ -10,10 +12,10 @@ use std::collections::BTreeSet;
 use rand::prelude::*;
 
 use super::*;
-use disk::{Folder, Picture, Usb};
+use disk::{ContentId, Folder, Usb};
 use rules::History;
 
-/// Names of files. They are few, so that they are used again, also in other folders.
+/// A small set of file names, so that names are often reused within and across folders.
 const NAMES: [&str; 10] = [
     "1.jpg",
     "2.jpg",
@@ -26,8 +28,8 @@ const NAMES: [&str; 10] = [
     "usb/2.jpg",
     "usb/x",
 ];
-/// What a mount point may have while its disk is missing.
-const LITTER: [&str; 4] = [".DS_Store", "not mounted.txt", "2024/Thumbs.db", "folder.jpg"];
+/// Files that a mount point may contain while its disk is unmounted.
+const STRAY_FILES: [&str; 4] = [".DS_Store", "not mounted.txt", "2024/Thumbs.db", "folder.jpg"];
 const COLLECTIONS: [&str; 2] = ["one", "two"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,11 +43,11 @@ enum Action {
     Unplug,
     ForbidFile,
     ForbidFolder,
-    /// Undoes the three above.
+    /// Undoes `Unplug`, `ForbidFile` and `ForbidFolder`.
     Restore,
-    /// Goes on with a new folder that has copies of some files, and other pictures under the names of others.
+    /// Switches to a new folder with the same file names, some of which have different content.
     SecondFolder,
-    /// Goes on with one of the folders.
+    /// Switches to a random existing folder.
     OtherFolder,
     SwitchAlias,
     Interrupt,
@@ -55,7 +57,7 @@ enum Action {
 
 use Action::*;
 
-/// Each seed does all of these, in its own order.
+/// How often each action occurs in a simulation. The seed determines their order.
 const ACTIONS: [(Action, usize); 14] = [
     (Add, 4),
     (Edit, 4),
@@ -73,87 +75,87 @@ const ACTIONS: [(Action, usize); 14] = [
     (Replace, 1),
 ];
 
-struct World {
+struct Simulation {
     random: StdRng,
     watch: bool,
     prune: bool,
-    /// The `omma index` that runs. It must end before the folders are deleted.
+    /// The running `omma index` process. Declared before `folders`, so that it is dropped first.
     indexer: Option<indexer::Indexer>,
     folders: Vec<Folder>,
-    place: Place,
-    /// Number of the folder that is changed and indexed.
+    fixture: Fixture,
+    /// The index of the folder that is being changed and indexed.
     current: usize,
     histories: [History; 2],
-    /// Number of the collection that has the alias.
+    /// The index of the collection that the alias points to.
     live: usize,
-    /// Numbers of the collections that may have changed since the last check.
+    /// The indexes of the collections that may have changed since the last check.
     touched: BTreeSet<usize>,
-    pictures: Picture,
+    last_content: ContentId,
 }
 
-impl World {
+impl Simulation {
     async fn new(seed: u64, watch: bool, prune: bool) -> Self {
-        let place = Place::new().await;
+        let fixture = Fixture::new().await;
         let random = StdRng::seed_from_u64(seed);
         for name in COLLECTIONS {
-            place.server.state.lock().store.create(name, None).unwrap();
+            fixture.server.state.lock().store.create(name, None).unwrap();
         }
-        place.server.state.lock().store.set_alias("live", COLLECTIONS[0]);
-        let folders = vec![Folder::new(place.disk.path().join("folder-0"))];
+        fixture.server.state.lock().store.set_alias("live", COLLECTIONS[0]);
+        let folders = vec![Folder::new(fixture.disk.path().join("folder-0"))];
         let (indexer, histories, touched) = Default::default();
-        let mut world = Self {
+        let mut simulation = Self {
             random,
             watch,
             prune,
             indexer,
             folders,
-            place,
+            fixture,
             current: 0,
             histories,
             live: 0,
             touched,
-            pictures: 0,
+            last_content: 0,
         };
-        ["1.jpg", "2.jpg", "3.jpg", "scan", "usb/1.jpg", "usb/x"]
-            .iter()
-            .for_each(|id| world.write(id));
-        world
+        for id in ["1.jpg", "2.jpg", "3.jpg", "scan", "usb/1.jpg", "usb/x"] {
+            simulation.write(id);
+        }
+        simulation
     }
 
     fn folder(&mut self) -> &mut Folder {
         &mut self.folders[self.current]
     }
 
-    /// A name of the current folder that is taken, or free.
+    /// Picks a used or unused file name in the current folder.
     fn name(&mut self, is_taken: bool) -> Option<&'static str> {
         let folder = &self.folders[self.current];
-        let fits = |id: &&str| folder.shows(id) && folder.files.contains_key(*id) == is_taken;
-        NAMES.into_iter().filter(fits).choose(&mut self.random)
+        let is_candidate = |id: &&str| folder.is_visible(id) && folder.files.contains_key(*id) == is_taken;
+        NAMES.into_iter().filter(is_candidate).choose(&mut self.random)
     }
 
-    /// Writes a new picture.
+    /// Writes a file with new content.
     fn write(&mut self, id: &str) {
-        self.pictures += 1;
-        println!("  write {id}: {}", self.pictures);
-        self.folders[self.current].write(id, self.pictures);
-        self.changed();
+        self.last_content += 1;
+        println!("  write {id}: {}", self.last_content);
+        self.folders[self.current].write(id, self.last_content);
+        self.record_change();
     }
 
     fn rename(&mut self, from: &str, to: &str) {
         println!("  rename {from} to {to}");
         self.folder().rename(from, to);
-        self.changed();
+        self.record_change();
     }
 
-    /// Tells the histories of a change.
-    fn changed(&mut self) {
-        self.histories
-            .iter_mut()
-            .for_each(|history| history.follow(&self.folders));
+    /// Updates the histories after a change.
+    fn record_change(&mut self) {
+        for history in &mut self.histories {
+            history.apply_changes(&self.folders);
+        }
         if self.indexer.is_some() {
             self.touched.insert(self.live);
             for number in &self.touched {
-                self.histories[*number].show(self.current, &self.folders[self.current]);
+                self.histories[*number].record_seen(self.current, &self.folders[self.current]);
             }
         }
     }
@@ -176,12 +178,15 @@ impl World {
             }
             (Rename | Renumber | Interrupt, Some(from), Some(to)) => {
                 self.rename(from, to);
-                other
-                    .filter(|other| action != Rename && *other != from)
-                    .inspect(|other| self.rename(other, from));
+                if let Some(other) = other
+                    && action != Rename
+                    && other != from
+                {
+                    self.rename(other, from);
+                }
             }
             (Unplug, ..) if is_mounted => {
-                self.folders[self.current].unplug_usb(LITTER.choose(&mut self.random).unwrap())
+                self.folders[self.current].unplug_usb(STRAY_FILES.choose(&mut self.random).unwrap())
             }
             (ForbidFolder, ..) if is_mounted => self.folder().forbid_usb(),
             (Restore, ..) => self.folder().restore(),
@@ -192,11 +197,11 @@ impl World {
             (OtherFolder, ..) => {
                 self.stop().await;
                 self.current = self.random.random_range(0..self.folders.len());
-                self.folder().set_away(false);
+                self.folder().set_offline(false);
             }
             (SwitchAlias, ..) => {
                 self.live = 1 - self.live;
-                self.place
+                self.fixture
                     .server
                     .state
                     .lock()
@@ -209,7 +214,7 @@ impl World {
             }
             _ => {}
         }
-        self.changed();
+        self.record_change();
         if action == Interrupt {
             self.interrupt().await;
         }
@@ -217,18 +222,18 @@ impl World {
 
     fn copy_folder(&mut self) {
         let files = self.folder().files.clone();
-        let is_away = self.random.random_bool(0.5);
-        self.folder().set_away(is_away);
+        let is_offline = self.random.random_bool(0.5);
+        self.folder().set_offline(is_offline);
         self.current = self.folders.len();
         self.folders.push(Folder::new(
-            self.place.disk.path().join(format!("folder-{}", self.current)),
+            self.fixture.disk.path().join(format!("folder-{}", self.current)),
         ));
         let has_others = self.random.random_bool(0.5);
-        for (id, picture) in files {
+        for (id, content) in files {
             match self.random.random_range(0..4) {
                 0 if has_others => self.write(&id),
                 0 => {}
-                _ => self.folder().write(&id, picture),
+                _ => self.folder().write(&id, content),
             }
         }
     }
@@ -244,7 +249,7 @@ async fn simulate(watch: bool, prune: bool) {
     };
     for seed in seeds {
         println!("OMMA_TEST_SEED={seed}");
-        let mut world = World::new(seed, watch, prune).await;
+        let mut simulation = Simulation::new(seed, watch, prune).await;
         let mut actions: Vec<_> = ACTIONS
             .iter()
             .flat_map(|(action, times)| vec![*action; *times])
@@ -253,18 +258,18 @@ async fn simulate(watch: bool, prune: bool) {
             omma_test_support::skip("permissions");
             actions.retain(|action| !matches!(action, ForbidFile | ForbidFolder));
         }
-        actions.shuffle(&mut world.random);
-        world.index(false).await;
+        actions.shuffle(&mut simulation.random);
+        simulation.index(false).await;
         for action in actions.into_iter().chain([Restore]) {
-            world.act(action).await;
-            if world.random.random_bool(0.4) {
-                world.index(false).await;
+            simulation.act(action).await;
+            if simulation.random.random_bool(0.4) {
+                simulation.index(false).await;
             } else if watch {
-                // Changes fall into the same round, or into the next ones. No rule depends on this pause.
-                tokio::time::sleep(indexer::ROUND * world.random.random_range(0..3)).await;
+                // Vary whether changes land in the same pass. No invariant depends on this delay.
+                tokio::time::sleep(indexer::POLL_INTERVAL * simulation.random.random_range(0..3)).await;
             }
         }
-        world.index(false).await;
+        simulation.index(false).await;
     }
 }
 

@@ -1,29 +1,29 @@
-//! What `omma index` may and must do to a collection. These rules know nothing of its record.
+//! The invariants that `omma index` must maintain. They are independent of its index record.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::disk::{Folder, Picture, USB, Usb};
+use super::disk::{ContentId, Folder, USB, Usb};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Image {
-    pub(super) picture: Picture,
-    /// The attribute that another client gives to each image: the number of its picture.
-    pub(super) label: Option<Picture>,
+    pub(super) content: ContentId,
+    /// An attribute that another client sets to the image's content ID.
+    pub(super) label: Option<ContentId>,
 }
 
 pub(super) type Images = BTreeMap<String, Image>;
 
-/// What `omma index` was told, and what it said.
+/// The options and output of one `omma index` run.
 pub(super) struct Run<'a> {
-    /// Number of the folder.
+    /// The index of the folder.
     pub(super) folder: usize,
     pub(super) prune: bool,
     pub(super) replace: bool,
-    pub(super) said: &'a str,
+    pub(super) output: &'a str,
 }
 
-/// A file: the number of its folder, its id, and its picture.
-type File = (usize, String, Picture);
+/// A file's folder index, image ID and content.
+type File = (usize, String, ContentId);
 
 /// The history of a collection.
 #[derive(Debug, Default)]
@@ -34,102 +34,110 @@ pub(super) struct History {
     seen: BTreeSet<File>,
     /// Files that were stored at the end of a run, and have not been touched since.
     intact: BTreeSet<File>,
-    /// Pictures, each with its folder, that must keep their labels under any name.
-    labeled: BTreeSet<(usize, Picture)>,
+    /// The folder indexes and contents whose labels must survive any rename.
+    labeled: BTreeSet<(usize, ContentId)>,
 }
 
 impl History {
-    pub(super) fn show(&mut self, number: usize, folder: &Folder) {
+    pub(super) fn record_seen(&mut self, number: usize, folder: &Folder) {
         self.seen
-            .extend(folder.files.iter().map(|(id, picture)| (number, id.clone(), *picture)));
+            .extend(folder.files.iter().map(|(id, content)| (number, id.clone(), *content)));
     }
 
-    /// Notes a change of the folders.
-    pub(super) fn follow(&mut self, folders: &[Folder]) {
+    /// Updates the expectations after the folders have changed.
+    pub(super) fn apply_changes(&mut self, folders: &[Folder]) {
         self.intact
-            .retain(|(folder, id, picture)| folders[*folder].files.get(id) == Some(picture));
-        // Nobody can follow a picture that was renamed while a part of its folder is out of sight.
-        self.labeled.retain(|(number, picture)| {
+            .retain(|(folder, id, content)| folders[*folder].files.get(id) == Some(content));
+        // A rename cannot be tracked while part of the folder is unavailable.
+        self.labeled.retain(|(number, content)| {
             let folder = &folders[*number];
-            let is_intact = self.intact.iter().any(|file| (file.0, file.2) == (*number, *picture));
-            is_intact || (folder.usb == Usb::Mounted && folder.files.values().any(|other| other == picture))
+            let is_intact = self.intact.iter().any(|file| (file.0, file.2) == (*number, *content));
+            is_intact || (folder.usb == Usb::Mounted && folder.files.values().any(|other| other == content))
         });
     }
 
-    fn is_seen_elsewhere(&self, folder: usize, id: &str, picture: Picture) -> bool {
+    fn is_seen_elsewhere(&self, folder: usize, id: &str, content: ContentId) -> bool {
         self.seen
             .iter()
-            .any(|file| file.0 != folder && file.1 == id && file.2 == picture)
+            .any(|file| file.0 != folder && file.1 == id && file.2 == content)
     }
 
     /// Checks what a run has deleted and replaced. This also holds for a run that was killed.
-    pub(super) fn check_losses(&mut self, run: &Run, now: Images) {
-        for (id, Image { picture, .. }) in &self.images {
-            let verb = match now.get(id) {
-                Some(image) if image.picture == *picture => continue,
+    pub(super) fn check_losses(&mut self, run: &Run, current: Images) {
+        for (id, Image { content, .. }) in &self.images {
+            let verb = match current.get(id) {
+                Some(image) if image.content == *content => continue,
                 Some(_) if run.replace => continue,
                 Some(_) => "replaced",
                 None => "deleted",
             };
-            assert!(run.prune || now.contains_key(id), "{id} was deleted without --prune");
-            let intact = self.intact.iter().find(|file| (&file.1, &file.2) == (id, picture));
+            assert!(
+                run.prune || current.contains_key(id),
+                "{id} was deleted without --prune"
+            );
+            let intact = self.intact.iter().find(|file| (&file.1, &file.2) == (id, content));
             assert!(intact.is_none(), "{id} was {verb}, but its file exists: {intact:?}");
-            let is_own = self.seen.contains(&(run.folder, id.clone(), *picture));
-            assert!(is_own, "{id} was {verb}, but is another folder's");
+            let is_owned = self.seen.contains(&(run.folder, id.clone(), *content));
+            assert!(is_owned, "{id} was {verb}, but is another folder's");
         }
+
         self.intact
-            .retain(|(_, id, picture)| now.get(id).is_some_and(|image| image.picture == *picture));
+            .retain(|(_, id, content)| current.get(id).is_some_and(|image| image.content == *content));
         self.labeled.retain(|(folder, _)| !run.replace || *folder == run.folder);
-        self.images = now;
+        self.images = current;
     }
 
-    /// Checks that a run that has ended has done its work. Keeping everything would satisfy the other rules.
+    /// Checks that a completed run has stored and pruned what it should. Doing nothing would pass `check_losses`.
     pub(super) fn check_work(&self, run: &Run, folder: &Folder) {
-        for (id, picture) in folder.readable() {
+        for (id, content) in folder.readable() {
             let image = self.images.get(id).unwrap_or_else(|| panic!("{id} was not stored"));
-            if image.picture != picture {
-                let is_foreign = self.is_seen_elsewhere(run.folder, id, image.picture);
-                assert!(is_foreign && !run.replace, "{id} has an old picture");
-                assert!(run.said.contains("--replace"), "{id} was kept without naming the flag");
-            } else if self.labeled.contains(&(run.folder, picture)) {
-                assert_eq!(image.label, Some(picture), "{id} has lost its attributes");
+            if image.content != content {
+                let is_foreign = self.is_seen_elsewhere(run.folder, id, image.content);
+                assert!(is_foreign && !run.replace, "{id} has outdated content");
+                assert!(
+                    run.output.contains("--replace"),
+                    "{id} was kept without naming the flag"
+                );
+            } else if self.labeled.contains(&(run.folder, content)) {
+                assert_eq!(image.label, Some(content), "{id} has lost its attributes");
             }
         }
-        if !run.prune || run.said.contains("nothing was deleted") {
+
+        if !run.prune || run.output.contains("nothing was deleted") {
             return;
         }
         let has_usb = folder.readable().any(|(id, _)| id.starts_with(USB));
-        let is_stored = |id: &str, picture| self.images.get(id).is_some_and(|image| image.picture == picture);
-        for (id, Image { picture, .. }) in &self.images {
-            let is_awaited = folder.files.iter().any(|(new, other)| {
-                other == picture && (!is_stored(new, *picture) || !folder.readable().any(|(id, _)| id == new))
+        let is_stored = |id: &str, content| self.images.get(id).is_some_and(|image| image.content == content);
+        for (id, Image { content, .. }) in &self.images {
+            let is_pending_rename = folder.files.iter().any(|(new, other)| {
+                other == content && (!is_stored(new, *content) || !folder.readable().any(|(id, _)| id == new))
             });
             let may_stay = folder.files.contains_key(id)
                 || (id.starts_with(USB) && !has_usb)
-                || (folder.usb == Usb::Forbidden && run.said.contains("could not see"))
+                || (folder.usb == Usb::Forbidden && run.output.contains("could not see"))
                 || (self
                     .images
                     .values()
-                    .any(|copy| copy.picture == *picture && copy.label.is_none())
-                    && run.said.contains("which the other files"))
-                || is_awaited
-                || self.is_seen_elsewhere(run.folder, id, *picture);
+                    .any(|copy| copy.content == *content && copy.label.is_none())
+                    && run.output.contains("which the other files"))
+                || is_pending_rename
+                || self.is_seen_elsewhere(run.folder, id, *content);
             assert!(may_stay, "{id} was not deleted");
         }
     }
 
-    /// Notes the files that are stored after a run that has ended, and that all images have got their labels.
+    /// Records which files are stored and labeled after a completed run.
     pub(super) fn finish(&mut self, number: usize, folder: &Folder, labeled: Images) {
         self.images = labeled;
-        for (id, picture) in folder.readable() {
-            if self.images.get(id).is_some_and(|image| image.picture == picture) {
-                self.intact.insert((number, id.clone(), picture));
-                self.labeled.insert((number, picture));
+        for (id, content) in folder.readable() {
+            if self.images.get(id).is_some_and(|image| image.content == content) {
+                self.intact.insert((number, id.clone(), content));
+                self.labeled.insert((number, content));
             }
         }
-        // A copy in another folder may have the image now.
+        // If another folder has a copy, that folder may own the image now.
         let seen = &self.seen;
         self.labeled
-            .retain(|(folder, picture)| seen.iter().all(|file| file.2 != *picture || file.0 == *folder));
+            .retain(|(folder, content)| seen.iter().all(|file| file.2 != *content || file.0 == *folder));
     }
 }

@@ -1,17 +1,17 @@
-//! `omma model get` and `--model` take the same names.
+//! Tests that `omma model get` and `--model` accept the same names.
 
 use std::net::TcpListener;
 use std::path::Path;
 
 use crate::{omma, text};
 
-/// Runs a command in `home` with a hub that cannot be reached. Returns its exit code and what it said.
-fn offline(home: &Path, words: &str) -> (Option<i32>, String) {
+/// Runs a command in `home` with an unreachable model hub. Returns its exit code and output.
+fn run_offline(home: &Path, command_line: &str) -> (Option<i32>, String) {
     let hub = format!(
         "http://{}",
         TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
     );
-    let mut command = omma("", &words.split(' ').collect::<Vec<_>>());
+    let mut command = omma("", &command_line.split(' ').collect::<Vec<_>>());
     command
         .current_dir(home)
         .env("OMMA_CACHE", home)
@@ -26,14 +26,14 @@ fn offline(home: &Path, words: &str) -> (Option<i32>, String) {
 }
 
 fn serve(home: &Path, model: &str) -> (Option<i32>, String) {
-    offline(
+    run_offline(
         home,
         &format!("serve --listen 127.0.0.1:0 --shard-listen 127.0.0.1:0 --http off --model {model}"),
     )
 }
 
 #[test]
-fn both_find_the_same_folder() {
+fn model_get_and_serve_resolve_the_same_folder() {
     let siglip2 = "google/siglip2-base-patch16-224";
     for (name, repository) in [
         ("siglip2", siglip2),
@@ -46,22 +46,22 @@ fn both_find_the_same_folder() {
         let record = serde_json::json!({ "repository": repository, "revision": "0", "files": {} });
         std::fs::write(folder.join("omma-model.json"), record.to_string()).unwrap();
         let folder = folder.to_str().unwrap();
-        let (code, said) = offline(home.path(), &format!("model get {name}"));
-        assert!(code == Some(0) && said.contains(folder), "{name}: {said}");
-        // The folder has no weights, so the server ends, and names it.
-        let (code, said) = serve(home.path(), name);
-        assert!(code == Some(1) && said.contains(folder), "{name}: {said}");
+        let (code, output) = run_offline(home.path(), &format!("model get {name}"));
+        assert!(code == Some(0) && output.contains(folder), "{name}: {output}");
+        // The folder has no weights, so the server exits with an error that names it.
+        let (code, output) = serve(home.path(), name);
+        assert!(code == Some(1) && output.contains(folder), "{name}: {output}");
     }
 }
 
 #[test]
 fn a_server_fetches_only_recommended_models() {
     let home = tempfile::tempdir().unwrap();
-    let (code, said) = serve(home.path(), "dinov2-small");
+    let (code, output) = serve(home.path(), "dinov2-small");
     assert!(
-        code == Some(3) && said.contains("facebook/dinov2-small/tree/ed25f3a3"),
-        "{said}"
+        code == Some(3) && output.contains("facebook/dinov2-small/tree/ed25f3a3"),
+        "{output}"
     );
-    let (code, said) = serve(home.path(), "mistyped/folder");
-    assert!(code == Some(1) && said.contains("`omma model get"), "{said}");
+    let (code, output) = serve(home.path(), "mistyped/folder");
+    assert!(code == Some(1) && output.contains("`omma model get"), "{output}");
 }

@@ -1,4 +1,5 @@
-//! Whose image is it? Without a record that says so, `omma index` keeps the image and names the flag that decides.
+//! Tests image ownership: `omma index` only replaces or deletes images that its record attributes to the folder, and
+//! otherwise names the flag that overrides this.
 
 use std::os::unix::fs::{PermissionsExt, symlink};
 
@@ -6,58 +7,60 @@ use omma_client::attributes::integer;
 use omma_client::image_from_content;
 use omma_client::proto::NewImage;
 
-use super::folders::{set, video};
+use super::folders::{create_video, id_set};
 use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_moved_folder_gets_its_images_with_a_flag() {
-    let place = Place::new().await;
+async fn moved_from_transfers_ownership() {
+    let fixture = Fixture::new().await;
     for name in ["a.jpg", "b.jpg", "c.jpg", "d.jpg"] {
-        place.write(name, name);
+        fixture.write(name, name);
     }
-    place.run(&["index", "album"]).await;
-    place.remove("b.jpg");
-    place.rename("album", "pictures");
-    // This may as well be a selection of copies, while the disk with the album is unplugged.
-    assert_eq!(place.run(&["index", "pictures", "--prune"]).await.0["deleted"], 0);
-    std::fs::remove_file(place.disk.path().join("pictures/c.jpg")).unwrap();
-    std::fs::write(place.disk.path().join("pictures/a.jpg"), "edited").unwrap();
-    let output = finished(place.omma(&["index", "pictures", "--prune"])).await;
-    let said = text(&output.stdout);
+    fixture.run(&["index", "album"]).await;
+
+    fixture.remove("b.jpg");
+    fixture.rename("album", "renamed");
+    // The new folder could also be a partial copy, while the original's disk is unmounted.
+    assert_eq!(fixture.run(&["index", "renamed", "--prune"]).await.0["deleted"], 0);
+    std::fs::remove_file(fixture.disk.path().join("renamed/c.jpg")).unwrap();
+    std::fs::write(fixture.disk.path().join("renamed/a.jpg"), "edited").unwrap();
+    let output = run_to_completion(fixture.omma(&["index", "renamed", "--prune"])).await;
+    let stdout = text(&output.stdout);
     assert_eq!(
         (
             output.status.code(),
-            place.ids().len(),
-            said.matches("--moved-from").count()
+            fixture.ids().len(),
+            stdout.matches("--moved-from").count()
         ),
         (Some(1), 4, 2),
-        "{said}"
+        "{stdout}"
     );
-    let (report, code) = place
-        .run(&["index", "pictures", "--prune", "--moved-from", "album/"])
+
+    let (report, code) = fixture
+        .run(&["index", "renamed", "--prune", "--moved-from", "album/"])
         .await;
     assert_eq!(
-        (&report["replaced"], code, place.ids()),
-        (&json!(1), Some(0), set(&["a.jpg", "d.jpg"])),
+        (&report["replaced"], code, fixture.ids()),
+        (&json!(1), Some(0), id_set(&["a.jpg", "d.jpg"])),
         "{report}"
     );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_folder_that_loses_a_picture_deletes_its_image() {
-    let place = Place::new().await;
-    let other = place.folder("other");
+async fn the_last_folder_that_loses_an_image_deletes_its_image() {
+    let fixture = Fixture::new().await;
+    let other = fixture.folder("other");
     for name in ["logo.jpg", "a.jpg"] {
-        place.write(name, name);
+        fixture.write(name, name);
         std::fs::write(other.join(name), name).unwrap();
     }
     for folder in ["album", "other"] {
-        place.run(&["index", folder]).await;
+        fixture.run(&["index", folder]).await;
     }
     for (folder, deleted) in [("album", 0), ("other", 1)] {
-        std::fs::remove_file(place.disk.path().join(folder).join("logo.jpg")).unwrap();
+        std::fs::remove_file(fixture.disk.path().join(folder).join("logo.jpg")).unwrap();
         assert_eq!(
-            place.run(&["index", folder, "--prune"]).await.0["deleted"],
+            fixture.run(&["index", folder, "--prune"]).await.0["deleted"],
             deleted,
             "{folder}"
         );
@@ -65,49 +68,60 @@ async fn the_last_folder_that_loses_a_picture_deletes_its_image() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn another_machine_replaces_edited_pictures_only_with_a_flag() {
-    let place = Place::new().await;
+async fn another_machine_replaces_edited_images_only_with_a_flag() {
+    let fixture = Fixture::new().await;
     for name in ["a.jpg", "b.jpg", "c.jpg"] {
-        place.write(name, name);
+        fixture.write(name, name);
     }
-    place.run(&["index", "album"]).await;
-    place.write("b.jpg", "b.jpg, edited");
-    std::fs::remove_dir_all(place.disk.path().join("cache")).unwrap();
-    let output = finished(place.omma(&["index", "album"])).await;
-    let why = text(&output.stderr);
+    fixture.run(&["index", "album"]).await;
+
+    fixture.write("b.jpg", "b.jpg, edited");
+    std::fs::remove_dir_all(fixture.disk.path().join("cache")).unwrap();
+    let output = run_to_completion(fixture.omma(&["index", "album"])).await;
+    let stderr = text(&output.stderr);
     assert!(
-        output.status.code() == Some(1) && why.contains("such as b.jpg") && why.contains("--replace"),
-        "{why}"
+        output.status.code() == Some(1) && stderr.contains("such as b.jpg") && stderr.contains("--replace"),
+        "{stderr}"
     );
-    assert_eq!(place.run(&["index", "album", "--replace"]).await.0["replaced"], 1);
+    assert_eq!(fixture.run(&["index", "album", "--replace"]).await.0["replaced"], 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bucket_of_the_same_name_on_another_server_is_another_folder() {
-    let place = Place::new().await;
-    let old = Web::start().await;
-    let new = Web::start().await;
+    let fixture = Fixture::new().await;
+    let old = WebServer::start().await;
+    let new = WebServer::start().await;
     for name in ["a.jpg", "b.jpg"] {
         old.put(&format!("photos/2024/{name}"), name);
     }
-    index_bucket(&place, &old).await;
+    index_bucket(&fixture, &old).await;
     new.put("photos/2024/a.jpg", "another picture");
-    let rejection = async || text(&finished(bucket_command(&place, &new, &["--prune"])).await.stderr);
-    assert!(rejection().await.contains("Nothing was sent") && place.ids().len() == 2);
-    let report = index_bucket_with(&place, &new, &["--moved-from", &old.url("photos/2024")]).await;
-    assert_eq!(some(&report, &["replaced", "gone"]), json!([1, ["b.jpg"]]), "{report}");
+    let rejection = async || {
+        text(
+            &run_to_completion(bucket_command(&fixture, &new, &["--prune"]))
+                .await
+                .stderr,
+        )
+    };
+    assert!(rejection().await.contains("Nothing was sent") && fixture.ids().len() == 2);
+    let report = index_bucket_with(&fixture, &new, &["--moved-from", &old.url("photos/2024")]).await;
+    assert_eq!(
+        select_fields(&report, &["replaced", "gone"]),
+        json!([1, ["b.jpg"]]),
+        "{report}"
+    );
 
     new.truncate_lists();
-    let why = rejection().await;
-    assert!(why.contains("incomplete") && place.ids().len() == 2, "{why}");
+    let stderr = rejection().await;
+    assert!(stderr.contains("incomplete") && fixture.ids().len() == 2, "{stderr}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_list_from_a_pipe_deletes_nothing() {
-    let place = Place::new().await;
-    let mut command = place.omma(&["index", "--urls", "/dev/stdin", "--prune"]);
+    let fixture = Fixture::new().await;
+    let mut command = fixture.omma(&["index", "--urls", "/dev/stdin", "--prune"]);
     command.stdin(Stdio::piped());
-    let output = finished(command).await;
+    let output = run_to_completion(command).await;
     assert!(
         output.status.code() == Some(2) && text(&output.stderr).contains("pipe"),
         "{output:?}"
@@ -115,47 +129,50 @@ async fn a_list_from_a_pipe_deletes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn hidden_pictures_that_were_indexed_by_name_stay_while_they_exist() {
-    let place = Place::new().await;
-    place.folder("album/.drafts");
+async fn hidden_images_that_were_indexed_by_name_stay_while_they_exist() {
+    let fixture = Fixture::new().await;
+    fixture.folder("album/.drafts");
     for name in ["a.jpg", "b.jpg", ".c.jpg", ".drafts/d.jpg"] {
-        place.write(name, name);
+        fixture.write(name, name);
     }
-    place.run(&["index", "album"]).await;
-    place.run(&["index", "album/.c.jpg", "album/.drafts/d.jpg"]).await;
+    fixture.run(&["index", "album"]).await;
+    fixture.run(&["index", "album/.c.jpg", "album/.drafts/d.jpg"]).await;
     assert_eq!(
         (
-            &place.run(&["index", "album", "--prune"]).await.0["deleted"],
-            place.ids().len()
+            &fixture.run(&["index", "album", "--prune"]).await.0["deleted"],
+            fixture.ids().len()
         ),
         (&json!(0), 4)
     );
-    place.remove(".c.jpg");
-    place.run(&["index", "album", "--prune", "--exclude", ".drafts"]).await;
-    assert_eq!(place.ids(), set(&["a.jpg", "b.jpg"]));
+    fixture.remove(".c.jpg");
+    fixture
+        .run(&["index", "album", "--prune", "--exclude", ".drafts"])
+        .await;
+    assert_eq!(fixture.ids(), id_set(&["a.jpg", "b.jpg"]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_run_undoes_no_write_of_another_client() {
-    let place = Place::new().await;
+    let fixture = Fixture::new().await;
     for name in ["a.jpg", "b.jpg"] {
-        place.write(name, name);
+        fixture.write(name, name);
     }
-    place.run(&["index", "album"]).await;
-    place.write("new.jpg", "ours");
+    fixture.run(&["index", "album"]).await;
+
+    fixture.write("new.jpg", "ours");
     let priced = NewImage {
         attributes: [("price".to_owned(), integer(7))].into(),
         ..image_from_content("a.jpg", &b"a.jpg"[..])
     };
-    place.server.state.lock().faults.meanwhile = vec![priced, image_from_content("new.jpg", &b"theirs"[..])];
-    let (report, code) = place.run(&["index", "album", "--reencode"]).await;
+    fixture.server.state.lock().faults.meanwhile = vec![priced, image_from_content("new.jpg", &b"theirs"[..])];
+    let (report, code) = fixture.run(&["index", "album", "--reencode"]).await;
     assert_eq!(
-        (some(&report, &["reencoded", "conflicts"]), code),
+        (select_fields(&report, &["reencoded", "conflicts"]), code),
         (json!([2, ["new.jpg"]]), Some(1)),
         "{report}"
     );
-    assert_eq!(place.attribute("a.jpg", "price").await, 7);
-    let stored = place
+    assert_eq!(fixture.attribute("a.jpg", "price").await, 7);
+    let stored = fixture
         .server
         .state
         .lock()
@@ -165,23 +182,23 @@ async fn a_run_undoes_no_write_of_another_client() {
         .unwrap();
     assert_eq!(stored.content_digest, blake3::hash(b"theirs").as_bytes());
 
-    place.remove("b.jpg");
-    place.server.state.lock().faults.meanwhile = vec![image_from_content("b.jpg", &b"theirs"[..])];
+    fixture.remove("b.jpg");
+    fixture.server.state.lock().faults.meanwhile = vec![image_from_content("b.jpg", &b"theirs"[..])];
     assert_eq!(
         (
-            &place.run(&["index", "album", "--prune"]).await.0["deleted"],
-            place.ids().len()
+            &fixture.run(&["index", "album", "--prune"]).await.0["deleted"],
+            fixture.ids().len()
         ),
         (&json!(0), 3)
     );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_record_may_have_any_image() {
-    let place = Place::new().await;
-    std::fs::write(place.folder("other").join("logo.jpg"), "logo.jpg").unwrap();
-    place.run(&["index", "other"]).await;
-    let files = walkdir::WalkDir::new(place.disk.path().join("cache"))
+async fn damaged_record_of_another_folder_prevents_pruning() {
+    let fixture = Fixture::new().await;
+    std::fs::write(fixture.folder("other").join("logo.jpg"), "logo.jpg").unwrap();
+    fixture.run(&["index", "other"]).await;
+    let files = walkdir::WalkDir::new(fixture.disk.path().join("cache"))
         .into_iter()
         .flatten();
     let record = files
@@ -189,186 +206,199 @@ async fn a_damaged_record_may_have_any_image() {
         .last()
         .unwrap()
         .into_path();
-    let whole = std::fs::read_to_string(&record).unwrap();
+    let original = std::fs::read_to_string(&record).unwrap();
     for name in ["logo.jpg", "a.jpg"] {
-        place.write(name, name);
+        fixture.write(name, name);
     }
-    place.run(&["index", "album"]).await;
-    let first_lines: String = whole.split_inclusive('\n').take(4).collect();
-    for damaged in [String::new(), first_lines, whole.replace("logo.jpg", "lego.jpg")] {
+    fixture.run(&["index", "album"]).await;
+
+    let first_lines: String = original.split_inclusive('\n').take(4).collect();
+    for damaged in [String::new(), first_lines, original.replace("logo.jpg", "lego.jpg")] {
         std::fs::write(&record, damaged).unwrap();
-        place.remove("logo.jpg");
-        let why = text(&finished(place.omma(&["index", "album", "--prune"])).await.stderr);
-        assert!(
-            place.ids().len() == 2 && why.contains(record.to_str().unwrap()),
-            "{why}"
+        fixture.remove("logo.jpg");
+        let stderr = text(
+            &run_to_completion(fixture.omma(&["index", "album", "--prune"]))
+                .await
+                .stderr,
         );
-        place.write("logo.jpg", "logo.jpg");
-        place.run(&["index", "album"]).await;
+        assert!(
+            fixture.ids().len() == 2 && stderr.contains(record.to_str().unwrap()),
+            "{stderr}"
+        );
+        fixture.write("logo.jpg", "logo.jpg");
+        fixture.run(&["index", "album"]).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn attributes_wait_for_a_file_that_may_be_in_a_forbidden_folder() {
-    let Some(words) = model::indexer::without_privileges() else {
+async fn attributes_survive_a_move_to_an_unreadable_folder() {
+    let Some(args) = model::indexer::without_privileges() else {
         return omma_test_support::skip("permissions");
     };
-    let place = Place::new().await;
+    let fixture = Fixture::new().await;
     for name in ["a.jpg", "b.jpg", "c.jpg", "plain.jpg"] {
-        place.write(name, name);
+        fixture.write(name, name);
     }
-    std::fs::write(place.disk.path().join("table.csv"), "id,price\na.jpg,7\n").unwrap();
-    place.run(&["index", "album", "--attributes", "table.csv"]).await;
-    let private = place.folder("album/private");
-    place.rename("album/a.jpg", "album/private/a.jpg");
-    place.remove("plain.jpg");
+    std::fs::write(fixture.disk.path().join("table.csv"), "id,price\na.jpg,7\n").unwrap();
+    fixture.run(&["index", "album", "--attributes", "table.csv"]).await;
+
+    let private = fixture.folder("album/private");
+    fixture.rename("album/a.jpg", "album/private/a.jpg");
+    fixture.remove("plain.jpg");
     for (mode, a) in [(0, "a.jpg"), (0o755, "private/a.jpg")] {
         std::fs::set_permissions(&private, PermissionsExt::from_mode(mode)).unwrap();
-        let plain = place.omma(&["index", "album", "--prune"]);
+        let base_command = fixture.omma(&["index", "album", "--prune"]);
         let mut command = Command::new("env");
         command
-            .args(words)
-            .arg(plain.get_program())
-            .args(plain.get_args())
-            .current_dir(place.disk.path());
-        command.envs(plain.get_envs().filter_map(|(name, value)| Some((name, value?))));
-        finished(command).await;
+            .args(args)
+            .arg(base_command.get_program())
+            .args(base_command.get_args())
+            .current_dir(fixture.disk.path());
+        command.envs(base_command.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        run_to_completion(command).await;
         assert_eq!(
-            (place.ids(), place.attribute(a, "price").await),
-            (set(&[a, "b.jpg", "c.jpg"]), json!(7))
+            (fixture.ids(), fixture.attribute(a, "price").await),
+            (id_set(&[a, "b.jpg", "c.jpg"]), json!(7))
         );
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_edited_file_keeps_its_attributes_whatever_gets_its_old_size_and_time() {
+async fn edited_file_keeps_its_attributes_if_another_file_has_its_old_stamp() {
     for (other, edited) in [("aaaaaaaa", "aaaaaaaaa"), ("mmmmmmmm", "zzzzzzzzz")] {
-        let place = Place::new().await;
-        let album = place.disk.path().join("album");
-        place.write("a.jpg", "aaaaaaaa");
-        std::fs::write(place.disk.path().join("table.csv"), "id,price\na.jpg,7\n").unwrap();
-        place.run(&["index", "album", "--attributes", "table.csv"]).await;
+        let fixture = Fixture::new().await;
+        let album = fixture.disk.path().join("album");
+        fixture.write("a.jpg", "aaaaaaaa");
+        std::fs::write(fixture.disk.path().join("table.csv"), "id,price\na.jpg,7\n").unwrap();
+        fixture.run(&["index", "album", "--attributes", "table.csv"]).await;
+
         let time = album.join("a.jpg").metadata().unwrap().modified().unwrap();
-        place.write("other.jpg", other);
+        fixture.write("other.jpg", other);
         std::fs::File::options()
             .append(true)
             .open(album.join("other.jpg"))
             .unwrap()
             .set_modified(time)
             .unwrap();
-        place.write("a.jpg", edited);
-        place.run(&["index", "album"]).await;
-        assert_eq!(place.attribute("a.jpg", "price").await, 7, "{other}");
+        fixture.write("a.jpg", edited);
+        fixture.run(&["index", "album"]).await;
+        assert_eq!(fixture.attribute("a.jpg", "price").await, 7, "{other}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_way_of_moving_a_file_loses_its_attributes() {
-    for way in ["link", "broken link", "copy", "subfolder"] {
-        let place = Place::new().await;
-        let album = place.disk.path().join("album");
-        place.folder("album/2024");
+    for scenario in ["link", "broken link", "copy", "subfolder"] {
+        let fixture = Fixture::new().await;
+        let album = fixture.disk.path().join("album");
+        fixture.folder("album/2024");
         for name in ["2024/a.jpg", "2024/b.jpg", "c.jpg"] {
-            place.write(name, name);
+            fixture.write(name, name);
         }
-        std::fs::write(place.disk.path().join("table.csv"), "id,price\n2024/a.jpg,7\n").unwrap();
-        place.run(&["index", "album", "--attributes", "table.csv"]).await;
-        if way == "link" {
-            place.rename("album/2024", "album/new");
+        std::fs::write(fixture.disk.path().join("table.csv"), "id,price\n2024/a.jpg,7\n").unwrap();
+        fixture.run(&["index", "album", "--attributes", "table.csv"]).await;
+        if scenario == "link" {
+            fixture.rename("album/2024", "album/new");
             symlink("new", album.join("2024")).unwrap();
-            place.run(&["index", "album", "--prune"]).await;
-            assert!(place.ids().contains("2024/b.jpg"), "its file exists");
-            place.remove("2024");
+            fixture.run(&["index", "album", "--prune"]).await;
+            assert!(fixture.ids().contains("2024/b.jpg"), "its file exists");
+            fixture.remove("2024");
         } else {
-            place.folder("album/new");
-            if way == "copy" {
-                place.write("new/a.jpg", "2024/a.jpg");
-                place.run(&["index", "album"]).await;
+            fixture.folder("album/new");
+            if scenario == "copy" {
+                fixture.write("new/a.jpg", "2024/a.jpg");
+                fixture.run(&["index", "album"]).await;
             }
-            place.rename("album/2024/a.jpg", "album/new/a.jpg");
-            if way == "broken link" {
+            fixture.rename("album/2024/a.jpg", "album/new/a.jpg");
+            if scenario == "broken link" {
                 symlink("nowhere", album.join("20")).unwrap();
             }
-            place
+            fixture
                 .run(&[
                     "index",
-                    if way == "subfolder" { "album/2024" } else { "album" },
+                    if scenario == "subfolder" { "album/2024" } else { "album" },
                     "--prune",
                 ])
                 .await;
         }
-        place.run(&["index", "album", "--prune"]).await;
-        let id = if way == "copy" { "2024/a.jpg" } else { "new/a.jpg" };
-        assert_eq!(place.attribute(id, "price").await, 7, "{way}");
-        assert_eq!(place.ids().len(), if way == "copy" { 4 } else { 3 }, "{way}");
+        fixture.run(&["index", "album", "--prune"]).await;
+        let id = if scenario == "copy" { "2024/a.jpg" } else { "new/a.jpg" };
+        assert_eq!(fixture.attribute(id, "price").await, 7, "{scenario}");
+        assert_eq!(
+            fixture.ids().len(),
+            if scenario == "copy" { 4 } else { 3 },
+            "{scenario}"
+        );
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_video_touches_only_its_own_frames() {
-    let place = Place::new().await;
+    let fixture = Fixture::new().await;
     let scenes = |path: &str, second: &str| {
         let source = format!("color=red:s=64x64:r=5:d=2[a];{second}[b];[a][b]concat");
-        video(&place.disk.path().join(path), &[&source, "-c:v", "mpeg4"])
+        create_video(&fixture.disk.path().join(path), &[&source, "-c:v", "mpeg4"])
     };
     for name in ["clip.mp4#t=12.0.jpg", "clip.mp4#t=12.0", "clip.mp4#t=0.0"] {
-        place.write(name, [b"\xFF\xD8\xFF", name.as_bytes()].concat());
+        fixture.write(name, [b"\xFF\xD8\xFF", name.as_bytes()].concat());
     }
-    place.run(&["index", "album"]).await;
+    fixture.run(&["index", "album"]).await;
     if !scenes("album/clip.mp4", "color=blue:s=64x64:r=5:d=2") {
         return omma_test_support::skip("ffmpeg");
     }
-    let (report, _) = place.run(&["index", "album", "--prune"]).await;
+    let (report, _) = fixture.run(&["index", "album", "--prune"]).await;
     assert_eq!(
-        (some(&report, &["created", "replaced"]), place.ids().len()),
+        (select_fields(&report, &["created", "replaced"]), fixture.ids().len()),
         (json!([2, 0]), 5),
         "{report}"
     );
 
-    // A copy of the video has the same frames. Another video only begins alike.
-    let ids = place.ids();
-    let other = place.folder("other");
-    std::fs::copy(place.disk.path().join("album/clip.mp4"), other.join("clip.mp4")).unwrap();
-    let (report, code) = place.run(&["index", "other"]).await;
+    // A copy of the video has the same frames. A different video only shares the first one.
+    let ids = fixture.ids();
+    let other = fixture.folder("other");
+    std::fs::copy(fixture.disk.path().join("album/clip.mp4"), other.join("clip.mp4")).unwrap();
+    let (report, code) = fixture.run(&["index", "other"]).await;
     assert_eq!((&report["unchanged"], code), (&json!(2), Some(0)), "{report}");
     assert!(scenes("other/clip.mp4", "testsrc=s=64x64:r=5:d=6"));
-    let (report, code) = place.run(&["index", "other", "--prune"]).await;
+    let (report, code) = fixture.run(&["index", "other", "--prune"]).await;
     assert_eq!(
-        (&report["conflicts"], code, place.ids()),
+        (&report["conflicts"], code, fixture.ids()),
         (&json!(["clip.mp4"]), Some(1), ids),
         "{report}"
     );
-    assert_eq!(place.run(&["index", "other", "--replace"]).await.0["replaced"], 1);
+    assert_eq!(fixture.run(&["index", "other", "--replace"]).await.0["replaced"], 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_expired_image_stays_away_after_runs_that_did_not_see_its_file() {
-    let place = Place::new().await;
-    place.folder("album/usb");
+async fn expired_image_is_not_restored_after_its_file_was_temporarily_missing() {
+    let fixture = Fixture::new().await;
+    fixture.folder("album/usb");
     for name in ["a.jpg", "usb/b.jpg"] {
-        place.write(name, name);
+        fixture.write(name, name);
     }
-    place.run(&["index", "album"]).await;
-    place.server.state.lock().store.set_expiry("photos", "until");
-    place
+    fixture.run(&["index", "album"]).await;
+    fixture.server.state.lock().store.set_expiry("photos", "until");
+    fixture
         .server
         .state
         .lock()
         .store
         .delete("photos", &["usb/b.jpg".to_owned()])
         .unwrap();
-    let created = async || place.run(&["index", "album"]).await.0["created"].clone();
-    place.run(&["index", "album", "--exclude", "usb"]).await;
+
+    let created = async || fixture.run(&["index", "album"]).await.0["created"].clone();
+    fixture.run(&["index", "album", "--exclude", "usb"]).await;
     assert_eq!(created().await, 0, "after --exclude");
-    // The last run takes the file for deleted, and forgets it.
-    for (has_mount_point, flags, comes_back) in [(true, &["--prune"][..], 0), (false, &[], 0), (false, &["--prune"], 1)]
+    // The last run considers the file deleted, and removes it from the record.
+    for (has_mount_point, flags, expected_created) in
+        [(true, &["--prune"][..], 0), (false, &[], 0), (false, &["--prune"], 1)]
     {
-        place.rename("album/usb", "away");
+        fixture.rename("album/usb", "away");
         if has_mount_point {
-            place.folder("album/usb");
+            fixture.folder("album/usb");
         }
-        place.run(&[&["index", "album"], flags].concat()).await;
-        place.rename("away", "album/usb");
-        assert_eq!(created().await, comes_back, "{has_mount_point} {flags:?}");
+        fixture.run(&[&["index", "album"], flags].concat()).await;
+        fixture.rename("away", "album/usb");
+        assert_eq!(created().await, expected_created, "{has_mount_point} {flags:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! A web server with files in memory. It also answers as an S3 bucket does, as far as reading goes.
+//! An in-memory web server that also implements the read operations of S3.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -14,17 +14,17 @@ struct Files {
     files: BTreeMap<String, (Vec<u8>, u32)>,
     versions: u32,
     fetched: Vec<String>,
-    /// Lists say that they are incomplete.
+    /// Whether listings claim to be truncated.
     truncates: bool,
 }
 
-/// The server. It ends with the test's runtime.
-pub(crate) struct Web {
+/// A handle to the server, which stops with the test's runtime.
+pub(crate) struct WebServer {
     address: SocketAddr,
     files: Arc<Mutex<Files>>,
 }
 
-impl Web {
+impl WebServer {
     pub(crate) async fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let web = Self {
@@ -34,7 +34,7 @@ impl Web {
         let files = web.files.clone();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(answer(stream, files.clone()));
+                tokio::spawn(handle_connection(stream, files.clone()));
             }
         });
         web
@@ -59,7 +59,7 @@ impl Web {
         self.files.lock().unwrap().truncates = true;
     }
 
-    /// Paths that were fetched since the last call, in order of their names.
+    /// Returns the sorted paths that were fetched since the previous call.
     pub(crate) fn fetched(&self) -> Vec<String> {
         let mut fetched = std::mem::take(&mut self.files.lock().unwrap().fetched);
         fetched.sort_unstable();
@@ -67,7 +67,7 @@ impl Web {
     }
 }
 
-async fn answer(mut stream: TcpStream, files: Arc<Mutex<Files>>) {
+async fn handle_connection(mut stream: TcpStream, files: Arc<Mutex<Files>>) {
     let mut request = Vec::new();
     let mut part = [0; 4096];
     while !request.windows(4).any(|end| end == b"\r\n\r\n") {
@@ -76,19 +76,21 @@ async fn answer(mut stream: TcpStream, files: Arc<Mutex<Files>>) {
             Ok(read) => request.extend_from_slice(&part[..read]),
         }
     }
+
     let request = String::from_utf8(request).unwrap();
     let target = request.split(' ').nth(1).unwrap().trim_start_matches('/');
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
     let path = path.replace("%20", " ");
-    let response = match query.contains("list-type=2") {
-        true => list(&files.lock().unwrap(), &path, query),
-        false => file(&mut files.lock().unwrap(), path, &request),
+    let response = if query.contains("list-type=2") {
+        list_objects(&files.lock().unwrap(), &path, query)
+    } else {
+        get_object(&mut files.lock().unwrap(), path, &request)
     };
-    // The client may have gone.
+    // The client may have disconnected.
     let _ = stream.write_all(&response).await;
 }
 
-fn file(files: &mut Files, path: String, request: &str) -> Vec<u8> {
+fn get_object(files: &mut Files, path: String, request: &str) -> Vec<u8> {
     let Some((bytes, version)) = files.files.get(&path).cloned() else {
         return response("404 Not Found", "", b"<Error><Code>NoSuchKey</Code></Error>");
     };
@@ -98,22 +100,23 @@ fn file(files: &mut Files, path: String, request: &str) -> Vec<u8> {
         name.eq_ignore_ascii_case("range")
             .then_some((first.parse::<usize>().ok()?, last.parse::<usize>().ok()?))
     });
+
     files.fetched.push(path);
-    let about = format!(
+    let headers = format!(
         "ETag: \"{version}\"\r\nLast-Modified: Tue, 01 Oct 2024 10:00:{:02} GMT\r\n",
         version % 60
     );
     match range {
-        None => response("200 OK", &about, &bytes),
+        None => response("200 OK", &headers, &bytes),
         Some((first, last)) => {
             let last = last.min(bytes.len() - 1);
-            let range = format!("{about}Content-Range: bytes {first}-{last}/{}\r\n", bytes.len());
+            let range = format!("{headers}Content-Range: bytes {first}-{last}/{}\r\n", bytes.len());
             response("206 Partial Content", &range, &bytes[first..=last])
         }
     }
 }
 
-fn list(files: &Files, bucket: &str, query: &str) -> Vec<u8> {
+fn list_objects(files: &Files, bucket: &str, query: &str) -> Vec<u8> {
     let prefix = query
         .split('&')
         .find_map(|part| part.strip_prefix("prefix="))
@@ -135,9 +138,9 @@ fn list(files: &Files, bucket: &str, query: &str) -> Vec<u8> {
     response("200 OK", "", format!("{text}</ListBucketResult>").as_bytes())
 }
 
-fn response(status: &str, about: &str, body: &[u8]) -> Vec<u8> {
+fn response(status: &str, headers: &str, body: &[u8]) -> Vec<u8> {
     let head = format!(
-        "HTTP/1.1 {status}\r\nConnection: close\r\n{about}Content-Length: {}\r\n\r\n",
+        "HTTP/1.1 {status}\r\nConnection: close\r\n{headers}Content-Length: {}\r\n\r\n",
         body.len()
     );
     [head.as_bytes(), body].concat()

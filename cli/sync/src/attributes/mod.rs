@@ -17,8 +17,8 @@ use omma_client::proto::AttributeValue;
 use omma_client::proto::attribute_value::Kind;
 use omma_common::limits::MAX_ATTRIBUTES;
 
+use crate::sources::listing::PictureFile;
 use crate::sources::skipped::Examples;
-use crate::sources::source_file::PictureFile;
 use cells::Type;
 pub use column::read_column;
 

@@ -216,7 +216,7 @@ fn record_as_indexed(
         }
 
         let mut record = IndexRecord::open(collection, Some(&folder), &prefix);
-        record.take(&mut Tally {
+        record.apply_results(&mut Tally {
             indexed,
             ..Tally::default()
         });

@@ -342,7 +342,7 @@ impl<'a> FolderWalk<'a> {
     }
 
     /// Adds an entry to the listing, and returns whether it is a folder to descend into.
-    fn visit_entry(&mut self, relative: &Path, visit_entry: &DirEntry) -> bool {
+    fn visit_entry(&mut self, relative: &Path, entry: &DirEntry) -> bool {
         let path = entry.path();
         let kind = entry.file_type();
         let is_folder = kind.is_dir() || (kind.is_symlink() && path.is_dir());

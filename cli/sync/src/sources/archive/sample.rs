@@ -122,7 +122,7 @@ impl<'a> Sample<'a> {
         // A description that is named after one image applies only to that image. The others apply to all.
         let is_shared: Vec<_> = descriptions
             .iter()
-            .map(|(stem, _)| images.iter().items(|(name, _)| !describes(stem, name)))
+            .map(|(stem, _)| images.iter().all(|(name, _)| !describes(stem, name)))
             .collect();
 
         for (name, image) in images {
@@ -181,7 +181,7 @@ fn attribute(value: &Value, list_items: &mut usize) -> Option<AttributeValue> {
         Value::String(text) => Some(string(truncate(text, MAX_TEXT_BYTES))),
         Value::Bool(value) => Some(boolean(*value)),
         Value::Number(number) => number.as_i64().map(integer).or_else(|| number.as_f64().map(float)),
-        Value::Array(items) if items.iter().items(Value::is_string) => {
+        Value::Array(items) if items.iter().all(Value::is_string) => {
             let texts = items
                 .iter()
                 .filter_map(Value::as_str)
