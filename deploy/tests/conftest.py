@@ -56,7 +56,7 @@ def parse(text: str) -> list[dict]:
 def find_object(objects: list[dict], kind: str, name: str) -> dict:
     """Returns the object with this kind and name."""
     matches = [obj for obj in objects if obj["kind"] == kind and obj["metadata"]["name"] == name]
-    assert len(matches) == 1, f"{len(found)} of {kind} {name} in {[(obj['kind'], obj['metadata']['name']) for obj in objects]}"
+    assert len(matches) == 1, f"{len(matches)} of {kind} {name} in {[(obj['kind'], obj['metadata']['name']) for obj in objects]}"
     return matches[0]
 
 

@@ -258,7 +258,7 @@ def serving(state: Kubernetes, folder: pathlib.Path) -> Iterator[str]:
         "users": [{"name": "x", "user": {}}],
         "current-context": "x",
     }
-    path = folder / f"kubeconfig-{next(NUMBERS)}"
+    path = folder / f"kubeconfig-{next(SEQUENCE)}"
     path.write_text(json.dumps(config))
     path.chmod(0o600)
     try:

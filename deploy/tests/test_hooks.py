@@ -168,7 +168,7 @@ def scale(folder, nodes: list[dict], action: str, ordinals: range, fails: str = 
     The action fails for the address `fails`. `status` is a shell command that replaces `omma status`. `drain_state`
     overrides the content of the state file for undraining.
     """
-    response = folder / "answer.json"
+    response = folder / "status.json"
     log = folder / "log"
     response.write_text(json.dumps({"nodes": nodes}))
     log.write_text("")

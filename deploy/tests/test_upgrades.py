@@ -118,7 +118,7 @@ def test_scaling_drains_and_undrains_nodes(cluster):
     assert cluster.drained() == [3, 4]
 
 
-@pytest.mark.parametrize("wanted", [5, 4, 3])
+@pytest.mark.parametrize("desired", [5, 4, 3])
 def test_an_interrupted_drain_is_undone_or_finished(cluster, desired):
     cluster.scale_to(5)
     cluster.interrupt_drains = True

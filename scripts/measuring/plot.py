@@ -53,7 +53,7 @@ def panel(x0, title, points):
     for tick in y_ticks:
         y = position(points[0][0], tick)[1]
         elements.append(f'<path d="M{left} {y:.1f}H{right}" stroke="#ddd"/>')
-        elements.append(f'<text x="{left - 5}" y="{y + 4:.1f}" text-anchor="end" fill="{TEXT_COLOR}">{nice(float(f"{tick:.2g}"))}</text>')
+        elements.append(f'<text x="{left - 5}" y="{y + 4:.1f}" text-anchor="end" fill="{TEXT_COLOR}">{format_number(float(f"{tick:.2g}"))}</text>')
 
     line = " ".join(f"{x:.1f},{y:.1f}" for x, y in (position(*point) for point in points))
     elements.append(f'<polyline points="{line}" fill="none" stroke="{LINE_COLOR}" stroke-width="2"/>')

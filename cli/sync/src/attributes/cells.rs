@@ -122,7 +122,12 @@ pub(super) fn parse_cell(cell: &str, format: CellFormat) -> Option<AttributeValu
 /// Parses a JSON or Python list of strings or numbers.
 fn parse_list(cell: &str) -> Option<Vec<String>> {
     let json = |text: &str| serde_json::from_str::<Vec<serde_json::Value>>(text).ok();
-    let python = || json(&cell.replace('\'', "\"")).filter(|_| !cell.contains('"'));
+    let python = || {
+        if cell.contains('"') {
+            return None;
+        }
+        json(&cell.replace('\'', "\""))
+    };
     let text = |value: serde_json::Value| match value {
         serde_json::Value::String(text) => Some(text),
         serde_json::Value::Number(number) => Some(number.to_string()),

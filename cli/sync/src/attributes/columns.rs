@@ -62,7 +62,10 @@ pub(super) fn infer_format(cells: &[(u64, &str)], separator: u8) -> ColumnNotati
 
 /// Returns the format of the declared type `kind` that parses the most cells.
 pub(super) fn best_format_for_type(cells: &[(u64, &str)], kind: Type) -> ColumnNotation {
-    let unit = first_unit(cells).filter(|_| matches!(kind, Type::Integer | Type::Float));
+    let unit = match kind {
+        Type::Integer | Type::Float => first_unit(cells),
+        _ => None,
+    };
     let numbers = strip_units(cells, unit);
     let count_valid = |format: &CellFormat| {
         numbers
@@ -97,8 +100,10 @@ fn strip_units<'a>(cells: &[(u64, &'a str)], unit: Option<&str>) -> Vec<(u64, &'
 /// Describes any non-obvious choices in how numbers and times are parsed.
 fn describe_format(cells: &[(u64, &str)], format: CellFormat, unit: Option<&str>) -> Option<String> {
     let any_time = |predicate: fn(&DateTimeParts<'_>) -> bool| {
-        let mut times = cells.iter().filter(|_| format.kind() == Type::Timestamp);
-        times.any(|(_, cell)| DateTimeParts::parse(cell).is_some_and(|time| predicate(&time)))
+        format.kind() == Type::Timestamp
+            && cells
+                .iter()
+                .any(|(_, cell)| DateTimeParts::parse(cell).is_some_and(|time| predicate(&time)))
     };
     let parts = [
         unit.map(|unit| format!("in {unit}")),
@@ -182,7 +187,10 @@ fn explain_unknown_format(cells: &[(u64, &str)]) -> Option<String> {
             .map(|(_, cell)| *cell)
             .filter(|cell| predicate(cell))
             .collect();
-        matching.first().copied().filter(|_| matching.len() * 2 >= cells.len())
+        if matching.len() * 2 < cells.len() {
+            return None;
+        }
+        matching.first().copied()
     };
     let has_month = |cell: &str| {
         let mut words = cell.split(|c: char| !c.is_alphabetic()).map(str::to_lowercase);
@@ -203,7 +211,9 @@ fn explain_unknown_format(cells: &[(u64, &str)]) -> Option<String> {
         ));
     }
     let is_bool = |cell: &str| BOOLS.contains(&cell.to_lowercase().as_str());
-    if let Some((_, cell)) = cells.first().filter(|_| cells.iter().all(|(_, cell)| is_bool(cell))) {
+    if let Some((_, cell)) = cells.first()
+        && cells.iter().all(|(_, cell)| is_bool(cell))
+    {
         return Some(format!("as {cell:?} is a word: write true or false"));
     }
     majority_example(&is_mostly_number).map(|cell| format!("as {cell:?} is more than a number"))
@@ -231,10 +241,10 @@ fn explain_outlier(cells: &[(u64, &str)], formats: &[CellFormat]) -> Option<Stri
     let (valid_count, format) = specific_formats
         .map(|format| (count_valid(*format), *format))
         .max_by_key(|(count, _)| *count)?;
-    let (line, cell) = cells
-        .iter()
-        .find(|(_, cell)| parse_cell(cell, format).is_none())
-        .filter(|_| valid_count * 2 >= cells.len())?;
+    let (line, cell) = cells.iter().find(|(_, cell)| parse_cell(cell, format).is_none())?;
+    if valid_count * 2 < cells.len() {
+        return None;
+    }
 
     let type_name = match format.kind() {
         Type::Timestamp => "times",

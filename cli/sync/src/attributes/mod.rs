@@ -82,7 +82,7 @@ pub(crate) fn read(path: &Path, string_columns: &StringColumns) -> Result<Table,
 
     let table = text::decode(bytes).and_then(|(text, is_windows_1252)| {
         let mut table = parse(&text, string_columns)?;
-        if let Some(summary) = table.summary.as_mut().filter(|_| is_windows_1252) {
+        if is_windows_1252 && let Some(summary) = &mut table.summary {
             summary.insert_str(0, "decoded as Windows-1252; ");
         }
         Ok(table)

@@ -25,7 +25,7 @@ pub(super) struct Journal {
     _lock: File,
 }
 
-/// One execution of `omma duplicates free`, stored as a JSON file.
+/// One execution of `omma duplicates clean`, stored as a JSON file.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Run {
     #[serde(skip)]
@@ -103,7 +103,7 @@ impl Journal {
         // Other errors are ignored, because some network file systems have no locks.
         if let Err(TryLockError::WouldBlock) = lock.try_lock() {
             return Err(SyncError::Failed(format!(
-                "another `omma duplicates free` is running on {}",
+                "another `omma duplicates clean` is running on {}",
                 collection.name
             )));
         }

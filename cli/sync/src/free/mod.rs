@@ -1,4 +1,4 @@
-//! Implements `omma duplicates free`, which moves redundant copies away on the machine that has the files.
+//! Implements `omma duplicates clean`, which moves redundant copies away on the machine that has the files.
 //!
 //! The server proposes pairs of images, but it has only seen thumbnails, and knows nothing about the file system. A
 //! file is therefore moved only if it passes all of these checks, and any doubt leaves it in place:

@@ -29,7 +29,7 @@ pub enum SkipReason {
     SameFile,
     #[error("it or one of its sidecars is a link, or the target of one")]
     Linked,
-    #[error("several folders have a file with its ID: name the folder to free")]
+    #[error("several folders have a file with its ID: name the folder to clean")]
     InSeveralFolders,
     #[error("it is only a part of its file")]
     PartOfFile,

@@ -51,7 +51,8 @@ impl Job<'_> {
         let digest = match self.unchanged_digest().await {
             _ if !is_complete || prune_result.is_err() => None,
             None => self.confirmed_digest(tally.stored(), stop).await,
-            digest => digest.filter(|_| was_current || all_verified),
+            Some(digest) if was_current || all_verified => Some(digest),
+            Some(_) => None,
         };
 
         if let Err(error) = self.record.write(digest.unwrap_or_default()) {
@@ -108,7 +109,9 @@ impl Job<'_> {
         let record = &mut self.record;
         tally.missing_images = missing_images::find(omma, name, folder_content, record).await?;
         let is_empty = self.collection.image_count() + tally.created == 0;
-        if let Some(prune) = self.args.prune.filter(|_| !is_empty) {
+        if let Some(prune) = self.args.prune
+            && !is_empty
+        {
             let prefix = &self.selection.prefix;
             let missing = &mut tally.missing_images;
             tally.deleted =

@@ -191,7 +191,8 @@ impl IndexRecord {
     pub(crate) fn parts(&self) -> PartsByContainer {
         let mut parts = PartsByContainer::new();
         for (id, indexed) in &self.indexed {
-            if let Some(container) = container_id(id).filter(|_| indexed.is_reliable())
+            if let Some(container) = container_id(id)
+                && indexed.is_reliable()
                 && self
                     .containers
                     .get(container)
@@ -314,11 +315,11 @@ impl IndexRecord {
             .append(&mut old_record.journal.unacknowledged);
 
         self.write(Vec::new())?;
-        old_record
-            .file
-            .iter()
-            .chain(&old_record.journal.file)
-            .try_for_each(|file| replace(file, ""))
+
+        for file in old_record.file.iter().chain(&old_record.journal.file) {
+            write_atomically(file, "")?;
+        }
+        Ok(())
     }
 
     /// Drops replaced images from the journal, unless `is_needed` accepts the stamp of their file.
@@ -358,10 +359,10 @@ impl IndexRecord {
         if self.reload().is_some() {
             self.collection_digest.clear();
         }
-        replace(&file, &self.serialize())?;
+        write_atomically(&file, &self.serialize())?;
         self.file_stamp = read_stamp(&file);
         self.changed = HashSet::new();
-        replace(&journal, &self.journal.serialize())
+        write_atomically(&journal, &self.journal.serialize())
     }
 
     /// Formats the record as lines: the header, the collection digest, the ID prefix, the folder, each container and

@@ -53,7 +53,7 @@ fn list_records(folder: Option<&Path>) -> Vec<PathBuf> {
 }
 
 /// Replaces a file atomically, so that a concurrent run never reads half of it. Deletes it if `text` is empty.
-pub(crate) fn replace(file: &Path, text: &str) -> std::io::Result<()> {
+pub(crate) fn write_atomically(file: &Path, text: &str) -> std::io::Result<()> {
     if text.is_empty() {
         return if file.exists() {
             std::fs::remove_file(file)

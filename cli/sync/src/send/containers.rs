@@ -455,10 +455,12 @@ impl Uploader<'_> {
 
     /// Applies the rules for skipping files to an archive member.
     fn apply_exclusions(&self, container: &PictureFile, item: Item) -> Item {
+        if ContainerKind::from_file(container) != ContainerKind::Archive {
+            return item;
+        }
+
         let (Item::Part(Part { id, .. }) | Item::Failed(Failure { id, .. }) | Item::Skipped(_, id)) = &item;
-        let member = id
-            .get(container.id.len() + 1..)
-            .filter(|_| ContainerKind::from_file(container) == ContainerKind::Archive);
+        let member = id.get(container.id.len() + 1..);
         match member.and_then(|member| self.settings.exclude.reason_within(Path::new(member))) {
             Some((_, reason)) => Item::Skipped(reason, id.clone()),
             None => item,

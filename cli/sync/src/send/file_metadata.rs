@@ -40,7 +40,10 @@ impl Uploader<'_> {
         };
 
         let is_member = is_archive(&file.name);
-        let path = Some(file.id.as_str()).filter(|_| !matches!(self.settings.origin, Origin::Web(_)));
+        let path = match self.settings.origin {
+            Origin::Disk | Origin::Bucket(_) => Some(file.id.as_str()),
+            Origin::Web(_) => None,
+        };
         let name = path.and_then(|path| path.rsplit(if is_member { &['/', '#'][..] } else { &['/'] }).next());
         let mut file_metadata = sidecars::merge([
             hashed.file_metadata,

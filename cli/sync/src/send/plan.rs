@@ -14,8 +14,11 @@ pub(super) fn attributes_to_send(
     user_attributes: Option<&Attributes>,
     replace: bool,
 ) -> Option<Attributes> {
-    let merge_base = stored.filter(|_| user_attributes.is_none() || !replace);
-    let mut attributes = merge_base.map(|image| image.attributes.clone()).unwrap_or_default();
+    let replaces_all = replace && user_attributes.is_some();
+    let mut attributes = match stored {
+        Some(image) if !replaces_all => image.attributes.clone(),
+        _ => Attributes::new(),
+    };
     attributes.extend(user_attributes.cloned().unwrap_or_default());
 
     let is_same =

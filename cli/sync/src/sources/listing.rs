@@ -93,12 +93,10 @@ impl Listing {
     /// Sorts the files, and skips the videos of live photos.
     pub(crate) fn finish(mut self) -> Self {
         let name = |file: &PictureFile| file.name.with_extension("");
-        let photos: HashSet<_> = self
-            .files
-            .iter()
-            .filter(|_| !self.containers.is_empty())
-            .map(name)
-            .collect();
+        let mut photos = HashSet::new();
+        if !self.containers.is_empty() {
+            photos.extend(self.files.iter().map(name));
+        }
         let live_videos = self.containers.extract_if(.., |video| {
             photos.contains(&name(video)) && live_photo::is_live_photo_video(video)
         });

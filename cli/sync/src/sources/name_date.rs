@@ -78,7 +78,10 @@ fn parse_time_of_day(text: &str) -> Option<[u32; 3]> {
         Some("PM") => hour % 12 + 12,
         _ => hour,
     };
-    Some([hour, minute?, second?]).filter(|_| hour < 24)
+    if hour >= 24 {
+        return None;
+    }
+    Some([hour, minute?, second?])
 }
 
 /// Consumes a number with exactly `digits` digits from the start of `text`.

@@ -47,7 +47,10 @@ pub(crate) fn candidates(image: &Path) -> Vec<PathBuf> {
     let name = image.file_name().unwrap_or_default().to_string_lossy();
     let (stem, extension) = name.split_at(name.rfind('.').unwrap_or(name.len()));
     // The sidecar of "a(1).jpg" is "a.jpg(1).json". An edited image shares the sidecar of its original.
-    let (original, number) = stem.split_at(stem.rfind('(').filter(|_| stem.ends_with(')')).unwrap_or(stem.len()));
+    let (original, number) = match stem.rfind('(') {
+        Some(index) if stem.ends_with(')') => stem.split_at(index),
+        _ => (stem, ""),
+    };
     let original = EDITED_SUFFIXES
         .iter()
         .find_map(|suffix| original.strip_suffix(suffix))

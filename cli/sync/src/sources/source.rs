@@ -256,7 +256,9 @@ mod tests {
     fn parses_a_folder_or_several_files() {
         let folder = tempfile::tempdir().unwrap();
         let [a, b] = ["a.jpg", "b.jpg"].map(|name| folder.path().join(name));
-        [&a, &b].iter().for_each(|path| std::fs::write(path, "x").unwrap());
+        for path in [&a, &b] {
+            std::fs::write(path, "x").unwrap();
+        }
         let root = folder.path().canonicalize().unwrap();
         assert_eq!(
             parse_source(std::slice::from_ref(&root)).unwrap(),

@@ -99,11 +99,12 @@ fn parse_frame_time(line: &str) -> Option<f64> {
 /// Parses a stream description such as `Video: hevc, yuv420p10le(tv, bt2020nc/bt2020/smpte2084)`. Returns `None` for
 /// other lines, and `Some(None)` for a stream that is not HDR.
 fn parse_dynamic_range(line: &str) -> Option<Option<Transfer>> {
-    let (_, stream) = line
-        .split_once("Stream #0:")?
-        .1
-        .split_once(": Video: ")
-        .filter(|_| !line.contains("attached pic"))?;
+    if line.contains("attached pic") {
+        return None;
+    }
+
+    let (_, description) = line.split_once("Stream #0:")?;
+    let (_, stream) = description.split_once(": Video: ")?;
     let hdr_transfers = [("smpte2084", Transfer::Pq), ("arib-std-b67", Transfer::Hlg)];
     Some(
         hdr_transfers
