@@ -136,7 +136,7 @@ async fn a_folder_is_indexed_and_the_second_time_nothing_is_sent() {
     assert_eq!(first.status.code(), Some(0), "{}", text(&first.stderr));
     let report = json(&first);
     assert_eq!(
-        (report["created"].as_u64(), report["no_pictures"].as_u64()),
+        (report["created"].as_u64(), report["non_images"].as_u64()),
         (Some(3), Some(1))
     );
     assert!(text(&first.stderr).contains("Created the collection photos"));
@@ -179,7 +179,7 @@ async fn invalid_image_is_reported_and_the_others_are_stored() {
         "{stdout}"
     );
     assert!(
-        stdout.contains("3 of 4 pictures are in photos: 3 new, 1 failed"),
+        stdout.contains("3 of 4 images are in photos: 3 new, 1 failed"),
         "{stdout}"
     );
     assert_eq!(server.state.lock().store.count(), 3);
@@ -205,7 +205,7 @@ async fn full_disk_aborts_the_run() {
         "{error}"
     );
     assert!(
-        stdout.contains("Stopped: 0 of 3 pictures are known to be in photos") && !stdout.contains("failed"),
+        stdout.contains("Stopped: 0 of 3 images are known to be in photos") && !stdout.contains("failed"),
         "{stdout}"
     );
     // Unlike other temporary errors, a full disk is not retried.
@@ -311,7 +311,7 @@ async fn attributes_come_from_a_file_and_searches_filter_by_them() {
 
     std::fs::write(&table, "id,color:integer,price\na.jpg,5,9\n").unwrap();
     let other_type = text(&index(&["--attributes", &table_path]).await.stderr);
-    let warning = format!("color is a number in {table_path}, but a text in photos");
+    let warning = format!("color is a number in {table_path}, but a string in photos");
     assert!(
         other_type.contains(&warning) && !other_type.contains("price is a number in"),
         "{other_type}"
@@ -464,7 +464,7 @@ async fn nodes_are_drained_and_moves_shown() {
 
     let drained = run(&endpoint, &["cluster", "drain", "127.0.0.1:7711"]).await;
     assert_eq!(drained.status.code(), Some(0), "{}", text(&drained.stderr));
-    assert!(text(&drained.stdout).contains("holds nothing"));
+    assert!(text(&drained.stdout).contains("is drained"));
     assert!(
         text(&drained.stderr).contains("40 of 1,200 images, about 29.0 s left"),
         "{}",

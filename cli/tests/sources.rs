@@ -141,10 +141,7 @@ async fn video_is_indexed_by_scene() {
 
     let (report, code) = fixture.run(&["index", "album", "--attributes", "table.csv"]).await;
     assert_eq!(
-        (
-            select_fields(&report, &["created", "videos", "frames", "pictures"]),
-            code
-        ),
+        (select_fields(&report, &["created", "videos", "frames", "images"]), code),
         (json!([3, 1, 2, 3]), Some(0)),
         "{report}"
     );
@@ -205,11 +202,11 @@ async fn videos_are_left_out_with_a_message_without_ffmpeg() {
     let stdout = text(&output.stdout);
     assert_eq!(output.status.code(), Some(0), "{stdout}");
     assert!(
-        stdout.contains("left out: 1 video, which needs ffmpeg (install it and index again): video.mkv"),
+        stdout.contains("skipped: 1 video, which needs ffmpeg (install it and index again): video.mkv"),
         "{stdout}"
     );
     assert!(
-        stdout.contains("left out: 1 video of a live photo: live.MOV"),
+        stdout.contains("skipped: 1 video of a live photo: live.MOV"),
         "{stdout}"
     );
 }
@@ -258,7 +255,7 @@ async fn a_folder_is_watched() {
     assert_eq!(child.wait().unwrap().code(), Some(0));
     let last = lines.last().unwrap();
     assert!(
-        last.contains("1 picture was added,") && last.ends_with(" 1 deleted."),
+        last.contains("1 image was added,") && last.ends_with(" 1 deleted."),
         "{last}"
     );
 }
@@ -317,7 +314,7 @@ async fn a_bucket_is_indexed_and_only_changes_are_fetched() {
     }
     let index = async || {
         let report = index_bucket(&fixture, &web).await;
-        select_fields(&report, &["created", "replaced", "unchanged", "deleted", "no_pictures"])
+        select_fields(&report, &["created", "replaced", "unchanged", "deleted", "non_images"])
     };
     assert_eq!(index().await, json!([2, 0, 0, 0, 1]));
     assert_eq!(fixture.ids(), ["a b.jpg", "c.png"].map(str::to_owned).into());
@@ -435,7 +432,7 @@ async fn urls_are_downloaded_and_failures_are_grouped() {
     let stdout = text(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{stdout}{}", text(&output.stderr));
     assert!(
-        stdout.contains("failed: 3 pictures, such as ") && stdout.contains("the server returned 404"),
+        stdout.contains("failed: 3 images, such as ") && stdout.contains("the server returned 404"),
         "{stdout}"
     );
     assert_eq!(fixture.ids(), [urls[1].clone()].into());

@@ -264,7 +264,7 @@ groups:
           description: Clients get RESOURCE_EXHAUSTED and should slow down.
           runbook: >-
             encoder: add shard nodes or a GPU. proposals, unindexed: images arrive faster than the disks or the graphs
-            can take them; slow down the ingest. reads: add shard nodes. answers: request fewer hits or attributes at a
+            can take them; slow down the ingest. reads: add shard nodes. responses: request fewer hits or attributes at a
             time, or raise --memory-limit-mib. disk: see OmmaDiskFull. requests: add coordinators. memory: add
             coordinators, or raise --request-memory-mib.
 

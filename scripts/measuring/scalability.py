@@ -16,7 +16,7 @@ from .table import print_header, print_row
 RECALL_QUERIES = 500
 TIMED_QUERIES = 2_000
 SIZES = (100_000, 300_000, 1_000_000, 2_000_000, 3_000_000, 5_000_000)
-OTHER_SEARCHES = {"accuracy 0.7": ["--accuracy", 0.7], "filter of 30 %": ["--share", 0.3], "filter of 1 %": ["--share", 0.01]}
+OTHER_SEARCHES = {"accuracy 0.7": ["--accuracy", 0.7], "filter of 30 %": ["--selectivity", 0.3], "filter of 1 %": ["--selectivity", 0.01]}
 
 
 def store(cluster, data, *extra_flags):
@@ -37,7 +37,7 @@ def search(cluster, data, *extra_flags):
     if cluster.nodes == 1:
         cluster.wait_idle()
     report = cluster.bench("search", *data, *extra_flags, *single_pass_flags(TIMED_QUERIES), "--no-recall")
-    return recall, report["server_cpu_milliseconds_each"], report["latency"]["p50"] * 1e3, report["latency"]["p99"] * 1e3
+    return recall, report["server_cpu_ms_per_item"], report["latency"]["p50"] * 1e3, report["latency"]["p99"] * 1e3
 
 
 def format_metrics(metrics):

@@ -18,8 +18,8 @@
 
 mod attributes;
 mod changes;
+pub mod clean;
 mod error;
-pub mod free;
 mod ids;
 mod job;
 mod kind;

@@ -13,8 +13,8 @@ use omma_common::duplicates::File;
 use omma_common::file_attributes::FILE_DIGEST;
 use omma_decode::Renderer;
 
+use crate::clean::folders::{Folders, stays_inside};
 use crate::error::SyncError;
-use crate::free::folders::{Folders, stays_inside};
 use crate::ids::{file_id, page_index};
 use crate::sources::prepare::Limits;
 

@@ -76,7 +76,7 @@ async fn a_missing_disk_below_the_folder_deletes_nothing() {
         "{stdout}"
     );
     assert!(
-        stdout.contains("their folder is there but has no pictures: 1 image: usb/2024/d.jpg"),
+        stdout.contains("their folder exists but has no images: 1 image: usb/2024/d.jpg"),
         "{stdout}"
     );
 
@@ -344,7 +344,7 @@ async fn unindexed_videos_and_unmatched_attributes_fail_the_run() {
         let output = run_to_completion(fixture.omma(&["index", "album", "--attributes", "table.csv"])).await;
         let stdout = text(&output.stdout);
         assert_eq!(output.status.code(), Some(code), "{stdout}");
-        let matches_nothing = stdout.contains("2 ids with attributes, such as b.jpg: none names a picture");
+        let matches_nothing = stdout.contains("attributes for 2 IDs, such as b.jpg: no such image");
         assert_eq!((matches_nothing, fixture.ids().len()), (code == 1, 1), "{stdout}");
     }
 }
@@ -378,7 +378,7 @@ async fn a_shortened_video_loses_its_last_frames() {
     ));
     let (report, code) = fixture.run(&["index", "album"]).await;
     assert_eq!(
-        (&report["created"], &report["no_pictures"], code),
+        (&report["created"], &report["non_images"], code),
         (&json!(3), &json!(1), Some(0)),
         "{report}"
     );
@@ -387,14 +387,14 @@ async fn a_shortened_video_loses_its_last_frames() {
     // Obsolete frames are deleted even without --prune.
     let (report, _) = fixture.run(&["index", "album"]).await;
     assert_eq!(
-        select_fields(&report, &["old_frames", "gone"]),
+        select_fields(&report, &["old_frames", "missing"]),
         json!([1, []]),
         "{report}"
     );
     assert_eq!(fixture.ids(), id_set(&["a.jpg", "video.mp4#t=0.0"]));
     let (report, _) = fixture.run(&["index", "album"]).await;
     assert_eq!(
-        (&report["unchanged"], &report["gone"]),
+        (&report["unchanged"], &report["missing"]),
         (&json!(2), &json!([])),
         "{report}"
     );
@@ -431,7 +431,7 @@ async fn only_changes_are_looked_up() {
     let before = fixture.server.state.lock().looked_up;
     let (report, _) = fixture.run(&["index", "album"]).await;
     assert_eq!(
-        select_fields(&report, &["replaced", "unchanged", "gone"]),
+        select_fields(&report, &["replaced", "unchanged", "missing"]),
         json!([1, 599, []]),
         "{report}"
     );
@@ -452,7 +452,7 @@ async fn watch_reports_files_that_are_still_being_written() {
     child.wait().unwrap();
     let stdout = stdout.join("\n");
     assert!(
-        stdout.contains("1 file that may still be written") && !stdout.contains("There are no pictures"),
+        stdout.contains("1 file that may still be written") && !stdout.contains("There are no images"),
         "{stdout}"
     );
 }

@@ -119,7 +119,7 @@ impl History {
                     .images
                     .values()
                     .any(|copy| copy.content == *content && copy.label.is_none())
-                    && run.output.contains("which the other files"))
+                    && run.output.contains("that other copies"))
                 || is_pending_rename
                 || self.is_seen_elsewhere(run.folder, id, *content);
             assert!(may_stay, "{id} was not deleted");

@@ -106,7 +106,7 @@ async fn a_bucket_of_the_same_name_on_another_server_is_another_folder() {
     assert!(rejection().await.contains("Nothing was sent") && fixture.ids().len() == 2);
     let report = index_bucket_with(&fixture, &new, &["--moved-from", &old.url("photos/2024")]).await;
     assert_eq!(
-        select_fields(&report, &["replaced", "gone"]),
+        select_fields(&report, &["replaced", "missing"]),
         json!([1, ["b.jpg"]]),
         "{report}"
     );

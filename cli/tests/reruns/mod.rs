@@ -61,7 +61,7 @@ async fn a_second_table_has_the_types_of_the_first() {
         fixture.write_table(&format!("id,{header}\na.jpg,417\nc.jpg,419\n"));
         let stderr = fixture.index_with_table(replace).await;
         assert!(
-            stderr.contains("sku is a number in table.csv, but a text in photos, such as \"00418\""),
+            stderr.contains("sku is a number in table.csv, but a string in photos, such as \"00418\""),
             "{stderr}"
         );
         assert_eq!(fixture.attribute("c.jpg", "sku").await, 419);

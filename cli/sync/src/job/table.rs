@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use omma_cli_common::text::class;
+use omma_client::proto::attribute_value::Kind;
 use omma_client::proto::{AttributeValue, Collection, Image};
 use omma_client::{ClientError, ListOptions, Omma, filter};
 use omma_common::limits::MAX_IDS;
@@ -53,7 +54,7 @@ pub(super) async fn check_types(
     let string_override = |(attribute, value): (&str, &AttributeValue)| {
         let (id, _) = conflicts
             .get(attribute)
-            .filter(|(_, old)| class(old) == Some("a text"))?;
+            .filter(|(_, old)| matches!(old.kind, Some(Kind::StringValue(_) | Kind::StringListValue(_))))?;
         let reason = format!(
             "as for {id} in {name}; call it {attribute}:{} to change that",
             type_name(value)

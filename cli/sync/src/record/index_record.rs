@@ -20,7 +20,7 @@ use tokio::sync::OnceCell;
 
 use super::indexed_file::IndexedFile;
 use super::journal::Journal;
-use super::record_folder::{images_in_other_records, lock_records, read_stamp, record_file, replace};
+use super::record_folder::{images_in_other_records, lock_records, read_stamp, record_file, write_atomically};
 use crate::ids::{container_id, file_id};
 use crate::lookup::{MAX_LOOKUP_IMAGES, by_id};
 use crate::observer::Observer;
@@ -159,7 +159,8 @@ impl IndexRecord {
     /// Returns whether another folder's record lists this ID and digest. Also returns `true` if such a record is
     /// damaged.
     pub(crate) async fn other_folder_has(&self, id: &str, digest: &[u8]) -> bool {
-        let (Some(path), Ok(digest)) = (&self.file, blake3::Hash::from_slice(digest)) else {
+        let Some(path) = &self.file else { return false };
+        let Ok(digest) = blake3::Hash::from_slice(digest) else {
             return false;
         };
 
@@ -351,7 +352,8 @@ impl IndexRecord {
     /// images. Blocks.
     pub(crate) fn write(&mut self, collection_digest: Vec<u8>) -> std::io::Result<()> {
         self.collection_digest = collection_digest;
-        let (Some(file), Some(journal)) = (self.file.clone(), self.journal.file.clone()) else {
+        let Some(file) = self.file.clone() else { return Ok(()) };
+        let Some(journal) = self.journal.file.clone() else {
             return Ok(());
         };
 

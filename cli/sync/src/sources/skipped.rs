@@ -164,7 +164,7 @@ impl LeftOut {
     pub fn lines(&self) -> impl Iterator<Item = String> {
         self.0.iter().map(|(reason, examples)| {
             let (singular, plural) = reason.descriptions();
-            format!("left out: {}", examples.describe(singular, plural))
+            format!("skipped: {}", examples.describe(singular, plural))
         })
     }
 }
@@ -334,7 +334,7 @@ mod tests {
             left_out.add(reason, example);
         }
         let lines: Vec<_> = left_out.lines().collect();
-        let service = "left out: 1 folder of a NAS, sync or system program: @eaDir";
-        assert_eq!(lines, ["left out: 2 files that are not images, such as a.txt", service]);
+        let service = "skipped: 1 folder of a NAS, sync or system program: @eaDir";
+        assert_eq!(lines, ["skipped: 2 files that are not images, such as a.txt", service]);
     }
 }

@@ -96,9 +96,8 @@ impl Ffmpeg {
             .kill_on_drop(true);
 
         let mut process = command.spawn().map_err(|e| format!("ffmpeg cannot be started: {e}"))?;
-        let (Some(frames), Some(log)) = (process.stdout.take(), process.stderr.take()) else {
-            return Err("ffmpeg has no output".into());
-        };
+        let frames = process.stdout.take().ok_or("ffmpeg has no output")?;
+        let log = process.stderr.take().ok_or("ffmpeg has no output")?;
         Ok(Video {
             process,
             frames: BufReader::with_capacity(64 << 10, frames),

@@ -23,7 +23,7 @@ const SNIFFED_BYTES: u64 = 4096;
 const URL_ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
 
 /// Field names in the output of `omma duplicates`, which lists every duplicate and depends on none.
-const REPORT_MARKERS: [&str; 3] = ["kept_id", "spare_files", "\"companions\""];
+const REPORT_MARKERS: [&str; 3] = ["preferred_id", "redundant_files", "\"sidecars\""];
 
 /// A way to refer to a file. The strings are keys, as defined in [`names`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -204,7 +204,7 @@ fn escape_json(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::free::fixture::Fixture;
+    use crate::clean::fixture::Fixture;
 
     #[test]
     fn chunk_boundaries_neither_hide_nor_invent_a_name() {

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::moves::{Move, sync_folder};
 use super::names;
 use crate::error::SyncError;
-use crate::record::record_folder::replace;
+use crate::record::record_folder::write_atomically;
 use crate::sources::stamp::nanos;
 
 /// The runs for one collection name. Holds a lock that keeps other processes out.
@@ -182,7 +182,7 @@ impl Run {
         } else {
             serde_json::to_string(self)?
         };
-        replace(&self.path, &json)?;
+        write_atomically(&self.path, &json)?;
         sync_folder(names::parent(&self.path));
         Ok(())
     }
@@ -191,7 +191,7 @@ impl Run {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::free::fixture::Fixture;
+    use crate::clean::fixture::Fixture;
 
     fn open(fixture: &Fixture, name: &str, created: i64) -> Journal {
         let collection = Collection {

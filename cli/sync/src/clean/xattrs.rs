@@ -95,7 +95,7 @@ fn is_bookkeeping(name: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::free::fixture::Fixture;
+    use crate::clean::fixture::Fixture;
 
     fn xattrs(pairs: &[(&str, &str)]) -> Xattrs {
         let attributes = pairs

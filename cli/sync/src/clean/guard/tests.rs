@@ -1,8 +1,8 @@
 use std::os::unix::fs::symlink;
 
 use super::*;
-use crate::free::fixture::Fixture;
-use crate::free::libraries::UserFolders;
+use crate::clean::fixture::Fixture;
+use crate::clean::libraries::UserFolders;
 
 const KEPT: &str = "kept/original.jpg";
 
@@ -201,7 +201,7 @@ fn plain_copies_in_ordinary_folders_are_cleared() {
     fixture.write("lib/2020/.picasa.ini", "[IMG_0001.jpg]");
     fixture.write("lib/2020/IMG_0001.xmp", "<name>IMG_0001.jpg</name>");
     fixture.write("lib/notes.txt", "I lost a shoe in the sea. See horseshoe.jpg.");
-    fixture.write("lib/duplicates.csv", "id,kept_id\nshoe.jpg,original.jpg");
+    fixture.write("lib/duplicates.csv", "id,preferred_id\nshoe.jpg,original.jpg");
 
     for name in ["IMG_0001.jpg", "IMG_0001 (1).jpg", "shoe.jpg"] {
         let image = format!("lib/2019.07 St. Ives/{name}");

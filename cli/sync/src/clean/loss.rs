@@ -39,7 +39,8 @@ pub(super) fn check_content(renderer: &mut Renderer, redundant: &Snapshot, kept:
         .map(str::to_owned)
         .collect();
     let kept_date = taken_seconds(&kept_metadata).into_iter().chain(kept_name_date).min();
-    if let (Some(name_date), Some(kept_date)) = (redundant_name_date, kept_date)
+    if let Some(name_date) = redundant_name_date
+        && let Some(kept_date) = kept_date
         && name_date + TIME_ZONE_TOLERANCE_SECONDS < kept_date
     {
         lost.push("the date in its name".to_owned());
