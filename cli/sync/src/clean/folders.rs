@@ -1,0 +1,150 @@
+//! Maps between the IDs of images and the files in the folders that this machine has indexed. All functions block.
+
+use std::cell::OnceCell;
+use std::collections::HashMap;
+use std::path::{Component, Path, PathBuf};
+
+use omma_client::proto::Collection;
+
+use crate::error::SyncError;
+use crate::ids::{digest_prefix, image_id};
+use crate::record::record_folder::indexed_folders;
+use crate::sources::listing::{FileSelection, canonical_parent, list_selected};
+
+/// The folders that were indexed into one collection.
+pub(crate) struct Folders {
+    roots: Vec<Root>,
+    /// The canonical paths of the folders from which files may be moved. If empty, all folders are selected.
+    selected: Vec<PathBuf>,
+}
+
+/// An indexed folder.
+struct Root {
+    /// The prefix of the IDs of its images.
+    prefix: String,
+    path: PathBuf,
+    /// Relative paths by ID. Only needed for IDs that contain a digest instead of the whole path.
+    paths_by_id: OnceCell<HashMap<String, PathBuf>>,
+}
+
+impl Folders {
+    /// Loads the indexed folders of a collection. A `selected` folder that this machine has no record of is assumed to
+    /// have been indexed elsewhere, without a prefix.
+    ///
+    /// # Errors
+    /// Fails if a selected folder does not exist, or if there is no folder at all.
+    pub(crate) fn load(collection: &Collection, selected: &[PathBuf]) -> Result<Self, SyncError> {
+        let selected = selected
+            .iter()
+            .map(|folder| folder.canonicalize().map_err(SyncError::read_error(folder)))
+            .collect::<Result<Vec<_>, _>>()?;
+        let recorded = indexed_folders(collection);
+
+        let mut roots = recorded.clone();
+        roots.retain(|(prefix, folder)| !is_superseded(prefix, folder, &recorded));
+        for folder in &selected {
+            let is_recorded = recorded
+                .iter()
+                .any(|(_, root)| folder.starts_with(root) || root.starts_with(folder));
+            if !is_recorded {
+                roots.push((String::new(), folder.clone()));
+            }
+        }
+        roots.retain(|(_, folder)| folder.is_absolute() && folder.is_dir());
+        roots.sort();
+        roots.dedup();
+
+        if roots.is_empty() {
+            return Err(SyncError::Usage(format!(
+                "this machine has indexed no folder into {}: name the folder that has its files",
+                collection.name
+            )));
+        }
+        let roots = roots.into_iter().map(|(prefix, path)| Root {
+            prefix,
+            path,
+            paths_by_id: OnceCell::new(),
+        });
+        Ok(Self {
+            roots: roots.collect(),
+            selected,
+        })
+    }
+
+    pub(super) fn roots(&self) -> impl Iterator<Item = &Path> {
+        self.roots.iter().map(|root| root.path.as_path())
+    }
+
+    /// Returns the existing files that may have this ID. Their parents are canonical, but a file may be a link.
+    pub(crate) fn files(&self, id: &str) -> Vec<PathBuf> {
+        let mut paths: Vec<PathBuf> = self
+            .roots
+            .iter()
+            .filter_map(|root| Some(root.path.join(root.relative_path(id)?)))
+            .filter(|path| path.is_file())
+            .filter_map(|path| Some(canonical_parent(&path).join(path.file_name()?)))
+            .collect();
+        paths.sort();
+        paths.dedup();
+        paths
+    }
+
+    /// Returns the IDs that an image file has: one for each indexed folder that contains it.
+    pub(super) fn ids(&self, file: &Path) -> impl Iterator<Item = String> {
+        self.roots.iter().filter_map(move |root| {
+            let relative = file.strip_prefix(&root.path).ok()?;
+            Some(image_id(&root.prefix, relative))
+        })
+    }
+
+    /// Returns true if the user allows moving the file at `path`.
+    pub(super) fn is_selected(&self, path: &Path) -> bool {
+        self.selected.is_empty() || self.selected.iter().any(|folder| path.starts_with(folder))
+    }
+
+    /// Returns true if `omma index` would find the files in `folder`.
+    pub(super) fn would_index(&self, folder: &Path) -> bool {
+        let canonical = folder
+            .canonicalize()
+            .unwrap_or_else(|_| canonical_parent(folder).join(folder.file_name().unwrap_or_default()));
+        let is_hidden = |relative: &Path| relative.iter().any(|name| name.as_encoded_bytes().starts_with(b"."));
+        self.roots()
+            .any(|root| canonical.strip_prefix(root).is_ok_and(|relative| !is_hidden(relative)))
+    }
+}
+
+/// Returns true for the record of a backup that was first indexed under the same IDs as the library, and then again
+/// with a longer prefix. The images with the shorter prefix are the library's.
+fn is_superseded(prefix: &str, folder: &Path, recorded: &[(String, PathBuf)]) -> bool {
+    let shares_prefix = recorded
+        .iter()
+        .any(|(other_prefix, other_folder)| other_prefix == prefix && other_folder != folder);
+    let has_longer_prefix = recorded
+        .iter()
+        .any(|(other_prefix, other_folder)| other_folder == folder && other_prefix.len() > prefix.len());
+    shares_prefix && has_longer_prefix
+}
+
+impl Root {
+    fn relative_path(&self, id: &str) -> Option<PathBuf> {
+        if id.starts_with(&digest_prefix(&self.prefix)) {
+            return self.paths_by_id.get_or_init(|| self.list()).get(id).cloned();
+        }
+        let relative = Path::new(id.strip_prefix(&self.prefix)?);
+        stays_inside(relative).then(|| relative.to_owned())
+    }
+
+    fn list(&self) -> HashMap<String, PathBuf> {
+        let selection = FileSelection {
+            prefix: self.prefix.clone(),
+            ..FileSelection::default()
+        };
+        let files = list_selected(&self.path, &selection).all();
+        files.into_iter().map(|file| (file.id, file.name)).collect()
+    }
+}
+
+/// Returns true if joining `relative` to a folder cannot lead out of it. IDs are untrusted: any writer chooses them.
+pub(crate) fn stays_inside(relative: &Path) -> bool {
+    relative.components().all(|part| matches!(part, Component::Normal(_)))
+}

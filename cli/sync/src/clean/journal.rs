@@ -1,0 +1,245 @@
+//! A write-ahead log of moves, from which a run can be finished or undone. All functions block.
+//!
+//! The journal is filed under the collection's name, so it survives a restore, which creates a new collection.
+
+use std::fs::{File, TryLockError};
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use omma_client::proto::{Collection, Image};
+use prost::Message;
+use serde::{Deserialize, Serialize};
+
+use super::moves::{Move, sync_folder};
+use super::names;
+use crate::error::SyncError;
+use crate::record::record_folder::write_atomically;
+use crate::sources::stamp::nanos;
+
+/// The runs for one collection name. Holds a lock that keeps other processes out.
+pub(super) struct Journal {
+    folder: PathBuf,
+    /// Distinguishes the collection from others of the same name: earlier ones, and those in other clusters.
+    incarnation: String,
+    _lock: File,
+}
+
+/// One execution of `omma duplicates clean`, stored as a JSON file.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Run {
+    #[serde(skip)]
+    path: PathBuf,
+    incarnation: String,
+    pub(super) state: RunState,
+    pub(super) entries: Vec<Entry>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum RunState {
+    /// Sidecars may still have to be moved, and images deleted.
+    Started,
+    /// Nothing more will be moved or deleted.
+    Finished,
+    /// The run was undone, except for files that were not at their destination. They may reappear.
+    FilesMissing,
+}
+
+/// An image and the moves of its files.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Entry {
+    /// The image's ID, attributes and etag, as a protobuf message in Base64.
+    image: String,
+    /// The move of the image file, and then those of its sidecars.
+    pub(super) moves: Vec<Move>,
+}
+
+impl Entry {
+    pub(super) fn new(image: &Image, moves: Vec<Move>) -> Self {
+        let image = Image {
+            id: image.id.clone(),
+            attributes: image.attributes.clone(),
+            etag: image.etag.clone(),
+            ..Image::default()
+        };
+        Self {
+            image: BASE64_STANDARD.encode(image.encode_to_vec()),
+            moves,
+        }
+    }
+
+    /// Returns the image's ID, attributes and etag.
+    pub(super) fn image(&self) -> Image {
+        let bytes = BASE64_STANDARD.decode(&self.image).unwrap_or_default();
+        Image::decode(bytes.as_slice()).unwrap_or_default()
+    }
+
+    /// Returns true if the image file has left its folder and is at its destination.
+    pub(super) fn is_moved(&self) -> bool {
+        self.moves.first().is_some_and(Move::is_done)
+    }
+
+    /// Returns true if any file of the entry is at its destination.
+    pub(super) fn has_file_at_destination(&self) -> bool {
+        self.moves.iter().any(Move::is_at_destination)
+    }
+}
+
+impl Journal {
+    /// Opens and locks the journal of a collection in Omma's cache folder.
+    pub(super) fn open(collection: &Collection) -> Result<Self, SyncError> {
+        let cache = omma_common::cache::folder()
+            .ok_or_else(|| SyncError::Usage("there is no folder for the journal: set OMMA_CACHE".to_owned()))?;
+        Self::open_in(&cache, collection)
+    }
+
+    fn open_in(cache: &Path, collection: &Collection) -> Result<Self, SyncError> {
+        let name_digest = blake3::hash(collection.name.as_bytes()).to_hex();
+        let folder = cache.join("freed").join(&name_digest[..32]);
+        let lock = std::fs::create_dir_all(&folder)
+            .and_then(|()| File::create(folder.join(".lock")))
+            .map_err(SyncError::io(format!("write to {}", folder.display())))?;
+
+        // Other errors are ignored, because some network file systems have no locks.
+        if let Err(TryLockError::WouldBlock) = lock.try_lock() {
+            return Err(SyncError::Failed(format!(
+                "another `omma duplicates clean` is running on {}",
+                collection.name
+            )));
+        }
+
+        let created = collection.create_time.unwrap_or_default();
+        Ok(Self {
+            folder,
+            incarnation: format!("{} {}.{}", collection.uid, created.seconds, created.nanos),
+            _lock: lock,
+        })
+    }
+
+    /// Durably records a new run. No file may be moved before this has succeeded.
+    pub(super) fn start_run(&self, entries: Vec<Entry>) -> Result<Run, SyncError> {
+        let run = Run {
+            path: self.folder.join(format!("{:020}.json", nanos(SystemTime::now()))),
+            incarnation: self.incarnation.clone(),
+            state: RunState::Started,
+            entries,
+        };
+        run.save()?;
+        Ok(run)
+    }
+
+    /// Returns the runs that were interrupted. Leaves out those of other incarnations, whose etags mean nothing here.
+    pub(super) fn interrupted_runs(&self) -> Result<Vec<Run>, SyncError> {
+        let mut runs = self.runs()?;
+        runs.retain(|run| run.state == RunState::Started && run.incarnation == self.incarnation);
+        Ok(runs)
+    }
+
+    /// Returns the latest run, preferring those of this incarnation.
+    ///
+    /// A run whose files are all still missing comes last, so that it does not block the runs before it.
+    pub(super) fn run_to_undo(&self) -> Result<Option<Run>, SyncError> {
+        let priority = |run: &Run| {
+            let can_progress =
+                run.state != RunState::FilesMissing || run.entries.iter().any(Entry::has_file_at_destination);
+            (can_progress, run.incarnation == self.incarnation, run.path.clone())
+        };
+        Ok(self.runs()?.into_iter().max_by_key(priority))
+    }
+
+    fn runs(&self) -> Result<Vec<Run>, SyncError> {
+        let mut runs = Vec::new();
+        for entry in std::fs::read_dir(&self.folder).map_err(SyncError::read_error(&self.folder))? {
+            let path = entry.map_err(SyncError::read_error(&self.folder))?.path();
+            if path.extension().is_some_and(|extension| extension == "json") {
+                runs.push(Run::load(&path).map_err(SyncError::read_error(&path))?);
+            }
+        }
+        Ok(runs)
+    }
+}
+
+impl Run {
+    fn load(path: &Path) -> std::io::Result<Self> {
+        let mut run: Self = serde_json::from_slice(&std::fs::read(path)?)?;
+        run.path = path.to_owned();
+        Ok(run)
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Replaces the run's file atomically, or removes it if the run has no entries.
+    pub(super) fn save(&self) -> Result<(), SyncError> {
+        self.write()
+            .map_err(SyncError::io(format!("write the journal {}", self.path.display())))
+    }
+
+    fn write(&self) -> std::io::Result<()> {
+        let json = if self.entries.is_empty() {
+            String::new()
+        } else {
+            serde_json::to_string(self)?
+        };
+        write_atomically(&self.path, &json)?;
+        sync_folder(names::parent(&self.path));
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::clean::fixture::Fixture;
+
+    fn open(fixture: &Fixture, name: &str, created: i64) -> Journal {
+        let collection = Collection {
+            name: name.to_owned(),
+            create_time: Some(prost_types::Timestamp {
+                seconds: created,
+                nanos: 0,
+            }),
+            ..Collection::default()
+        };
+        Journal::open_in(&fixture.path("cache"), &collection).unwrap()
+    }
+
+    /// Records a run that moves `file` into the folder `out`.
+    fn start_run(fixture: &Fixture, journal: &Journal, file: &str) -> Run {
+        let destination = fixture.path("out").join(file);
+        let moves = vec![Move::new(
+            &fixture.path(file),
+            destination,
+            None,
+            blake3::hash(b"image"),
+        )];
+        journal.start_run(vec![Entry::new(&Image::default(), moves)]).unwrap()
+    }
+
+    #[test]
+    fn a_restored_collection_can_undo_but_not_finish_the_runs_of_its_predecessor() {
+        let fixture = Fixture::new(&[]);
+        let run = start_run(&fixture, &open(&fixture, "photos", 1), "a.jpg");
+        assert_eq!(open(&fixture, "photos", 1).interrupted_runs().unwrap().len(), 1);
+
+        let restored = open(&fixture, "photos", 2);
+        assert_eq!(restored.run_to_undo().unwrap().unwrap().path, run.path);
+        assert!(restored.interrupted_runs().unwrap().is_empty());
+        assert!(open(&fixture, "other", 1).run_to_undo().unwrap().is_none());
+    }
+
+    #[test]
+    fn a_run_with_missing_files_yields_to_earlier_runs_until_a_file_reappears() {
+        let fixture = Fixture::new(&[]);
+        let journal = open(&fixture, "photos", 1);
+        let earlier = start_run(&fixture, &journal, "a.jpg");
+        let mut later = start_run(&fixture, &journal, "b.jpg");
+        later.state = RunState::FilesMissing;
+        later.save().unwrap();
+
+        assert_eq!(journal.run_to_undo().unwrap().unwrap().path, earlier.path);
+        fixture.write("out/b.jpg", "image");
+        assert_eq!(journal.run_to_undo().unwrap().unwrap().path, later.path);
+    }
+}

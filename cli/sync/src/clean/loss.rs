@@ -1,0 +1,119 @@
+//! Compares the content of two image files: their pixels and their embedded metadata. All functions block.
+
+use std::path::{Path, PathBuf};
+
+use omma_client::attributes::strings;
+use omma_common::duplicates::{File, FileQuality, extras};
+use omma_common::file_attributes::{Attributes, from_json};
+use omma_decode::Renderer;
+
+use super::SkipReason;
+use super::snapshot::Snapshot;
+use crate::kind::{self, Kind};
+use crate::sources::prepare::Limits;
+use crate::sources::{name_date, sidecars};
+
+/// Two dates that are at most this far apart may differ only by their time zones.
+const TIME_ZONE_TOLERANCE_SECONDS: i64 = 2 * 24 * 3600;
+
+/// Checks that `kept` has everything that is in `redundant`, and the date in its name.
+pub(super) fn check_content(renderer: &mut Renderer, redundant: &Snapshot, kept: &Snapshot) -> Result<(), SkipReason> {
+    let redundant_name_date = date_in_name(&redundant.path);
+    let kept_name_date = date_in_name(&kept.path);
+    let is_identical = redundant.digest == kept.digest;
+
+    // Decoding takes far longer than all other checks, so identical files are only decoded to check a date.
+    let [redundant_embedded, kept_embedded] = if !is_identical {
+        compare_pixels(renderer, redundant, kept)?
+    } else if redundant_name_date.is_none() || redundant_name_date == kept_name_date {
+        return Ok(());
+    } else {
+        let embedded = read_embedded_metadata(renderer, redundant)?;
+        [embedded.clone(), embedded]
+    };
+    let redundant_metadata = with_sidecars(redundant_embedded, &redundant.path);
+    let kept_metadata = with_sidecars(kept_embedded, &kept.path.canonicalize()?);
+
+    let mut lost: Vec<String> = extras(File(&redundant_metadata), File(&kept_metadata), is_identical)
+        .into_iter()
+        .map(str::to_owned)
+        .collect();
+    let kept_date = taken_seconds(&kept_metadata).into_iter().chain(kept_name_date).min();
+    if let Some(name_date) = redundant_name_date
+        && let Some(kept_date) = kept_date
+        && name_date + TIME_ZONE_TOLERANCE_SECONDS < kept_date
+    {
+        lost.push("the date in its name".to_owned());
+    }
+
+    if lost.is_empty() {
+        Ok(())
+    } else {
+        Err(SkipReason::HasMore(lost))
+    }
+}
+
+fn taken_seconds(metadata: &Attributes) -> Option<i64> {
+    File(metadata).taken().map(|time| time.seconds)
+}
+
+fn date_in_name(path: &Path) -> Option<i64> {
+    let name = path.file_name()?.to_string_lossy();
+    taken_seconds(&name_date::guess(&name))
+}
+
+/// Returns the metadata in an image file. The result is empty for a file that is not an image, such as a video.
+fn read_embedded_metadata(renderer: &mut Renderer, file: &Snapshot) -> Result<Attributes, SkipReason> {
+    if kind::classify_name(&file.path) == Kind::Video {
+        return Ok(Attributes::new());
+    }
+    let rendered = renderer.render(&file.read_content()?, false, 0, Limits::default().into());
+    Ok(rendered.map(|image| from_json(&image.metadata)).unwrap_or_default())
+}
+
+/// Merges the embedded metadata of an image with that of its sidecars.
+///
+/// Keywords add up, because the embedded ones leave with the file even if a sidecar overrides them.
+fn with_sidecars(embedded: Attributes, image: &Path) -> Attributes {
+    let paths: Vec<PathBuf> = sidecars::candidates(image)
+        .into_iter()
+        .filter(|path| path.is_file())
+        .collect();
+    let from_sidecars = sidecars::read(&paths);
+    let keywords = [
+        File(&embedded).texts("keywords"),
+        File(&from_sidecars).texts("keywords"),
+    ]
+    .concat();
+
+    let mut merged = sidecars::merge([embedded, from_sidecars]);
+    merged.insert("keywords".to_owned(), strings(keywords));
+    merged
+}
+
+/// Checks at full resolution that two files show the same image, and that `kept` is the better one.
+/// Returns the embedded metadata of `redundant` and of `kept`.
+fn compare_pixels(
+    renderer: &mut Renderer,
+    redundant: &Snapshot,
+    kept: &Snapshot,
+) -> Result<[Attributes; 2], SkipReason> {
+    let comparison = renderer
+        .compare(&redundant.read_content()?, &kept.read_content()?)
+        .map_err(SkipReason::Unreadable)?;
+    if let Some((x, y)) = comparison.difference {
+        return Err(SkipReason::Differs { x, y });
+    }
+
+    let metadata = comparison.metadata.each_ref().map(from_json);
+    let [copy, original] = metadata.each_ref().map(|metadata| FileQuality::new("", metadata));
+    if copy.pixels > original.pixels {
+        return Err(SkipReason::HasMore(vec!["pixels".to_owned()]));
+    }
+
+    if original.replaces(&copy) && !comparison.may_be_upscaled {
+        Ok(metadata)
+    } else {
+        Err(SkipReason::MayBeOriginal)
+    }
+}

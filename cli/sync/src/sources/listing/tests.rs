@@ -1,0 +1,139 @@
+use super::*;
+use crate::sources::skipped::parse_pattern;
+
+fn write(folder: &Path, name: &str, bytes: &[u8]) {
+    let path = folder.join(name);
+    std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+    std::fs::write(path, bytes).unwrap();
+}
+
+fn list(folder: &Path) -> Listing {
+    list_selected(folder, &FileSelection::default())
+}
+
+fn ids(listing: &Listing) -> Vec<&str> {
+    listing.files.iter().map(|f| f.id.as_str()).collect()
+}
+
+#[test]
+fn images_are_found_by_name_or_content() {
+    let folder = tempfile::tempdir().unwrap();
+    let write = |name, bytes| write(folder.path(), name, bytes);
+    write("b.JPG", b"damaged, but it says that it is one");
+    write("sub/a", b"\x89PNG\r\n\x1a\n0123");
+    write("sub/notes.txt", b"text");
+    write("sub/IMG_1.PSD", b"8BPS");
+    write(".hidden/c.jpg", b"");
+    write("@eaDir/b.JPG/SYNOPHOTO_THUMB_M.jpg", b"");
+    write("old/d.jpg", b"");
+    write("empty", b"");
+    let exclude = Exclude::new(vec![parse_pattern("old").unwrap()], Path::new(""));
+    let selection = FileSelection {
+        prefix: "p/".into(),
+        exclude,
+        ..FileSelection::default()
+    };
+    let listing = list_selected(folder.path(), &selection);
+    assert_eq!(ids(&listing), ["p/b.JPG", "p/sub/a"]);
+    assert_eq!(listing.files[1].name, Path::new("sub/a"));
+    assert_eq!(
+        (listing.files[1].stamp.bytes, listing.files[1].stamp.modified > 0),
+        (12, true)
+    );
+    assert_eq!(
+        listing.unreadable,
+        [Unreadable {
+            id: "p/sub/IMG_1.PSD".into(),
+            format: "Photoshop"
+        }]
+    );
+    let counts = [
+        LeftOutReason::NoPicture,
+        LeftOutReason::Hidden,
+        LeftOutReason::ServiceFolder,
+        LeftOutReason::Excluded,
+    ]
+    .map(|reason| listing.left_out.count(reason));
+    assert_eq!(
+        (counts, listing.failures.len(), listing.unknown_prefixes.len()),
+        ([2, 1, 1, 1], 0, 0)
+    );
+}
+
+#[test]
+fn missing_folder_is_a_failure_with_unknown_content() {
+    let listing = list(Path::new("/no/such/folder"));
+    assert_eq!(
+        (listing.files.len(), listing.failures.len(), listing.unknown_prefixes),
+        (0, 1, vec![String::new()])
+    );
+}
+
+#[cfg(unix)]
+#[test]
+fn linked_folders_are_followed_once_and_loops_end() {
+    use std::os::unix::fs::symlink;
+    let disk = tempfile::tempdir().unwrap();
+    let images = disk.path().join("images");
+    let other = disk.path().join("other");
+    write(&images, "z/a.jpg", b"x");
+    write(&other, "sub/b.jpg", b"x");
+    write(&other, "single.jpg", b"x");
+    let link = |to: &Path, index: &str| symlink(to, images.join(index)).unwrap();
+    link(&other, "m");
+    link(&other.join("sub"), "n");
+    link(&other.join("single.jpg"), "one.jpg");
+    // Links to a subfolder and to the parent folder, a cycle, and a broken link.
+    link(&images.join("z"), "a");
+    link(disk.path(), "up");
+    symlink(&images, other.join("back")).unwrap();
+    link(Path::new("/no/such/disk"), "gone");
+    let listing = list(&images);
+    assert_eq!(ids(&listing), ["m/single.jpg", "m/sub/b.jpg", "one.jpg", "z/a.jpg"]);
+    assert_eq!(
+        (
+            listing.left_out.count(LeftOutReason::LinkedFolder),
+            listing.left_out.count(LeftOutReason::BrokenLink)
+        ),
+        (4, 1)
+    );
+    assert_eq!(listing.unknown_prefixes, ["gone"]);
+
+    // Simulate an unmounted disk.
+    std::fs::remove_dir_all(other.join("sub")).unwrap();
+    std::fs::create_dir_all(images.join("y/usb")).unwrap();
+    std::fs::create_dir(other.join("sub")).unwrap();
+    std::fs::remove_file(images.join("m")).unwrap();
+    for stray_file in [".DS_Store", "not mounted.txt", "@eaDir/a.jpg"] {
+        write(&images.join("y/usb"), stray_file, b"");
+    }
+    assert_eq!(list(&images).empty_folders, ["y/", "y/usb/", "n/"]);
+}
+
+#[test]
+fn ids_are_relative_to_the_base_folder() {
+    let folder = tempfile::tempdir().unwrap();
+    write(folder.path(), "2024/may/a.jpg", b"");
+    let selection = FileSelection {
+        base: folder.path().canonicalize().ok(),
+        ..FileSelection::default()
+    };
+    let listing = list_selected(&folder.path().join("2024"), &selection);
+    assert_eq!(
+        (ids(&listing), listing.scope.as_str()),
+        (vec!["2024/may/a.jpg"], "2024/")
+    );
+    assert_eq!(listing.files[0].name, Path::new("may/a.jpg"));
+    let files = [folder.path().join("2024/may/a.jpg")];
+    assert_eq!(ids(&list_files(&files, &selection)), ["2024/may/a.jpg"]);
+}
+
+#[test]
+fn lists_individual_files() {
+    let folder = tempfile::tempdir().unwrap();
+    write(folder.path(), "sub/a.jpg", b"");
+    write(folder.path(), "notes.txt", b"text");
+    let files = ["sub/a.jpg", "notes.txt", "none.jpg"].map(|name| folder.path().join(name));
+    let listing = list_files(&files, &FileSelection::default());
+    assert_eq!((ids(&listing), listing.failures.len()), (vec!["a.jpg"], 2));
+}
