@@ -1,4 +1,4 @@
-//! Flags of a coordinator, which are its configuration.
+//! The coordinator's command-line flags, which are its only configuration.
 
 mod quotas;
 
@@ -17,20 +17,19 @@ use omma_common::serve::ConnectionLimits;
 use omma_common::tls::args::{PeerTlsArgs, PublicTlsArgs};
 
 use self::quotas::QuotaArgs;
-use crate::access::JwtConfig;
 use crate::http::originals::Originals;
 
-/// Smallest limit of a message's bytes. Clients send pictures of the default size, and a message that is too large would end
-/// their whole stream.
+/// The lowest allowed value of `--max-message-bytes`. Clients assume the default image size limit, and an oversized
+/// message would abort their whole stream.
 const MIN_MESSAGE_BYTES: usize = DEFAULT_MAX_IMAGE_BYTES + (1 << 20);
-/// Smallest memory for requests, in MiB. One client may use half of it, which must hold the largest message and its
-/// answer.
+/// The lowest allowed value of `--request-memory-mib`. One client can use half of that memory, which must hold a
+/// request and a response of the maximum size.
 const MIN_REQUEST_MEMORY_MIB: usize = (4 * MAX_MESSAGE_BYTES) >> 20;
 
 /// Flags of the coordinator.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
-    /// Address of the public gRPC API. Port 0 takes a free port.
+    /// Address of the public gRPC API. Use port 0 to pick a free port.
     #[arg(
         long,
         value_name = "HOST:PORT",
@@ -38,13 +37,15 @@ pub struct Args {
         env = "OMMA_LISTEN"
     )]
     pub listen: String,
-    /// Address of the REST API and the web page; none if left out. With --tls-cert it serves HTTPS. Port 0 takes a free port.
+    /// Address of the REST API and the web UI, which are disabled without this flag. Serves HTTPS if --tls-cert is set.
+    /// Use port 0 to pick a free port.
     #[arg(long, value_name = "HOST:PORT", env = "OMMA_HTTP")]
     pub http: Option<String>,
-    /// Who may use the HTTP port.
+    /// The hosts and origins that the HTTP port accepts.
+    // RENAME: http_allowlist
     #[command(flatten)]
     pub allowed: HttpArgs,
-    /// Shard nodes to ask for the cluster map. One node that answers is enough: it names the others.
+    /// Shard nodes to contact at startup. One reachable node is enough to discover the others.
     #[arg(
         long,
         value_name = "HOST:PORT,…",
@@ -53,10 +54,10 @@ pub struct Args {
         required = true
     )]
     pub shard_nodes: Vec<String>,
-    /// Limits of requests.
+    /// Request limits.
     #[command(flatten)]
     pub limits: Limits,
-    /// TLS of the public port.
+    /// TLS settings of the public ports.
     #[command(flatten)]
     pub public_tls: PublicTlsArgs,
     /// TLS for connections to shard nodes.
@@ -65,25 +66,25 @@ pub struct Args {
     /// Authentication of clients.
     #[command(flatten)]
     pub access: AccessArgs,
-    /// Limits of clients' connections.
+    /// Limits on client connections.
     #[command(flatten)]
     pub connections: ConnectionLimits,
-    /// Interval between two requests for the cluster map.
+    /// How often to refresh the cluster map.
     #[arg(skip = Duration::from_secs(1))]
     pub poll_interval: Duration,
     /// In-process connection to a shard node in the same process.
     #[arg(skip)]
     pub in_process: Option<InProcess>,
-    /// The files of the pictures, if this process has them.
+    /// Access to the original image files, if this process can read them.
     #[arg(skip)]
     pub originals: Option<Arc<dyn Originals>>,
-    /// Health of this coordinator for the admin port.
+    /// The health probes that the admin port serves.
     #[arg(skip)]
     pub probes: Probes,
 }
 
 impl Args {
-    /// The shard nodes, without the spaces and empty entries that a list may have.
+    /// Returns the addresses in `--shard-nodes`, trimmed and without empty entries.
     pub(crate) fn seeds(&self) -> Vec<String> {
         self.shard_nodes
             .iter()
@@ -96,24 +97,24 @@ impl Args {
 /// Flags for the HTTP port.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct HttpArgs {
-    /// Host name under which browsers may open the HTTP port, in addition to its addresses and localhost.
+    /// Host names that the HTTP port accepts, in addition to IP addresses and localhost.
     #[arg(long, value_name = "NAME,…", env = "OMMA_HTTP_HOST", value_delimiter = ',')]
     pub http_host: Vec<String>,
-    /// Web site whose pages may use the REST API from browsers, such as https://app.example.
+    /// Origins that may use the REST API from a browser (CORS), such as https://app.example.
     #[arg(long, value_name = "ORIGIN,…", env = "OMMA_HTTP_ORIGIN", value_delimiter = ',')]
     pub http_origin: Vec<String>,
 }
 
-/// Flags for authentication. Without any of them everybody has access.
+/// Authentication flags. If none is set, all requests are allowed.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct AccessArgs {
-    /// File with hashed API keys; `omma keys new` makes its lines. Reloaded when it changes.
+    /// File of hashed API keys, as created by `omma keys new`. Reloaded when it changes.
     #[arg(long, env = "OMMA_API_KEYS", value_name = "FILE")]
     pub api_keys: Option<PathBuf>,
-    /// Issuer whose tokens (JWT) are accepted: their "iss" claim.
+    /// Required issuer ("iss" claim) of JSON Web Tokens.
     #[arg(long, env = "OMMA_JWT_ISSUER", value_name = "TEXT", requires_all = ["jwt_audience", "jwt_jwks"])]
     pub jwt_issuer: Option<String>,
-    /// Audience that tokens must name: their "aud" claim.
+    /// Required audience ("aud" claim) of JSON Web Tokens.
     #[arg(long, env = "OMMA_JWT_AUDIENCE", value_name = "TEXT", requires_all = ["jwt_issuer", "jwt_jwks"])]
     pub jwt_audience: Option<String>,
     /// The issuer's public keys, as a JSON Web Key Set. Reloaded when it changes.
@@ -122,7 +123,7 @@ pub struct AccessArgs {
 }
 
 impl AccessArgs {
-    /// Which tokens are accepted, if any.
+    /// Returns the JWT settings, or `None` if JWT authentication is disabled.
     pub(crate) fn jwt(&self) -> Option<JwtConfig> {
         let issuer = self.jwt_issuer.clone()?;
         let audience = self.jwt_audience.clone()?;
@@ -134,81 +135,91 @@ impl AccessArgs {
     }
 }
 
-/// Parses a limit between `least` and `most`: flags may not raise it above what the whole cluster agrees on.
-fn within(least: usize, most: usize) -> impl Fn(&str) -> Result<usize, String> + Clone {
+/// The settings for validating JSON Web Tokens.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct JwtConfig {
+    /// The required value of the `iss` claim.
+    pub(crate) issuer: String,
+    /// A value that the `aud` claim must contain.
+    pub(crate) audience: String,
+    /// The file with the issuer's public keys, as a JSON Web Key Set (RFC 7517).
+    pub(crate) jwks: PathBuf,
+}
+
+/// Returns a parser that accepts values from `min` to `max`. Flags cannot raise a limit that shard nodes also enforce.
+fn within(min: usize, max: usize) -> impl Fn(&str) -> Result<usize, String> + Clone {
     move |text| match text.parse() {
-        Ok(n) if (least..=most).contains(&n) => Ok(n),
-        _ => Err(format!("{least} to {most} are allowed")),
+        Ok(value) if (min..=max).contains(&value) => Ok(value),
+        _ => Err(format!("only values from {min} to {max} are allowed")),
     }
 }
 
-/// Parses a limit; a smaller one counts as `least`.
-fn at_least<T: FromStr + Ord + Copy>(least: T) -> impl Fn(&str) -> Result<T, T::Err> + Clone {
-    move |text| text.parse().map(|limit: T| limit.max(least))
+/// Returns a parser that raises values below `min` to `min`.
+fn at_least<T: FromStr + Ord + Copy>(min: T) -> impl Fn(&str) -> Result<T, T::Err> + Clone {
+    move |text| text.parse().map(|limit: T| limit.max(min))
 }
 
-/// Limits of requests.
+/// Request limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::Args)]
 pub struct Limits {
-    /// Largest accepted picture, in bytes.
+    /// Maximum size of an image file.
     #[arg(long, value_name = "BYTES", default_value_t = DEFAULT_MAX_IMAGE_BYTES)]
     pub max_image_bytes: usize,
-    /// Largest message, in bytes. At least 17 MiB, which a picture may need.
+    /// Maximum size of a message. Must be at least 17 MiB, so that any image file fits.
     #[arg(long, value_name = "BYTES", default_value_t = MAX_MESSAGE_BYTES,
           value_parser = within(MIN_MESSAGE_BYTES, MAX_MESSAGE_BYTES))]
     pub max_message_bytes: usize,
-    /// Most hits per query.
+    /// Maximum number of hits per query.
     #[arg(long, value_name = "HITS", default_value_t = MAX_K as usize, value_parser = within(1, MAX_K as usize))]
     pub max_k: usize,
-    /// Most queries per batch.
+    /// Maximum number of queries per batch.
     #[arg(long, value_name = "QUERIES", default_value_t = MAX_QUERIES, value_parser = within(1, MAX_QUERIES))]
     pub max_queries: usize,
-    /// Most images per UpsertImages request.
+    /// Maximum number of images per UpsertImages request.
     #[arg(long, value_name = "IMAGES", default_value_t = MAX_UPSERT_IMAGES, value_parser = within(1, MAX_UPSERT_IMAGES))]
     pub max_upsert_images: usize,
-    /// Longest id of a new image, in bytes.
+    /// Maximum length of a new image's ID.
     #[arg(long, value_name = "BYTES", default_value_t = MAX_ID_BYTES, value_parser = within(1, MAX_ID_BYTES))]
     pub max_id_bytes: usize,
-    /// Most attributes per image.
+    /// Maximum number of attributes per image.
     #[arg(long, value_name = "ATTRIBUTES", default_value_t = MAX_ATTRIBUTES, value_parser = within(0, MAX_ATTRIBUTES))]
     pub max_attributes: usize,
-    /// Most bytes for the attributes of one image, names and values together.
+    /// Maximum total size of an image's attribute names and values.
     #[arg(long, value_name = "BYTES", default_value_t = MAX_ATTRIBUTE_BYTES,
           value_parser = within(0, MAX_ATTRIBUTE_BYTES))]
     pub max_attribute_bytes: usize,
-    /// Most strings in the lists of one image's attributes, all lists together.
+    /// Maximum total number of strings in an image's list attributes.
     #[arg(long, value_name = "STRINGS", default_value_t = MAX_LIST_STRINGS, value_parser = within(0, MAX_LIST_STRINGS))]
     pub max_list_strings: usize,
-    /// What all tenants may have together.
+    /// Cluster-wide quotas.
     #[command(flatten)]
     pub quotas: QuotaArgs,
-    /// Most images of one ingest stream that are unanswered at once.
+    /// Maximum number of unacknowledged images per ingest stream.
     #[arg(long, value_name = "IMAGES", default_value_t = 64, value_parser = at_least(1_usize))]
     pub ingest_window: usize,
-    /// Most bytes of unanswered images in one ingest stream. A single image may be larger.
+    /// Maximum total size of unacknowledged images per ingest stream. A single image may exceed it.
     #[arg(long, value_name = "BYTES", default_value_t = 64 << 20)]
     pub ingest_bytes: usize,
-    /// Memory for requests, in MiB: for their messages until they are answered, and for the answers of shard nodes. One
-    /// client gets at most half. At least 128.
+    /// Memory budget for requests in flight, including the responses of shard nodes. One client can use up to half of
+    /// it. The minimum is 128.
     #[arg(long, value_name = "MIB", default_value_t = 256, value_parser = at_least(MIN_REQUEST_MEMORY_MIB))]
     pub request_memory_mib: usize,
-    /// Most requests served at once, over all connections. A stream counts as one. One client gets at most half. A
-    /// client is one tenant, or a key or token that names none, or without these
-    /// one address (for IPv6 its first 64 bits).
+    /// Maximum number of concurrent requests and streams across all connections. One client can use up to half of them.
+    /// A client is a tenant, or otherwise an API key or token, or otherwise an IPv4 address or IPv6 /64 network.
     #[arg(long, value_name = "REQUESTS", default_value_t = 1024, value_parser = at_least(1_usize))]
     pub max_requests: usize,
-    /// Longest time from a request's first byte to the start of its answer, in seconds. Within it, the caller's deadline
-    /// holds, or without one 30 s. Keep it within the shard nodes' --retry-window.
+    /// Maximum time from the first byte of a request to the start of its response. Caps the client's deadline, which
+    /// defaults to 30 s. Should not exceed the shard nodes' --retry-window.
     #[arg(long, value_name = "SECONDS", default_value_t = 600, value_parser = at_least(1_u64))]
     pub max_request_seconds: u64,
-    /// Close an ingest stream that for this many seconds sends nothing or reads none of its answers.
+    /// Close an ingest stream if its client sends no images, or reads no responses, for this long.
     #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = at_least(1_u64))]
     pub idle_stream_seconds: u64,
 }
 
 #[cfg(any(test, fuzzing))]
 impl Default for Limits {
-    /// The limits without any flag.
+    /// Returns the default values of the flags.
     fn default() -> Self {
         let matches = <Self as clap::Args>::augment_args(clap::Command::new("omma")).get_matches_from(["omma"]);
         clap::FromArgMatches::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
@@ -231,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_are_the_configuration() {
+    fn flags_are_parsed_and_normalized() {
         let args = parse(&["--ingest-window", "0"]).unwrap();
         assert_eq!(args.seeds(), ["a:1", "b:2"]);
         assert_eq!(
@@ -248,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn bounds_can_be_lowered_and_not_raised() {
+    fn limits_can_be_lowered_but_not_raised() {
         assert_eq!(
             parse(&["--max-k", "7"]).unwrap().limits,
             Limits {
@@ -256,13 +267,13 @@ mod tests {
                 ..Limits::default()
             }
         );
-        for [flag, bad] in [
+        for [flag, value] in [
             ["--max-k", "1001"],
             ["--max-k", "0"],
             ["--max-queries", "x"],
             ["--max-message-bytes", "17825791"],
         ] {
-            let error = parse(&[flag, bad]).unwrap_err().to_string();
+            let error = parse(&[flag, value]).unwrap_err().to_string();
             assert!(error.contains(flag) && error.contains("are allowed"), "{error}");
         }
     }
@@ -291,7 +302,7 @@ mod tests {
             let long = flag.get_long().unwrap_or_default();
             if !["max-", "ingest-", "idle-", "handshake-", "request-"]
                 .iter()
-                .any(|start| long.starts_with(start))
+                .any(|prefix| long.starts_with(prefix))
             {
                 continue;
             }
@@ -303,7 +314,7 @@ mod tests {
                 SIZES.contains(&unit) || COUNTS.contains(&unit),
                 "--{long} has the unit {unit:?}"
             );
-            assert!(!flag.get_default_values().is_empty(), "--{long} is off");
+            assert!(!flag.get_default_values().is_empty(), "--{long} has no default");
             assert!(table.contains(&format!("`--{long}`")), "--{long} is not in limits.md");
             limits += 1;
         }

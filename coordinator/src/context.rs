@@ -5,34 +5,30 @@ use std::time::Duration;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::fair::{ClientSemaphores, FairSemaphore, QuotaGuard};
+use omma_common::fair::QuotaGuard;
 use omma_common::shutdown::Shutdown;
 use omma_proto::RpcStatus;
 use prost::Message;
 use tonic::Request;
 
-use crate::access::{Access, Admitted, CallTime, Caller, ClientId, ClientLimits, RejectionCost, RequestMemory, Scope};
+use crate::access::{
+    Access, AdmittedRequest, Caller, ClientId, ClientLimits, RejectionCost, RequestMemory, RequestTimeout, Scope,
+};
 use crate::cluster_map::{ClusterCache, ClusterMap, Collection};
 use crate::config::Limits;
 use crate::scatter::event_poll::EventPoll;
 use crate::scatter::hedge::HedgeDelay;
-
-const MAX_WAITING_TO_LEARN: usize = 64;
 
 /// The state shared by all requests.
 #[derive(Debug)]
 pub(crate) struct Coordinator {
     pub(crate) cluster: ClusterCache,
     pub(crate) search_hedge: HedgeDelay,
-    /// Lookups by id take far less time than searches.
+    /// Lookups by ID have a separate hedge delay, because they are much faster than searches.
     pub(crate) lookup_hedge: HedgeDelay,
     pub(crate) events: EventPoll,
     pub(crate) limits: Limits,
-    pub(crate) clients: Arc<ClientLimits>,
-    /// A request that learns takes a core for seconds, and hundreds of megabytes. So two learn at once, one for each client.
-    pub(crate) learning: FairSemaphore,
-    /// A client sends weights to the nodes, or reads the whole metadata, for one request at a time.
-    pub(crate) transfers: ClientSemaphores,
+    pub(crate) limiters: Arc<ClientLimits>,
     pub(crate) shutdown: Shutdown,
     pub(crate) access: Access,
 }
@@ -45,16 +41,14 @@ impl Coordinator {
             lookup_hedge: HedgeDelay::default(),
             events: EventPoll::default(),
             limits,
-            clients: ClientLimits::new(&limits),
-            learning: FairSemaphore::new(2, MAX_WAITING_TO_LEARN),
-            transfers: ClientSemaphores::new(1),
+            limiters: ClientLimits::new(&limits),
             shutdown,
             access,
         }
     }
 }
 
-/// The context of one request: its sender, its deadline, and its resources.
+/// The context of one request: its caller, deadline and reserved resources.
 #[derive(Debug, Clone)]
 pub(crate) struct Context {
     pub(crate) coordinator: Arc<Coordinator>,
@@ -62,14 +56,14 @@ pub(crate) struct Context {
     pub(crate) client: ClientId,
     pub(crate) deadline: Deadline,
     pub(crate) memory: RequestMemory,
-    /// Counts it among the concurrent requests until the last clone is dropped.
+    /// Counts the request against `--max-requests` until the last clone is dropped.
     _permit: Arc<QuotaGuard>,
 }
 
 impl Context {
-    /// Builds the context of a request that has passed the layer of [`crate::access`], and fails for any other.
+    /// Creates the context of a request. Fails if the request has not passed the admission layer.
     pub(crate) fn new<T>(coordinator: &Arc<Coordinator>, request: &Request<T>) -> Result<Self, ApiError> {
-        let Some(Admitted {
+        let Some(AdmittedRequest {
             caller,
             client,
             memory,
@@ -79,7 +73,7 @@ impl Context {
             return Err(ApiError::new(Reason::Internal, "the request was not authenticated"));
         };
         let coordinator = Arc::clone(coordinator);
-        let deadline = CallTime::of(request).deadline();
+        let deadline = RequestTimeout::from_request(request).deadline();
         Ok(Self {
             coordinator,
             caller,
@@ -94,7 +88,7 @@ impl Context {
         &self.coordinator.cluster
     }
 
-    /// The same request with another deadline.
+    /// Returns a copy of the context with a different deadline.
     pub(crate) fn with_deadline(&self, deadline: Deadline) -> Self {
         Self {
             deadline,
@@ -102,65 +96,65 @@ impl Context {
         }
     }
 
-    /// The same request for one of its many steps, whose answers are dropped with the result.
+    /// Returns a context for one step of a long request. Memory that the step reserves is released with that context.
     pub(crate) fn for_step(&self) -> Self {
         Self {
-            memory: RequestMemory::new(&self.coordinator.clients, self.client),
+            memory: RequestMemory::new(&self.coordinator.limiters, self.client),
             ..self.clone()
         }
     }
 
-    /// See [`ClientLimits::compute`].
+    /// Runs CPU-bound work on a blocking thread. See [`ClientLimits::compute`].
     pub(crate) async fn compute<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ApiError> {
-        self.coordinator.clients.compute(self.client, work).await
+        self.coordinator.limiters.compute(self.client, work).await
     }
 
-    /// Reserves memory for a shard node's answer until the request is answered.
-    pub(crate) fn reserve(&self, answer: &impl Message) -> Result<(), ApiError> {
-        self.memory.reserve(answer.encoded_len())
+    /// Reserves memory for a shard node's response until the request completes.
+    pub(crate) fn reserve(&self, response: &impl Message) -> Result<(), ApiError> {
+        self.memory.reserve(response.encoded_len())
     }
 
-    /// Checks the caller's right to what a message is about. The rights to an alias are those to its collection, as far
-    /// as this coordinator knows: [`Context::collection`] checks what is used in the end.
-    pub(crate) fn authorise(&self, scope: &Scope<'_>) -> Result<(), ApiError> {
+    /// Checks that the caller has access to `scope`. Aliases are resolved with the cached cluster map, which may be
+    /// stale, so [`Context::collection`] checks again.
+    pub(crate) fn authorize(&self, scope: &Scope<'_>) -> Result<(), ApiError> {
         let (Scope::CollectionOrAlias(name) | Scope::Pinned(name, _)) = *scope else {
-            return self.caller.authorise(scope);
+            return self.caller.authorize(scope);
         };
         let map = self.cluster().known_map();
-        let collection = map.as_ref().and_then(|map| find(map, *scope));
+        let collection = map.as_ref().and_then(|map| find_collection(map, *scope));
         self.caller
-            .authorise_collection(collection.map_or(name, |collection| &collection.entry.name), name)
+            .authorize_collection(collection.map_or(name, |collection| &collection.entry.name), name)
     }
 
-    /// The collection's name for the audit log. The name in a message with a uid may be that of any other.
+    /// Returns the collection name for the audit log. If the request has a UID, its name is untrusted and is looked up.
     pub(crate) fn audited_name(&self, scope: Scope<'_>) -> String {
         let map = self
             .cluster()
             .known_map()
             .filter(|_| matches!(scope, Scope::Pinned(..)));
-        let pinned = map.as_ref().and_then(|map| find(map, scope));
+        let pinned = map.as_ref().and_then(|map| find_collection(map, scope));
         pinned
             .map_or(scope.collection(), |collection| &collection.entry.name)
             .to_owned()
     }
 
-    /// The collection that a message is about, if the caller has the right to it.
+    /// Resolves `scope` to a collection, and checks that the caller has access to it.
     pub(crate) async fn collection(&self, scope: Scope<'_>) -> Result<Arc<Collection>, ApiError> {
         let name = scope.collection();
         let collection = self
             .cluster()
-            .collection(name, |map| find(map, scope), self.deadline)
+            .collection(name, |map| find_collection(map, scope), self.deadline)
             .await?;
-        self.caller.authorise_collection(&collection.entry.name, name)?;
+        self.caller.authorize_collection(&collection.entry.name, name)?;
         Ok(collection)
     }
 
-    /// Decides whether to repeat a call about `old` that failed with `error`. If `old` was deleted or has other fields, and
-    /// this coordinator did not know that, returns the collection as it is now. Otherwise returns the error.
-    pub(crate) async fn changed_collection(
+    /// Checks whether `error` was caused by a stale copy of a collection. If `old` has been recreated or its fields
+    /// have changed, returns the current collection, so that the request can be retried. Otherwise returns the error.
+    pub(crate) async fn reload_collection(
         &self,
         scope: Scope<'_>,
         old: &Collection,
@@ -173,6 +167,7 @@ impl Context {
             }
             _ => return Err(error),
         };
+
         self.cluster().fresh_map(self.deadline).await?;
         let new = self.collection(scope).await?;
         if (new.entry.uid, &new.entry.fields) == (old.entry.uid, &old.entry.fields) {
@@ -182,30 +177,32 @@ impl Context {
         }
     }
 
-    /// How long to delay a rejection with this cost.
+    /// Records a rejection, and returns how long to delay its response.
     pub(crate) fn rejection_delay(&self, cost: Option<RejectionCost>) -> Duration {
-        let delay = |cost| {
-            self.coordinator
-                .clients
-                .rejections
-                .delay(self.client, cost, tokio::time::Instant::now())
+        let Some(cost) = cost else {
+            return Duration::ZERO;
         };
-        cost.map_or(Duration::ZERO, delay)
+        let throttle = &self.coordinator.limiters.rejections;
+        throttle.delay(self.client, cost, tokio::time::Instant::now())
     }
 
-    /// Delays an answer that refuses parts of the request. Each part is given with its bytes and its error, if any.
-    pub(crate) async fn delay_refused_parts<'a>(&self, parts: impl Iterator<Item = (usize, Option<&'a RpcStatus>)>) {
-        let bytes = parts.filter_map(
-            |(bytes, error)| match RejectionCost::of_code(error?.code.into(), bytes) {
-                Some(RejectionCost::Bytes(bytes)) => Some(bytes),
-                _ => None,
-            },
-        );
-        self.delay_rejection(Some(bytes.sum()).filter(|bytes| *bytes > 0).map(RejectionCost::Bytes))
-            .await;
+    /// Delays a response that rejects some items of a batch. `items` yields the size and the error of each item.
+    pub(crate) async fn delay_rejected_items<'a>(&self, items: impl Iterator<Item = (usize, Option<&'a RpcStatus>)>) {
+        let mut rejected_bytes = 0;
+        for (size, error) in items {
+            if let Some(error) = error
+                && let Some(RejectionCost::Bytes(bytes)) = RejectionCost::from_code(error.code.into(), size)
+            {
+                rejected_bytes += bytes;
+            }
+        }
+
+        if rejected_bytes > 0 {
+            self.delay_rejection(Some(RejectionCost::Bytes(rejected_bytes))).await;
+        }
     }
 
-    /// Delays a rejection according to its cost, by half of the time that is left at most.
+    /// Delays a rejection according to its cost, but by at most half of the remaining time.
     pub(crate) async fn delay_rejection(&self, cost: Option<RejectionCost>) {
         let delay = self.rejection_delay(cost);
         if !delay.is_zero() {
@@ -214,9 +211,9 @@ impl Context {
     }
 }
 
-fn find<'a>(map: &'a ClusterMap, scope: Scope<'_>) -> Option<&'a Arc<Collection>> {
+fn find_collection<'a>(map: &'a ClusterMap, scope: Scope<'_>) -> Option<&'a Arc<Collection>> {
     match scope {
-        Scope::Pinned(_, uid) => map.pinned_collection(uid),
+        Scope::Pinned(_, uid) => map.collection_by_uid(uid),
         _ => map.collection(scope.collection()),
     }
 }

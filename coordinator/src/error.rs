@@ -1,4 +1,4 @@
-//! Maps the errors of calls to shard nodes: what to do next, and what to tell the client.
+//! Classifies the errors of requests to shard nodes: whether to retry, and what to report to the client.
 
 use std::error::Error;
 
@@ -9,42 +9,43 @@ use prost::Message;
 use tonic::{Code, Status};
 use tonic_types::{FieldViolation, RpcStatusExt, StatusExt};
 
-/// The leader that a node named.
+/// The leader that a follower redirected a request to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LeaderAddress {
     pub(crate) node_id: NodeId,
-    /// `host:port`, if the node gave it.
+    /// The leader's `host:port`, if the follower knows it.
     pub(crate) address: Option<String>,
 }
 
-/// What to do after a failed call.
+/// How to proceed after a request to a node has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum RetryAction {
-    /// Call the leader, if the node named it. Nothing took effect.
+    /// Retry at the leader, whose address may be known. The request had no effect.
     Leader(Option<LeaderAddress>),
-    /// Call another replica, or the same one later. Nothing took effect.
+    /// Retry at another replica, or at the same one later. The request had no effect.
     OtherReplica,
-    /// As `OtherReplica`, but a write may have taken effect: repeat it only with the same request id.
+    /// Retry like `OtherReplica`, but with the same request ID, because a write may have been applied.
+    // RENAME: OutcomeUnknown
     Unknown,
-    /// Slots have moved to another group or are moving now: retry with a newer map. Nothing took effect.
+    /// Retry with a newer cluster map, because slots have moved or are moving. The request had no effect.
+    // RENAME: RefreshMap
     Moved,
-    /// Return the error: another try would fail the same way.
+    /// Return the error, because a retry would fail in the same way.
     Stop,
 }
 
-/// A failed call to a shard node.
+/// The error of a request to a shard node.
 #[derive(Debug, Clone)]
 pub(crate) struct CallError {
-    /// What to do next.
-    pub(crate) next: RetryAction,
+    pub(crate) retry: RetryAction,
     /// The error for the client if no retry succeeds.
     pub(crate) error: ApiError,
 }
 
 impl From<ApiError> for CallError {
     fn from(error: ApiError) -> Self {
-        let next = match error.reason {
-            Reason::NotLeader => RetryAction::Leader(leader_in(&error)),
+        let retry = match error.reason {
+            Reason::NotLeader => RetryAction::Leader(parse_leader_hint(&error)),
             Reason::UnknownGroup
             | Reason::GroupUnavailable
             | Reason::NodeUnreachable
@@ -56,30 +57,32 @@ impl From<ApiError> for CallError {
             Reason::SlotsMoved => RetryAction::Moved,
             _ => RetryAction::Stop,
         };
-        Self { next, error }
+        Self { retry, error }
     }
 }
 
-fn leader_in(error: &ApiError) -> Option<LeaderAddress> {
-    let told = |fact: &str| {
+fn parse_leader_hint(error: &ApiError) -> Option<LeaderAddress> {
+    let metadata_value = |name: &str| {
         error
             .metadata
             .iter()
-            .find(|(key, _)| *key == fact)
+            .find(|(key, _)| *key == name)
             .map(|(_, value)| value)
     };
-    let node_id = told("leader_node_id")?.parse().ok().filter(|id| *id != 0)?;
+    let node_id = metadata_value("leader_node_id")?.parse().ok().filter(|id| *id != 0)?;
     Some(LeaderAddress {
         node_id,
-        address: told("leader_address").filter(|address| !address.is_empty()).cloned(),
+        address: metadata_value("leader_address")
+            .filter(|address| !address.is_empty())
+            .cloned(),
     })
 }
 
-/// Classifies the status with which a call to `address` failed.
+/// Classifies the status of a failed request to the node at `address`.
 pub(crate) fn classify(status: &Status, address: &str) -> CallError {
     match reason_of(status) {
         Some(reason) => node_error(reason, status).into(),
-        None => transport(status, address),
+        None => classify_transport_error(status, address),
     }
 }
 
@@ -98,14 +101,14 @@ const FORWARDED_METADATA: &[&str] = &[
     "pixels",
 ];
 
-/// A node's error, unchanged.
+/// Converts a status that a shard node sent back into an [`ApiError`].
 fn node_error(reason: Reason, status: &Status) -> ApiError {
     let mut error = ApiError::new(reason, status.message());
-    if let Some(bad) = status.get_details_bad_request() {
-        error.fields = bad
+    if let Some(bad_request) = status.get_details_bad_request() {
+        error.fields = bad_request
             .field_violations
             .into_iter()
-            .map(|v| (v.field, v.description))
+            .map(|violation| (violation.field, violation.description))
             .collect();
     }
     error.metadata = FORWARDED_METADATA
@@ -115,57 +118,76 @@ fn node_error(reason: Reason, status: &Status) -> ApiError {
     error
 }
 
-/// A node's error for one image, with its field moved under `path`, as the client knows it.
+/// Prefixes the field paths in the error of one image with `path`, the image's location in the client's request.
 pub(crate) fn with_field_path(status: RpcStatus, path: &str) -> RpcStatus {
     let mut details = status.get_error_details();
-    let Some(bad) = details.bad_request().cloned() else {
+    let Some(bad_request) = details.bad_request().cloned() else {
         return status;
     };
-    let under = |v: FieldViolation| FieldViolation::new(format!("{path}.{}", v.field), v.description);
-    details.set_bad_request(bad.field_violations.into_iter().map(under).collect::<Vec<_>>());
+    let add_prefix =
+        |violation: FieldViolation| FieldViolation::new(format!("{path}.{}", violation.field), violation.description);
+    details.set_bad_request(
+        bad_request
+            .field_violations
+            .into_iter()
+            .map(add_prefix)
+            .collect::<Vec<_>>(),
+    );
     let with_path = Status::with_error_details(Code::from_i32(status.code), &status.message, details);
     // tonic's details are the encoded google.rpc.Status.
     RpcStatus::decode(with_path.details()).unwrap_or(status)
 }
 
-/// A status that does not come from an Omma process: the connection failed, or gRPC refused the call.
-fn transport(status: &Status, address: &str) -> CallError {
+/// Classifies a status that came from the connection or from gRPC itself, rather than from a shard node.
+fn classify_transport_error(status: &Status, address: &str) -> CallError {
     let message = match status.code() {
         Code::OutOfRange => {
-            format!("the data for or from shard node {address} do not fit into a message: ask for fewer images")
+            format!("a message to or from shard node {address} is too large: request fewer images")
         }
         _ => format!("shard node {address}: {}", status.message()),
     };
-    let (next, reason) = match status.code() {
+    let (retry, reason) = match status.code() {
         Code::DeadlineExceeded => (RetryAction::Stop, Reason::DeadlineExceeded),
-        // tonic's message when a grpc-timeout has passed, on either side.
+        // tonic sends this message when a grpc-timeout expires, on the client or on the server.
         Code::Cancelled if status.message().contains("Timeout expired") => {
             (RetryAction::Stop, Reason::DeadlineExceeded)
         }
         Code::OutOfRange | Code::ResourceExhausted => (RetryAction::Stop, Reason::MessageTooLarge),
         Code::Unavailable | Code::Unknown | Code::Internal | Code::Cancelled | Code::Aborted => (
-            if never_sent(status) {
+            if was_never_sent(status) {
                 RetryAction::OtherReplica
             } else {
                 RetryAction::Unknown
             },
             Reason::NodeUnreachable,
         ),
-        // An older node that does not know the call, or a server that is not a shard node.
+        // The node is too old to know the RPC, or the server is not a shard node.
         _ => (RetryAction::Stop, Reason::Internal),
     };
     CallError {
-        next,
+        retry,
         error: ApiError::new(reason, message).with("address", address),
     }
 }
 
 /// Whether the connection failed before the request was sent.
-fn never_sent(status: &Status) -> bool {
+fn was_never_sent(status: &Status) -> bool {
     std::iter::successors(status.source(), |&error| error.source()).any(|error| error.is::<tonic::ConnectError>())
 }
 
-/// The group no longer exists in the map.
+/// An error metadata key: the last attempt failed because slots moved, but an earlier one may have been applied.
+pub(crate) const SLOTS_MOVED_KEY: &str = "slots_moved";
+
+/// Returns whether a retry may succeed. Such an error does not rule out that an earlier attempt was applied, whereas an
+/// invalid request was invalid in every attempt.
+pub(crate) fn is_transient(error: &ApiError) -> bool {
+    !matches!(
+        error.reason.code(),
+        Code::InvalidArgument | Code::FailedPrecondition | Code::NotFound
+    )
+}
+
+/// Returns the error for a shard group that is no longer in the cluster map.
 pub(crate) fn group_removed(group: GroupId) -> ApiError {
     ApiError::new(
         Reason::SlotsMoved,
@@ -178,26 +200,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ommas_errors_are_kept() {
-        let sent = ApiError::field("images[0].id", "must not be empty")
+    fn node_errors_are_preserved() {
+        let original = ApiError::field("images[0].id", "must not be empty")
             .with_limit("max-id-bytes", 256)
             .to_status();
-        let got = classify(&sent, "n:1");
-        assert_eq!(got.next, RetryAction::Stop);
-        assert_eq!(got.error.reason, Reason::InvalidArgument);
+        let converted = classify(&original, "n:1");
+        assert_eq!(converted.retry, RetryAction::Stop);
+        assert_eq!(converted.error.reason, Reason::InvalidArgument);
         assert_eq!(
-            got.error.fields,
+            converted.error.fields,
             [("images[0].id".to_owned(), "must not be empty".to_owned())]
         );
         assert_eq!(
-            got.error.metadata,
+            converted.error.metadata,
             [("limit_name", "max-id-bytes".to_owned()), ("limit", "256".to_owned())]
         );
     }
 
     #[test]
     fn the_leader_is_read_from_the_hint() {
-        let hint = |e: ApiError| classify(&e.to_status(), "n:1").next;
+        let hint = |error: ApiError| classify(&error.to_status(), "n:1").retry;
         let error = ApiError::new(Reason::NotLeader, "no");
         assert_eq!(hint(error.clone()), RetryAction::Leader(None));
         assert_eq!(hint(error.clone().with("leader_node_id", 0)), RetryAction::Leader(None));
@@ -216,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn transport_errors_may_have_written() {
+    fn transport_errors_are_classified() {
         let cases = [
             (
                 Status::unavailable("connection reset"),
@@ -245,27 +267,27 @@ mod tests {
             ),
             (Status::unimplemented("what?"), RetryAction::Stop, Reason::Internal),
         ];
-        for (status, next, reason) in cases {
-            let got = classify(&status, "n:1");
-            assert_eq!((got.next, got.error.reason), (next, reason), "{status:?}");
+        for (status, retry, reason) in cases {
+            let converted = classify(&status, "n:1");
+            assert_eq!((converted.retry, converted.error.reason), (retry, reason), "{status:?}");
         }
-        let refused = Status::from_error(Box::new(tonic::ConnectError("refused".into())));
-        assert_eq!(classify(&refused, "n:1").next, RetryAction::OtherReplica);
+        let connect_error = Status::from_error(Box::new(tonic::ConnectError("refused".into())));
+        assert_eq!(classify(&connect_error, "n:1").retry, RetryAction::OtherReplica);
     }
 
     #[test]
     fn errors_name_fields_of_the_clients_request() {
-        let sent = ApiError::bad_field(Reason::InvalidImage, "picture", "is damaged").with("format", "PNG");
-        let got = with_field_path(sent.to_rpc_status(), "images[3]");
+        let sent = ApiError::bad_field(Reason::InvalidImage, "content", "is damaged").with("format", "PNG");
+        let converted = with_field_path(original.to_rpc_status(), "images[3]");
         assert_eq!(
-            (got.code, got.message.as_str()),
-            (Code::InvalidArgument as i32, "picture is damaged")
+            (converted.code, converted.message.as_str()),
+            (Code::InvalidArgument as i32, "content is damaged")
         );
         assert_eq!(
-            got.get_details_bad_request().unwrap().field_violations[0].field,
-            "images[3].picture"
+            converted.get_details_bad_request().unwrap().field_violations[0].field,
+            "images[3].content"
         );
-        let info = got.get_details_error_info().unwrap();
+        let info = converted.get_details_error_info().unwrap();
         assert_eq!(
             (info.reason.as_str(), info.metadata["format"].as_str()),
             ("INVALID_IMAGE", "PNG")

@@ -1,8 +1,19 @@
-//! Omma's coordinator: the public API, routing, fan-out and merge. It keeps no state: any number of coordinators can
-//! serve one cluster, and each can stop at any time.
+//! Omma's coordinator serves the public API: it validates requests, routes them to shard nodes, and merges the results.
+//! It is stateless, so any number of coordinators can serve one cluster, and each can stop at any time.
 //!
-//! Imports go one way: `server → api → search → reads → validate → router → context → scatter → cluster_map → node_client →
-//! error`. Only `cluster_map` also asks the metadata leader through `router`. `api` takes its REST routes from `http`, which calls it over gRPC.
+//! The modules are layered, without import cycles. `ARCHITECTURE.md` lists the layers.
+//!
+//! # Example
+//!
+//! ```no_run
+//! use omma_common::shutdown::Shutdown;
+//! use tokio::net::TcpListener;
+//!
+//! async fn serve(args: omma_coordinator::Args) -> Result<(), tower::BoxError> {
+//!     let grpc = TcpListener::bind(&args.listen).await?;
+//!     omma_coordinator::run(grpc, None, args, Shutdown::on_signals()).await
+//! }
+//! ```
 
 #![forbid(unsafe_code)]
 

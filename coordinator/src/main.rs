@@ -18,7 +18,7 @@ use tower::BoxError;
 struct Cli {
     #[command(flatten)]
     args: omma_coordinator::Args,
-    /// Address for metrics and probes over HTTP; off for none. Port 0 takes a free port.
+    /// Address for metrics and health probes, or "off" to disable them. Use port 0 to pick a free port.
     #[arg(
         long,
         env = "OMMA_ADMIN_LISTEN",
@@ -50,7 +50,8 @@ async fn serve(cli: Cli) -> Result<(), BoxError> {
     let http = OptionFuture::from(cli.args.http.as_deref().map(bind))
         .await
         .transpose()?;
-    // Standard output has nothing else: a parent process that chose port 0 reads the port from it.
+
+    // Nothing else is written to standard output, so that a parent process that passed port 0 can read the actual port.
     let mut output = format!("omma-coordinator listening on {}\n", grpc.local_addr()?);
     if let Some(http) = &http {
         let scheme = cli.args.public_tls.scheme();
@@ -60,11 +61,12 @@ async fn serve(cli: Cli) -> Result<(), BoxError> {
         ));
     }
     print!("{output}");
+
     omma_coordinator::run(grpc, http, omma_coordinator::Args { probes, ..cli.args }, shutdown).await
 }
 
 async fn bind(address: &str) -> Result<TcpListener, String> {
     TcpListener::bind(address)
         .await
-        .map_err(|e| format!("cannot listen on {address}: {e}"))
+        .map_err(|error| format!("cannot listen on {address}: {error}"))
 }

@@ -5,51 +5,58 @@ use std::collections::BTreeSet;
 use omma_common::limits::MAX_COLLECTIONS;
 use parking_lot::Mutex;
 
-/// Counts a request that has ended. An issuer of tokens may invent any number of tenants, so the later ones count as none.
+/// Counts a completed request. A token issuer can create any number of tenants, so only the first [`MAX_COLLECTIONS`]
+/// get a label. Later ones are counted under the empty label.
 pub(crate) fn count_request(tenant: Option<&str>, outcome: &str) {
-    static KNOWN: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    let has_series = |tenant: &&str| {
-        let mut known = KNOWN.lock();
-        known.contains(*tenant) || known.len() < MAX_COLLECTIONS && known.insert((*tenant).to_owned())
-    };
-    TENANT_REQUESTS
-        .with(&[tenant.filter(has_series).unwrap_or_default(), outcome])
-        .inc();
+    static LABELED_TENANTS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+
+    let mut label = "";
+    if let Some(tenant) = tenant {
+        let mut labeled_tenants = LABELED_TENANTS.lock();
+        if labeled_tenants.contains(tenant) {
+            label = tenant;
+        } else if labeled_tenants.len() < MAX_COLLECTIONS {
+            labeled_tenants.insert(tenant.to_owned());
+            label = tenant;
+        }
+    }
+    TENANT_REQUESTS.with(&[label, outcome]).inc();
 }
 
 omma_common::metrics! {
-    /// By resource: requests, memory.
-    REFUSED: Counters = Counters::of(
+    /// Rejected requests, by the resource that was exhausted.
+    REJECTED_REQUESTS: Counters = Counters::of(
         "omma_coordinator_rejected_total",
-        "Requests refused because their client had its share of the requests that are served at once, or of the memory for them.",
+        "Requests rejected because the client exceeded its share of concurrent requests or of request memory.",
         "queue",
         &["requests", "memory"],
     );
     /// See [`count_request`].
     TENANT_REQUESTS: Counters = Counters::new(
         "omma_tenant_requests_total",
-        "Requests by the tenant that their credentials name, and by outcome: OK, or Omma's reason.",
+        "Requests by tenant and outcome (OK or the error reason).",
         &["tenant", "outcome"],
     );
-    /// Calls to a second replica because the first one was slow.
-    HEDGES: Counter =
-        Counter::new("omma_hedged_requests_total", "Calls to a second replica because the first one was slow.");
-    /// Answers without some shard groups.
-    PARTIAL: Counter =
-        Counter::new("omma_partial_searches_total", "Searches that some shard groups did not answer in time.");
-    /// An event counts for each of its readers.
-    EVENTS_DELIVERED: Counter = Counter::new("omma_events_delivered_total", "Events of subscriptions that readers have got.");
-    /// By stage: encode, fan_out, merge.
+    /// Hedged requests.
+    HEDGED_REQUESTS: Counter =
+        Counter::new("omma_hedged_requests_total", "Requests sent to a second replica because the first was slow.");
+    /// Searches with partial results.
+    PARTIAL_SEARCHES: Counter =
+        Counter::new("omma_partial_searches_total", "Searches to which some shard groups did not respond in time.");
+    /// An event is counted once for each reader that receives it.
+    EVENTS_DELIVERED: Counter =
+        Counter::new("omma_events_delivered_total", "Subscription events delivered to readers.");
+    /// Search latency by stage.
     STAGE_SECONDS: Histograms = Histograms::new(
         "omma_search_stage_seconds",
-        "Parts of a search: encode (the picture), fan_out (all groups), merge (their answers).",
+        "Search latency by stage: encode (embed the query), fan_out (query all groups) or merge (combine their hits).",
         &["stage"],
         SECONDS,
     );
-    /// The stage `encode`.
+    /// Time spent embedding queries.
     ENCODE_SECONDS: Histogram = STAGE_SECONDS.with(&["encode"]);
-    /// The stage `fan_out`.
+    /// Time spent waiting for shard groups.
     FAN_OUT_SECONDS: Histogram = STAGE_SECONDS.with(&["fan_out"]);
-    /// The stage `merge`.
+    /// Time spent merging hits.
     MERGE_SECONDS: Histogram = STAGE_SECONDS.with(&["merge"]);
 }

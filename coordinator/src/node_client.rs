@@ -1,4 +1,4 @@
-//! Clients of the shard nodes, one for each address.
+//! gRPC clients for shard nodes, with one connection for each address.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -25,18 +25,18 @@ use tracing::Instrument;
 
 use crate::error::{CallError, classify};
 
-/// A node that does not accept a connection, or a call on it, within this time counts as unreachable.
-const CONNECT_WAIT: Duration = Duration::from_secs(1);
-/// A connection is closed if a ping is not answered for this long.
+/// A node is considered unreachable if its connection is not ready for a request within this time.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// A connection is closed if a ping gets no response within this time.
 const PING_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a node is the last choice after a failure.
+/// How long other replicas are preferred after a request to a node has failed.
 const AVOID_AFTER_FAILURE: Duration = Duration::from_secs(1);
-/// The same after an abandoned call: a hedged call was faster, or the deadline passed.
+/// How long other replicas are preferred after a request was abandoned, because of a hedge or a deadline.
 const AVOID_AFTER_ABANDONED: Duration = Duration::from_millis(250);
-/// An abandoned call that ran for less time says nothing about the node.
+/// A request that is abandoned sooner than this is no evidence that the node is slow.
 const MIN_ABANDONED_TIME: Duration = Duration::from_millis(20);
 
-/// A connection to a shard node, or the services of one in this process.
+/// A network connection to a shard node, or a direct channel to a node in this process.
 pub(crate) type Transport = BoxCloneSyncService<Request<Body>, Response<Body>, Status>;
 
 /// The client of one shard node.
@@ -46,28 +46,28 @@ pub(crate) struct NodeClient {
     pub(crate) address: String,
     transport: Transport,
     in_flight: AtomicUsize,
-    ended: AtomicU64,
-    failed: AtomicU64,
-    /// Calls of [`crate::reads::any_node`] that it has served.
+    completed_requests: AtomicU64,
+    failed_requests: AtomicU64,
+    /// The number of requests from [`crate::reads::any_node`] that the node has served.
     pub(crate) tasks_done: AtomicU64,
     avoided_until: Mutex<Option<Instant>>,
 }
 
-/// Counts a call while it runs, and notices if it is abandoned.
-struct InFlight<'a> {
-    node: &'a NodeClient,
-    /// When the connection accepted the call. A wait before that says nothing about the node.
-    begun: Option<Instant>,
-    answered: bool,
+/// Counts a request while it is in flight, and detects on drop whether it was abandoned.
+struct InFlight<'client> {
+    node: &'client NodeClient,
+    /// When the request was sent. The wait for the connection is not counted against the node.
+    sent_at: Option<Instant>,
+    has_response: bool,
 }
 
-impl<'a> InFlight<'a> {
-    fn enter(node: &'a NodeClient) -> Self {
+impl<'client> InFlight<'client> {
+    fn enter(node: &'client NodeClient) -> Self {
         node.in_flight.fetch_add(1, Ordering::Relaxed);
         Self {
             node,
-            begun: None,
-            answered: false,
+            sent_at: None,
+            has_response: false,
         }
     }
 }
@@ -75,58 +75,57 @@ impl<'a> InFlight<'a> {
 impl Drop for InFlight<'_> {
     fn drop(&mut self) {
         self.node.in_flight.fetch_sub(1, Ordering::Relaxed);
-        let Some(begun) = self.begun else { return };
-        self.node.ended.fetch_add(1, Ordering::Relaxed);
-        if !self.answered {
-            self.node.failed.fetch_add(1, Ordering::Relaxed);
+        let Some(sent_at) = self.sent_at else { return };
+        self.node.completed_requests.fetch_add(1, Ordering::Relaxed);
+        if !self.has_response {
+            self.node.failed_requests.fetch_add(1, Ordering::Relaxed);
         }
-        if !self.answered && begun.elapsed() > MIN_ABANDONED_TIME {
+        if !self.has_response && sent_at.elapsed() > MIN_ABANDONED_TIME {
             self.node.avoid(AVOID_AFTER_ABANDONED);
         }
     }
 }
 
-/// Whether a call changes anything.
+/// The kind of a request, which determines how it is retried and hedged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CallKind {
-    /// A read, which can be repeated freely.
+pub(crate) enum RequestKind {
+    /// A read, which is always safe to retry.
     Read,
-    /// A read by id, which takes far less time than others.
+    /// A read by ID, which is much faster than other reads.
     Lookup,
-    /// A write. It carries a request id, so that it can be repeated. If it ends without an answer, the error says that
-    /// its outcome is unknown.
+    /// A write, which carries a request ID so that retries are idempotent. Without a response, its outcome is unknown.
     Write,
 }
 
-/// The request of an RPC of the shard nodes.
+/// The request message of a shard node RPC.
 pub(crate) trait NodeRequest: Clone + prost::Name {
     type Response: Message;
     const RPC: &str;
-    const KIND: CallKind;
+    const KIND: RequestKind;
 
-    /// The shard group and the collection that the request is for, if it is for any.
+    /// Returns the header that identifies the shard group and collection, if the request has one.
     fn header(&mut self) -> Option<&mut node::GroupRequestHeader>;
 
     fn send(
         request: tonic::Request<Self>,
-        to: Transport,
+        transport: Transport,
     ) -> impl Future<Output = Result<Self::Response, Status>> + Send;
 }
 
-/// Implements [`NodeRequest`] for each line: the kind of the call, the RPC, and the request's field with its header.
+/// Implements [`NodeRequest`] for lines of the form `Kind rpc_name(Request.header_field) -> Response;`.
 macro_rules! requests {
     ($($client:ident { $($kind:ident $rpc:ident($request:ident $(. $header:ident)?) -> $response:ident;)* })*) => {
         $($(impl NodeRequest for node::$request {
             type Response = node::$response;
             const RPC: &str = stringify!($rpc);
-            const KIND: CallKind = CallKind::$kind;
+            const KIND: RequestKind = RequestKind::$kind;
 
             fn header(&mut self) -> Option<&mut node::GroupRequestHeader> {
                 None $(.or(self.$header.as_mut()))?
             }
 
-            async fn send(request: tonic::Request<Self>, to: Transport) -> Result<Self::Response, Status> {
-                let mut client = $client::new(to)
+            async fn send(request: tonic::Request<Self>, transport: Transport) -> Result<Self::Response, Status> {
+                let mut client = $client::new(transport)
                     .max_decoding_message_size(MAX_MESSAGE_BYTES)
                     .max_encoding_message_size(MAX_MESSAGE_BYTES);
                 Ok(client.$rpc(request).await?.into_inner())
@@ -171,44 +170,45 @@ requests! {
 }
 
 impl NodeClient {
-    /// Sends `request` once, with the deadline and the trace context. The error says what to do next.
+    /// Sends `request` once, with the deadline and the trace context. The error indicates whether to retry.
+    // RENAME: send
     pub(crate) async fn call<R: NodeRequest>(&self, deadline: Deadline, request: R) -> Result<R::Response, CallError> {
-        let call = async {
-            let mut counted = InFlight::enter(self);
+        let attempt = async {
+            let mut in_flight = InFlight::enter(self);
             let transport = self.ready(deadline).await?;
-            counted.begun = Some(Instant::now());
-            let answer = self.record_outcome(
-                deadline
-                    .run(R::RPC, R::send(deadline.request(request), transport))
-                    .await?,
-            );
-            counted.answered = !answer
+            in_flight.sent_at = Some(Instant::now());
+
+            let result = deadline
+                .run(R::RPC, R::send(deadline.request(request), transport))
+                .await?;
+            let result = self.record_outcome(result);
+            in_flight.has_response = !result
                 .as_ref()
-                .is_err_and(|e| e.error.reason == Reason::NodeUnreachable);
-            answer
+                .is_err_and(|failure| failure.error.reason == Reason::NodeUnreachable);
+            result
         };
-        let mut traced = RpcSpan::to_node::<R>(&self.address);
-        let answer = call.instrument(traced.span().clone()).await;
-        traced.end(
-            answer
-                .as_ref()
-                .err()
-                .map(|failed| (failed.error.reason.code(), Some(failed.error.reason))),
-        );
-        answer
+
+        let mut rpc_span = RpcSpan::to_node::<R>(&self.address);
+        let result = attempt.instrument(rpc_span.span().clone()).await;
+        let reason = result.as_ref().err().map(|failure| failure.error.reason);
+        rpc_span.end(reason.map(|reason| (reason.code(), Some(reason))));
+        result
     }
 
-    /// Running and waiting calls: how busy the node is with this coordinator.
+    /// Returns the number of running and queued requests from this coordinator to the node.
     pub(crate) fn in_flight(&self) -> usize {
         self.in_flight.load(Ordering::Relaxed)
     }
 
-    /// Number of ended calls, and how many of them did not reach the node or were abandoned.
+    /// Returns the number of completed requests, and how many of them did not reach the node or were abandoned.
     pub(crate) fn totals(&self) -> (u64, u64) {
-        (self.ended.load(Ordering::Relaxed), self.failed.load(Ordering::Relaxed))
+        (
+            self.completed_requests.load(Ordering::Relaxed),
+            self.failed_requests.load(Ordering::Relaxed),
+        )
     }
 
-    /// Whether it failed or was too slow a moment ago.
+    /// Returns whether the node recently failed or was too slow.
     pub(crate) fn is_avoided(&self) -> bool {
         self.avoided_until.lock().is_some_and(|until| Instant::now() < until)
     }
@@ -216,53 +216,53 @@ impl NodeClient {
     fn avoid(&self, time: Duration) {
         let until = Instant::now() + time;
         let mut avoided_until = self.avoided_until.lock();
-        *avoided_until = Some(avoided_until.map_or(until, |already| already.max(until)));
+        *avoided_until = Some(avoided_until.map_or(until, |previous| previous.max(until)));
     }
 
-    /// Waits until the transport accepts a call.
+    /// Waits until the transport is ready for a request.
     async fn ready(&self, deadline: Deadline) -> Result<Transport, CallError> {
         let mut transport = self.transport.clone();
-        let unreachable = |why: String| {
+        let unreachable = |cause: String| {
             self.avoid(AVOID_AFTER_FAILURE);
             CallError::from(ApiError::new(
                 Reason::NodeUnreachable,
-                format!("shard node {}: {why}", self.address),
+                format!("shard node {}: {cause}", self.address),
             ))
         };
-        match tokio::time::timeout_at(deadline.within(CONNECT_WAIT).instant(), transport.ready()).await {
+        match tokio::time::timeout_at(deadline.within(CONNECT_TIMEOUT).instant(), transport.ready()).await {
             Ok(Ok(_)) => Ok(transport),
             Ok(Err(error)) => Err(unreachable(error.message().to_owned())),
             Err(_) if deadline.passed() => Err(ApiError::new(
                 Reason::DeadlineExceeded,
-                "the deadline passed before a call could start",
+                "the deadline passed before the request could be sent",
             )
             .into()),
-            Err(_) => Err(unreachable(format!("no connection within {CONNECT_WAIT:?}"))),
+            Err(_) => Err(unreachable(format!("no connection within {CONNECT_TIMEOUT:?}"))),
         }
     }
 
-    fn record_outcome<T>(&self, answer: Result<T, Status>) -> Result<T, CallError> {
-        let classified = answer.map_err(|status| classify(&status, &self.address));
-        match &classified {
-            Err(e) if e.error.reason == Reason::NodeUnreachable => self.avoid(AVOID_AFTER_FAILURE),
-            // The node may have stopped, or had too little time.
-            Err(e) if e.error.reason == Reason::DeadlineExceeded => {}
+    fn record_outcome<T>(&self, result: Result<T, Status>) -> Result<T, CallError> {
+        let result = result.map_err(|status| classify(&status, &self.address));
+        match &result {
+            Err(failure) if failure.error.reason == Reason::NodeUnreachable => self.avoid(AVOID_AFTER_FAILURE),
+            // This is inconclusive: the node may be frozen, or the deadline may have been too short.
+            Err(failure) if failure.error.reason == Reason::DeadlineExceeded => {}
             _ => *self.avoided_until.lock() = None,
         }
-        classified
+        result
     }
 }
 
-/// The clients by address, created on first use.
+/// A pool of node clients by address. Clients are created on first use.
 #[derive(Debug)]
-pub(crate) struct Nodes {
+pub(crate) struct NodePool {
     dialer: Dialer,
     in_process: Option<InProcess>,
     clients: Mutex<HashMap<String, Arc<NodeClient>>>,
 }
 
-impl Nodes {
-    /// The node that runs `in_process` is reached without a connection.
+impl NodePool {
+    /// Creates an empty pool. Requests to the `in_process` node bypass the network.
     pub(crate) fn new(dialer: Dialer, in_process: Option<InProcess>) -> Self {
         Self {
             dialer,
@@ -271,24 +271,25 @@ impl Nodes {
         }
     }
 
-    /// Returns the client of `address`, which connects on its first call. Must be called within a tokio runtime.
+    /// Returns the client for `address`, which connects lazily. Must be called within a tokio runtime.
     pub(crate) fn get(&self, address: &str) -> Result<Arc<NodeClient>, ApiError> {
         let mut clients = self.clients.lock();
         if let Some(client) = clients.get(address) {
             return Ok(Arc::clone(client));
         }
+
         let transport = match &self.in_process {
             Some(in_process) if in_process.address() == address => {
                 Transport::new(in_process.clone().map_err(Status::from_error))
             }
-            _ => self.connection(address)?,
+            _ => self.connect_lazily(address)?,
         };
         let client = Arc::new(NodeClient {
             address: address.to_owned(),
             transport,
             in_flight: AtomicUsize::default(),
-            ended: AtomicU64::default(),
-            failed: AtomicU64::default(),
+            completed_requests: AtomicU64::default(),
+            failed_requests: AtomicU64::default(),
             tasks_done: AtomicU64::default(),
             avoided_until: Mutex::default(),
         });
@@ -296,14 +297,20 @@ impl Nodes {
         Ok(client)
     }
 
-    /// One HTTP/2 connection to `address`, made when first used.
-    fn connection(&self, address: &str) -> Result<Transport, ApiError> {
-        let wrong = |e| ApiError::new(Reason::NodeUnreachable, format!("a shard node's address is wrong: {e}"));
-        let channel = self.dialer.node_channel(address, PING_TIMEOUT).map_err(wrong)?;
-        Ok(Transport::new(channel.map_err(|e| Status::from_error(e.into()))))
+    /// Creates an HTTP/2 channel to `address` that connects on first use.
+    fn connect_lazily(&self, address: &str) -> Result<Transport, ApiError> {
+        let invalid_address =
+            |error| ApiError::new(Reason::NodeUnreachable, format!("invalid shard node address: {error}"));
+        let channel = self
+            .dialer
+            .node_channel(address, PING_TIMEOUT)
+            .map_err(invalid_address)?;
+        Ok(Transport::new(
+            channel.map_err(|error| Status::from_error(error.into())),
+        ))
     }
 
-    /// Removes the clients of nodes that no longer exist. Running calls continue.
+    /// Drops all clients except those for `addresses`. Requests in flight continue.
     pub(crate) fn retain(&self, addresses: &BTreeSet<&str>) {
         self.clients
             .lock()
@@ -318,21 +325,21 @@ mod tests {
 
     #[tokio::test]
     async fn an_address_has_one_client() {
-        let nodes = Nodes::new(Dialer::default(), None);
-        let a = nodes.get("127.0.0.1:1").unwrap();
-        assert!(Arc::ptr_eq(&a, &nodes.get("127.0.0.1:1").unwrap()));
+        let nodes = NodePool::new(Dialer::default(), None);
+        let client = nodes.get("127.0.0.1:1").unwrap();
+        assert!(Arc::ptr_eq(&client, &nodes.get("127.0.0.1:1").unwrap()));
         nodes.retain(&BTreeSet::new());
-        assert!(!Arc::ptr_eq(&a, &nodes.get("127.0.0.1:1").unwrap()));
+        assert!(!Arc::ptr_eq(&client, &nodes.get("127.0.0.1:1").unwrap()));
         assert_eq!(nodes.get("not an address").unwrap_err().reason, Reason::NodeUnreachable);
     }
 
     #[tokio::test]
-    async fn a_node_that_refuses_is_avoided_for_a_while() {
-        refused(&Nodes::new(Dialer::default(), None)).await;
-        refused(&Nodes::new(Dialer::default(), Some(InProcess::at("127.0.0.1:1")))).await;
+    async fn an_unreachable_node_is_avoided() {
+        assert_unreachable_node_is_avoided(&NodePool::new(Dialer::default(), None)).await;
+        assert_unreachable_node_is_avoided(&NodePool::new(Dialer::default(), Some(InProcess::at("127.0.0.1:1")))).await;
     }
 
-    async fn refused(nodes: &Nodes) {
+    async fn assert_unreachable_node_is_avoided(nodes: &NodePool) {
         let client = nodes.get("127.0.0.1:1").unwrap();
         let deadline = Deadline::after(Duration::from_secs(5));
         let error = client
@@ -340,7 +347,7 @@ mod tests {
             .await
             .unwrap_err();
         assert_eq!(
-            (error.next, error.error.reason),
+            (error.retry, error.error.reason),
             (RetryAction::OtherReplica, Reason::NodeUnreachable)
         );
         assert!(client.is_avoided());

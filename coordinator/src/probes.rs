@@ -14,42 +14,44 @@ impl HealthSource for Coordinator {
         None
     }
 
-    /// It is ready while it has a cluster map and a shard node answers. Each answer says which groups could not be
-    /// reached.
+    /// A coordinator is ready while it has a cluster map and can reach any shard node. Unavailable shard groups are
+    /// reported in individual responses instead.
     fn not_ready_reason(&self) -> Option<String> {
         self.cluster.disconnected_reason()
     }
 
     fn scrape(&self, out: &mut Scrape) {
-        let length = self.clients.requests.used();
-        let limit = self.clients.requests.total();
+        let length = self.limiters.requests.used();
+        let limit = self.limiters.requests.total();
         let labels = [("queue", "requests")];
         out.gauge(
             "omma_queue_length",
-            "Entries of a queue that wait or are in progress.",
+            "Number of queued or running entries.",
             &labels,
             length as f64,
         );
         out.gauge(
             "omma_queue_limit",
-            "Length at which the queue refuses more.",
+            "Queue length at which new entries are rejected.",
             &labels,
             limit as f64,
         );
+
         let delay = self.search_hedge.now().as_secs_f64();
         out.gauge(
             "omma_hedge_delay_seconds",
-            "Wait for one replica before a second one is asked.",
+            "Time to wait for a replica before sending a hedged request.",
             &[],
             delay,
         );
+
         let map = self.cluster.known_map();
-        let known = f64::from(u8::from(map.is_some()));
+        let has_map = f64::from(u8::from(map.is_some()));
         out.gauge(
             "omma_cluster_map_known",
             "1 if this coordinator has a cluster map.",
             &[],
-            known,
+            has_map,
         );
         let Some(map) = map else { return };
         out.gauge(
@@ -62,31 +64,32 @@ impl HealthSource for Coordinator {
             let help = "Time since a shard node last sent the cluster map.";
             out.gauge("omma_cluster_map_age_seconds", help, &[], age.as_secs_f64());
         }
-        collections(out, &map, &self.events.readers());
+
+        scrape_collections(out, &map, &self.events.readers());
         for (id, node) in &map.nodes {
             let Ok(client) = self.cluster.nodes.get(&node.address) else {
                 continue;
             };
             let peer = id.to_string();
-            let (calls, failures) = client.totals();
+            let (requests, failures) = client.totals();
             let labels = [("peer", &*peer)];
-            let help = "Running calls to a shard node.";
+            let help = "Requests in flight to a shard node.";
             out.gauge("omma_node_requests_in_flight", help, &labels, client.in_flight() as f64);
             out.counter(
                 "omma_node_requests_total",
-                "Calls to a shard node that ended.",
+                "Completed requests to a shard node.",
                 &labels,
-                calls as f64,
+                requests as f64,
             );
-            let help = "Calls to a shard node that did not reach it or were abandoned.";
+            let help = "Requests that did not reach a shard node or were abandoned.";
             out.counter("omma_node_request_failures_total", help, &labels, failures as f64);
         }
     }
 }
 
-/// `readers` are those of events, by the uids of their collections.
-fn collections(out: &mut Scrape, map: &ClusterMap, readers: &HashMap<u64, usize>) {
-    let live = || {
+/// Writes the collection metrics. `readers` maps each collection's UID to its number of event readers.
+fn scrape_collections(out: &mut Scrape, map: &ClusterMap, readers: &HashMap<u64, usize>) {
+    let live_collections = || {
         map.collections
             .values()
             .filter(|collection| !collection.deleting)
@@ -94,20 +97,20 @@ fn collections(out: &mut Scrape, map: &ClusterMap, readers: &HashMap<u64, usize>
     };
     out.gauge(
         "omma_collections",
-        "Collections of the cluster.",
+        "Number of collections in the cluster.",
         &[],
-        live().count() as f64,
+        live_collections().count() as f64,
     );
-    for collection in live() {
+    for collection in live_collections() {
         let labels = [("collection", &*collection.name)];
         let uid = collection.uid;
         out.gauge(
             "omma_subscriptions",
-            "Subscriptions of a collection.",
+            "Number of subscriptions of a collection.",
             &labels,
             map.subscriptions(uid).count() as f64,
         );
-        let help = "Calls and streams that read or await events through this coordinator.";
+        let help = "Requests and streams that are reading or waiting for events on this coordinator.";
         out.gauge(
             "omma_subscription_readers",
             help,

@@ -1,4 +1,4 @@
-//! Serves the public API until the shutdown.
+//! Sets up the gRPC and HTTP servers, and runs them until shutdown.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -26,65 +26,69 @@ use crate::config::Args;
 use crate::context::Coordinator;
 use crate::http::originals::Darkroom;
 use crate::http::{self, Gateway};
-use crate::node_client::Nodes;
+use crate::node_client::NodePool;
 
-/// Interval of pings to clients, so that a vanished client does not keep its streams open.
-const KEEPALIVE: Duration = Duration::from_secs(10);
+/// The interval and timeout of pings to clients, which detect dead connections.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Most concurrent calls on one connection. Clients queue further calls.
+/// The maximum number of concurrent requests on one connection. Clients queue any others.
 const MAX_STREAMS: u32 = 512;
-/// Flow-control windows of one request and of one connection, in bytes. Data in them is not counted as request memory.
-/// With a round trip of 50 ms they allow 10 MB/s per request and 40 MB/s per connection; the encoder is slower.
-const STREAM_WINDOW: u32 = 512 << 10;
-const CONNECTION_WINDOW: u32 = 2 << 20;
-/// How often the health status is updated, besides each change of the cluster map.
+/// The HTTP/2 flow-control windows of a stream and of a connection. Their buffers do not count as request memory. With
+/// a round trip of 50 ms, they allow 10 MB/s and 40 MB/s, which is more than the encoder can process.
+const STREAM_WINDOW_BYTES: u32 = 512 << 10;
+const CONNECTION_WINDOW_BYTES: u32 = 2 << 20;
+/// How often the health status is updated. It is also updated whenever the cluster map changes.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
-/// Largest message to the health and reflection services, in bytes; it only has to hold names of ours. Reflection sends
-/// the message back, that memory is not counted, and a stream may wait for any time.
-const MAX_NAME_BYTES: usize = 1 << 10;
-/// Most bytes of all headers of a request, its token included.
-const MAX_HEADERS: u32 = 16 << 10;
-/// Time that running requests have left once a shutdown begins.
-const DRAIN: Duration = Duration::from_secs(10);
+/// The maximum size of a health or reflection request, which only contains a name. It is kept small because reflection
+/// echoes the request, its memory is not accounted for, and its streams can stay open indefinitely.
+const MAX_BUILTIN_REQUEST_BYTES: usize = 1 << 10;
+/// The maximum total size of a request's headers, including its token.
+const MAX_HEADER_BYTES: u32 = 16 << 10;
+/// How long running requests may continue after shutdown begins.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Serves the public API until `shutdown` begins, then gives running requests 10 s to end. `http` is the port of the
-/// REST API and the web page.
+/// Serves the public API until `shutdown` begins, and then gives running requests 10 s to complete. `http` is the
+/// listener for the REST API and the web UI.
 ///
-/// It serves before it knows a cluster. Until then, and whenever no shard node has answered for a while, requests fail
-/// with `CLUSTER_FORMING` and the health status is `NOT_SERVING`.
+/// Requests fail with `CLUSTER_FORMING` until a shard node has sent the cluster map. The health status is `NOT_SERVING`
+/// until then, and whenever no shard node has responded for a while.
 ///
 /// # Errors
-/// If no shard node is named, if certificates or credentials cannot be used, or if a port would be open to everybody.
+/// Fails if no shard node is configured, if certificates or credentials cannot be loaded, or if traffic would cross the
+/// network unencrypted without being allowed to.
 pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutdown: Shutdown) -> Result<(), BoxError> {
     let address = grpc.local_addr()?;
     let http_address = http.as_ref().map(TcpListener::local_addr).transpose()?;
     let security = public_port(args.public_tls.files().as_ref(), args.peer_tls.plaintext(), address)?;
     let http_security = http_address
-        .map(|at| http_port(&security, args.peer_tls.plaintext(), at))
+        .map(|address| http_port(&security, args.peer_tls.plaintext(), address))
         .transpose()?;
-    let coordinator = coordinator(&args, address, http_address, shutdown.clone())?;
+
+    let coordinator = build_coordinator(&args, address, http_address, shutdown.clone())?;
     crate::metrics::init();
     let source: Arc<dyn HealthSource> = coordinator.clone();
     args.probes.watch(&source);
     let (health, health_service) = tonic_health::server::health_reporter();
     set_health(&health, ServingStatus::NotServing).await;
+
     let connections = args.connections;
     let max_bytes = args.limits.max_message_bytes;
-    let routes = routes(Api(Arc::clone(&coordinator)), health_service)?;
+    let routes = build_routes(Api(Arc::clone(&coordinator)), health_service)?;
     let layers = ServiceBuilder::new()
         // Outermost, so that it counts rejections too.
         .layer(RpcLayer::new(Traces::Begin))
         .layer(AdmissionLayer {
             access: coordinator.access.clone(),
-            limits: coordinator.clients.clone(),
+            limits: coordinator.limiters.clone(),
             roles_of: |path| CALLS.roles(path),
         })
-        .map_response(move |answer| transport_errors::explain(answer, max_bytes));
+        .map_response(move |response| transport_errors::explain(response, max_bytes));
+
     let http = http.zip(http_security).map(|(listener, security)| {
         let mut gateway = Gateway::new(
             layers.service(routes.clone()),
             max_bytes,
-            coordinator.clients.clone(),
+            coordinator.limiters.clone(),
             coordinator.access.clone(),
         );
         gateway.darkroom = args
@@ -95,13 +99,13 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
             max_connections: connections.max_connections.div_ceil(4),
             ..connections
         };
-        // For programs on this machine.
-        let local = if address.ip().is_unspecified() {
+        // The gRPC endpoint that the web UI shows in commands to run on this machine.
+        let local_address = if address.ip().is_unspecified() {
             SocketAddr::from(([127, 0, 0, 1], address.port()))
         } else {
             address
         };
-        let endpoint = format!("{}://{local}", args.public_tls.scheme());
+        let endpoint = format!("{}://{local_address}", args.public_tls.scheme());
         let page_config = http::PageConfig {
             endpoint,
             maps: coordinator.cluster.watch(),
@@ -116,25 +120,26 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
             shutdown.clone(),
         )
     });
+
     let mut server = tonic::transport::Server::builder()
-        .http2_keepalive_interval(Some(KEEPALIVE))
-        .http2_keepalive_timeout(Some(KEEPALIVE))
+        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
+        .http2_keepalive_timeout(Some(KEEPALIVE_INTERVAL))
         .max_concurrent_streams(MAX_STREAMS)
-        .http2_max_header_list_size(MAX_HEADERS)
-        .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(CONNECTION_WINDOW)
+        .http2_max_header_list_size(MAX_HEADER_BYTES)
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         // Asks clients to reconnect; the connection is closed a while later.
         .max_connection_age(connections.age())
         .layer(layers);
     let serve = server
         .add_routes(routes)
         .serve_with_incoming_shutdown(listen(grpc, security, connections), shutdown.clone().begun());
-    let reporting = report_health(&coordinator, &health);
-    let serve = futures::future::try_join3(serve, OptionFuture::from(http).map(Ok), reporting.map(Ok));
+    let health_updates = report_health(&coordinator, &health);
+    let serve = futures::future::try_join3(serve, OptionFuture::from(http).map(Ok), health_updates.map(Ok));
     tokio::select! {
-        served = serve => Ok(served.map(drop).map_err(|error| format!("cannot serve: {error}"))?),
-        () = drained(&args.probes, shutdown) => {
-            tracing::warn!(after = ?DRAIN, "some requests were still running at the end of the shutdown");
+        result = serve => Ok(result.map(drop).map_err(|error| format!("cannot serve: {error}"))?),
+        () = wait_for_drain_timeout(&args.probes, shutdown) => {
+            tracing::warn!(after = ?DRAIN_TIMEOUT, "some requests were still running at the end of the shutdown");
             Ok(())
         }
         () = coordinator.cluster.poll(args.poll_interval) => Ok(()),
@@ -142,9 +147,8 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
     }
 }
 
-/// Makes the state of all requests. Refuses connections that would be open to everybody, and warns if
-/// everybody may call from other machines.
-fn coordinator(
+/// Creates the state that all requests share. Warns if a port accepts unauthenticated requests from other machines.
+fn build_coordinator(
     args: &Args,
     grpc: SocketAddr,
     http: Option<SocketAddr>,
@@ -153,72 +157,74 @@ fn coordinator(
     let seeds = args.seeds();
     let plaintext = args.peer_tls.plaintext();
     if seeds.is_empty() {
-        return Err("no shard node is named: the coordinator would never find a cluster".into());
+        return Err("no shard node is configured: set --shard-nodes".into());
     }
+
     let dialer = peer_dialer(args.peer_tls.files().as_ref(), plaintext, &seeds)?;
     let access = Access::new(&args.access)?;
     for address in [Some(grpc), http].into_iter().flatten() {
         if !access.requires_credentials() && !address.ip().is_loopback() {
             tracing::warn!(
                 %address,
-                "everybody who reaches this port may read, write and delete everything: --api-keys FILE asks for keys"
+                    "anyone who can reach this port can read, write and delete all data: use --api-keys FILE to require keys"
             );
         }
     }
-    let cluster = ClusterCache::new(seeds, Nodes::new(dialer, args.in_process.clone()));
+
+    let cluster = ClusterCache::new(seeds, NodePool::new(dialer, args.in_process.clone()));
     Ok(Arc::new(Coordinator::new(cluster, args.limits, access, shutdown)))
 }
 
-/// All calls of the public port.
-fn routes(api: Api, health: HealthServer<impl Health>) -> Result<Routes, BoxError> {
-    let mut router = Routes::new(health.max_decoding_message_size(MAX_NAME_BYTES))
-        .add_service(reflection()?.max_decoding_message_size(MAX_NAME_BYTES))
+/// Returns the routes of the gRPC port: health, reflection and all RPCs of the public API.
+fn build_routes(api: Api, health: HealthServer<impl Health>) -> Result<Routes, BoxError> {
+    let mut router = Routes::new(health.max_decoding_message_size(MAX_BUILTIN_REQUEST_BYTES))
+        .add_service(reflection_service()?.max_decoding_message_size(MAX_BUILTIN_REQUEST_BYTES))
         .into_axum_router();
-    for row in &CALLS.rows {
+    for rpc in &CALLS.rows {
         let api = api.clone();
         router = router.route_service(
-            row.path,
-            service_fn(move |request| row.serve(api.clone(), request).map(Ok)),
+            rpc.path,
+            service_fn(move |request| rpc.serve(api.clone(), request).map(Ok)),
         );
     }
     Ok(Routes::from(router).prepare())
 }
 
-/// The names of Omma's services.
-fn services() -> BTreeSet<&'static str> {
-    CALLS.rows.iter().map(|row| row.service()).collect()
+fn service_names() -> BTreeSet<&'static str> {
+    CALLS.rows.iter().map(|rpc| rpc.service()).collect()
 }
 
-/// Returns when the time for running requests is over.
-async fn drained(probes: &Probes, shutdown: Shutdown) {
+/// Waits until shutdown has begun and [`DRAIN_TIMEOUT`] has passed.
+async fn wait_for_drain_timeout(probes: &Probes, shutdown: Shutdown) {
     shutdown.begun().await;
     probes.stopping();
-    tokio::time::sleep(DRAIN).await;
+    tokio::time::sleep(DRAIN_TIMEOUT).await;
 }
 
 async fn set_health(health: &HealthReporter, status: ServingStatus) {
-    // "" is the whole process.
-    for name in services().into_iter().chain([""]) {
+    // The empty name stands for the whole server.
+    for name in service_names().into_iter().chain([""]) {
         health.set_service_status(name, status).await;
     }
 }
 
-/// The status is `SERVING` while requests can be forwarded, and `NOT_SERVING` once the shutdown has begun.
+/// Keeps the gRPC health status up to date: `SERVING` while a shard node is reachable and shutdown has not begun.
 async fn report_health(coordinator: &Coordinator, health: &HealthReporter) {
     let mut was_serving = false;
     let mut maps = coordinator.cluster.watch();
     loop {
-        let stops = coordinator.shutdown.has_begun();
-        let serves = !stops && coordinator.cluster.disconnected_reason().is_none();
-        if std::mem::replace(&mut was_serving, serves) != serves {
-            let status = if serves {
+        let is_stopping = coordinator.shutdown.has_begun();
+        let is_serving = !is_stopping && coordinator.cluster.disconnected_reason().is_none();
+        if is_serving != was_serving {
+            was_serving = is_serving;
+            let status = if is_serving {
                 ServingStatus::Serving
             } else {
                 ServingStatus::NotServing
             };
             set_health(health, status).await;
         }
-        if stops {
+        if is_stopping {
             return;
         }
         tokio::select! {
@@ -228,15 +234,15 @@ async fn report_health(coordinator: &Coordinator, health: &HealthReporter) {
     }
 }
 
-/// Reflection of the public API and the health service.
-fn reflection() -> Result<
+/// Builds the reflection service for the public API and the health service.
+fn reflection_service() -> Result<
     tonic_reflection::server::v1::ServerReflectionServer<impl tonic_reflection::server::v1::ServerReflection>,
     tonic_reflection::server::Error,
 > {
     let mut builder = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(omma_proto::DESCRIPTORS)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET);
-    for name in services() {
+    for name in service_names() {
         builder = builder.with_service_name(name);
     }
     builder

@@ -1,8 +1,9 @@
 //! The audit log: which caller did what to which collection, and the outcome. It never contains images, attributes or
 //! queries.
 //!
-//! It uses the tracing target `audit`: changes and denied calls at `info`, other reads at `debug`. Lines about failed
-//! calls are limited, because failures cost the caller little. It is written only if callers need credentials.
+//! It uses the tracing target `audit`. Writes and denied requests are logged at `info`, and other reads at `debug`.
+//! Entries for failed requests are rate-limited, because they are cheap to provoke. Nothing is logged if authentication
+//! is disabled.
 
 use std::net::SocketAddr;
 
@@ -12,21 +13,22 @@ use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_common::serve::ConnectInfo;
 use tonic::codegen::http::Request;
 
-/// One call, or one stream. Its line is written when this is dropped, even if the caller does not wait for the end.
-pub(crate) struct AuditEvent<'a> {
-    /// The caller's name; `None` if callers need no credentials.
-    pub(crate) who: Option<&'a str>,
+/// The audit entry of a request or stream. It is logged on drop, so that cancelled requests are logged too.
+pub(crate) struct AuditEvent<'address> {
+    /// The caller's name, or `None` if authentication is disabled.
+    // RENAME: caller_name
+    pub(crate) who: Option<&'address str>,
     pub(crate) address: Option<SocketAddr>,
-    pub(crate) rpc: &'a str,
-    /// Whether the call only reads, and is frequent.
+    pub(crate) rpc: &'address str,
+    /// Whether the request is a routine read, which is only logged at `debug`.
     pub(crate) is_read: bool,
-    /// Empty if the call concerns no collection.
-    pub(crate) collection: &'a str,
+    /// Empty if the request does not refer to a collection.
+    pub(crate) collection: &'address str,
     /// `OK`, the error's reason, or [`CANCELLED`].
-    pub(crate) outcome: &'a str,
+    pub(crate) outcome: &'address str,
 }
 
-/// The outcome of a call whose caller gave up: its effect is unknown.
+/// The outcome of a request that the client cancelled. It may or may not have taken effect.
 pub(crate) const CANCELLED: &str = "CANCELLED";
 
 /// Whether a change that failed with this reason may have taken effect.
@@ -34,16 +36,16 @@ pub(crate) fn may_have_taken_effect(reason: Reason) -> bool {
     matches!(reason, Reason::OutcomeUnknown | Reason::DeadlineExceeded)
 }
 
-/// The limit of lines for a failed outcome. Each reason has its own, so that none suppresses the others. `None`: the
-/// call took effect, or may have.
-fn limit_of_failures(outcome: &str) -> Option<&'static LogLimit> {
+/// Returns the rate limit for entries with this outcome. Each error reason has a separate limit, so that one cannot
+/// suppress another. Requests that may have taken effect are not limited.
+fn rate_limit_for(outcome: &str) -> Option<&'static LogLimit> {
     static LIMITS: [LogLimit; Reason::ALL.len()] = [const { LogLimit::new() }; Reason::ALL.len()];
-    let failed = |reason: &Reason| reason.name() == outcome && !may_have_taken_effect(*reason);
-    Reason::ALL.iter().position(failed).map(|reason| &LIMITS[reason])
+    let is_match = |reason: &Reason| reason.name() == outcome && !may_have_taken_effect(*reason);
+    Reason::ALL.iter().position(is_match).map(|reason| &LIMITS[reason])
 }
 
 impl Drop for AuditEvent<'_> {
-    /// Writes the line, or counts it as skipped.
+    /// Logs the entry, or counts it as skipped if it is rate-limited.
     fn drop(&mut self) {
         let Self {
             who: Some(who),
@@ -54,23 +56,24 @@ impl Drop for AuditEvent<'_> {
         else {
             return;
         };
+
         let collection = shown_collection_name(self.collection);
-        let address = self.address.map(|a| a.to_string()).unwrap_or_default();
+        let address = self.address.map(|address| address.to_string()).unwrap_or_default();
         let is_denied = [Reason::Unauthenticated, Reason::PermissionDenied]
             .map(Reason::name)
             .contains(&outcome);
         if !is_denied && self.is_read {
             tracing::debug!(target: "audit", who, address, rpc, collection, outcome);
         } else if let Some(LogPermit { skipped }) =
-            limit_of_failures(outcome).map_or(Some(LogPermit::default()), LogLimit::try_acquire)
+            rate_limit_for(outcome).map_or(Some(LogPermit::default()), LogLimit::try_acquire)
         {
             tracing::info!(target: "audit", who, address, rpc, collection, outcome, skipped);
         }
     }
 }
 
-/// Logs a call that was refused before its message was read.
-pub(super) fn audit_refused<B>(request: &Request<B>, who: Option<&str>, error: &ApiError) {
+/// Logs a request that was rejected before its body was read.
+pub(super) fn audit_rejection<B>(request: &Request<B>, who: Option<&str>, error: &ApiError) {
     drop(AuditEvent {
         who,
         address: request.extensions().get::<ConnectInfo>().map(|info| info.address),

@@ -1,4 +1,4 @@
-//! Callers, their roles and their collections.
+//! Callers and their permissions: roles, collections and tenants.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -11,19 +11,19 @@ use omma_common::serve::client_network;
 
 use super::scope::Scope;
 
-/// What a caller may do. No role includes another.
+/// A set of permissions. No role includes another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// Search, and see what is stored.
+    /// Search and read stored data.
     Read,
-    /// Put and delete images.
+    /// Upsert and delete images.
     Write,
     /// Create and delete collections, and see the cluster's state.
     Admin,
 }
 
 impl Role {
-    /// The name in the file of keys.
+    /// Returns the role's name in the API key file.
     pub fn name(self) -> &'static str {
         match self {
             Role::Read => "read",
@@ -37,8 +37,9 @@ impl FromStr for Role {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let mut all = [Role::Read, Role::Write, Role::Admin].into_iter();
-        let role = all.find(|role| role.name() == text);
+        let role = [Role::Read, Role::Write, Role::Admin]
+            .into_iter()
+            .find(|role| role.name() == text);
         role.ok_or_else(|| format!("{text:?} is not a role; the roles are read, write and admin"))
     }
 }
@@ -46,21 +47,21 @@ impl FromStr for Role {
 /// The collections that a caller may use.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Collections {
-    /// All, including future ones.
+    /// All collections, including future ones.
     All,
-    /// Those with these names.
+    /// Only the collections with these names.
     Named(BTreeSet<String>),
 }
 
 impl Collections {
-    /// Parses names, or `*` alone. The error names the invalid text.
+    /// Parses a list of collection names, or a single `*` for all collections.
     pub(crate) fn parse<'a>(names: impl Iterator<Item = &'a str>) -> Result<Self, String> {
         let names: BTreeSet<String> = names.map(str::to_owned).collect();
         if names.contains("*") {
             return if names.len() == 1 {
                 Ok(Self::All)
             } else {
-                Err("* stands alone".to_owned())
+                Err("* cannot be combined with collection names".to_owned())
             };
         }
         for name in &names {
@@ -70,26 +71,26 @@ impl Collections {
     }
 }
 
-/// Checks the name of a tenant in credentials.
+/// Validates the tenant name of an API key or token.
 pub(super) fn parse_tenant(name: &str) -> Result<String, String> {
     check_collection_name(name)
         .map(|()| name.to_owned())
         .map_err(|problem| format!("the tenant {name:?} {problem}"))
 }
 
-/// An authenticated caller, or one where credentials are not required.
+/// The identity and permissions of the sender of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Caller {
-    /// Name for the audit log and for limits: `key:ID` or `jwt:SUBJECT`. `None` if credentials are not required.
+    /// The name for the audit log and for limits: `key:ID` or `jwt:SUBJECT`. `None` if authentication is disabled.
     pub(crate) name: Option<String>,
     pub(crate) roles: BTreeSet<Role>,
     pub(crate) collections: Collections,
-    /// All callers of one tenant are one client.
+    /// All callers of a tenant share the limits of one client.
     pub(crate) tenant: Option<String>,
 }
 
 impl Caller {
-    /// A caller where credentials are not required.
+    /// Returns a caller with all permissions, for use when authentication is disabled.
     pub(crate) fn unrestricted() -> Self {
         let roles = [Role::Read, Role::Write, Role::Admin].into();
         Self {
@@ -100,7 +101,8 @@ impl Caller {
         }
     }
 
-    /// The caller of a method that needs no credentials. It has no other rights.
+    /// Returns a caller without permissions, for RPCs that need no credentials.
+    // RENAME: anonymous
     pub(crate) fn without_rights() -> Self {
         Self {
             name: None,
@@ -110,7 +112,7 @@ impl Caller {
         }
     }
 
-    /// A hash of the caller's name and of `context`, which is the same in all coordinators.
+    /// Returns a hash of the caller's name and `context` that is the same on all coordinators.
     pub(crate) fn stable_hash(&self, context: &str) -> u64 {
         let name = self.name.as_deref().unwrap_or_default();
         let hash = blake3::Hasher::new()
@@ -123,18 +125,19 @@ impl Caller {
             .map_or(0, |bytes| u64::from_le_bytes(*bytes))
     }
 
-    /// Whether the caller's roles hold for the whole cluster.
+    /// Whether the caller's roles apply to the whole cluster.
     pub(crate) fn has_all_collections(&self) -> bool {
         self.collections == Collections::All
     }
 
-    /// Whether the caller is an admin of all collections. Only the limits of the cluster apply to such a caller, not those of
-    /// a tenant. Tenant limits depend on the order of arrival, so they could reject the restore of a valid backup.
+    /// Whether the caller is an admin of all collections. Only the limits of the cluster apply to such a caller, not
+    /// those of a tenant. Tenant limits depend on the order of arrival, so they could reject the restore of a valid
+    /// backup.
     pub(crate) fn is_cluster_admin(&self) -> bool {
         self.has_all_collections() && self.roles.contains(&Role::Admin)
     }
 
-    /// The collections that the caller's credentials name. Empty for credentials that cover all collections.
+    /// Returns the collections that the credentials list. Empty if they cover all collections.
     pub(crate) fn named_collections(&self) -> Vec<String> {
         match &self.collections {
             Collections::All => Vec::new(),
@@ -142,7 +145,7 @@ impl Caller {
         }
     }
 
-    /// The tenant of a collection that this caller creates without choosing one; empty without credentials.
+    /// Returns the default tenant of a collection that this caller creates. Empty if authentication is disabled.
     pub(crate) fn tenant_for<'a>(&'a self, collection: &'a str) -> &'a str {
         match (&self.tenant, &self.collections) {
             (Some(tenant), _) => tenant,
@@ -155,14 +158,15 @@ impl Caller {
         if self.roles.contains(&role) {
             return Ok(());
         }
-        let text = format!(
-            "this call needs the role {}, which these credentials do not have",
+        let message = format!(
+            "this request needs the role {}, which these credentials do not have",
             role.name()
         );
-        Err(ApiError::new(Reason::PermissionDenied, text).with("role", role.name()))
+        Err(ApiError::new(Reason::PermissionDenied, message).with("role", role.name()))
     }
 
-    /// Whether the caller may know that the collection exists.
+    /// Returns whether the caller's roles apply to `collection`. Other callers must not learn that it exists.
+    // RENAME: can_access
     pub(crate) fn may_see(&self, collection: &str) -> bool {
         match &self.collections {
             Collections::All => true,
@@ -170,39 +174,44 @@ impl Caller {
         }
     }
 
-    /// Checks the caller's right to a collection that a request calls `asked`.
-    pub(crate) fn authorise_collection(&self, collection: &str, asked: &str) -> Result<(), ApiError> {
+    /// Checks that the caller has access to `collection`. `requested_name` is the name or alias in the request.
+    pub(crate) fn authorize_collection(&self, collection: &str, requested_name: &str) -> Result<(), ApiError> {
         if self.may_see(collection) {
             return Ok(());
         }
-        // The error does not tell whether the collection exists, nor which one has the alias.
-        let name = shown_collection_name(asked);
-        let text = format!("these credentials are not for the collection {name:?}");
-        Err(ApiError::new(Reason::PermissionDenied, text).with("collection", name))
+
+        // The error must not reveal whether the collection exists, or what an alias points to.
+        let name = shown_collection_name(requested_name);
+        let message = format!("these credentials do not grant access to the collection {name:?}");
+        Err(ApiError::new(Reason::PermissionDenied, message).with("collection", name))
     }
 
-    /// Checks the caller's right to what a message is about. For aliases see [`crate::context::Context::authorise`].
-    pub(crate) fn authorise(&self, scope: &Scope<'_>) -> Result<(), ApiError> {
+    /// Checks that the caller has access to `scope`. Unlike [`crate::context::Context::authorize`], it resolves no
+    /// aliases.
+    pub(crate) fn authorize(&self, scope: &Scope<'_>) -> Result<(), ApiError> {
         match scope {
             Scope::Collection(name) | Scope::CollectionOrAlias(name) | Scope::Pinned(name, _) => {
-                self.authorise_collection(name, name)
+                self.authorize_collection(name, name)
             }
             Scope::Cluster if self.has_all_collections() => Ok(()),
             Scope::Cluster => {
-                let text = "this call is about the whole cluster, and these credentials are for some collections only";
-                Err(ApiError::new(Reason::PermissionDenied, text))
+                let message =
+                    "this request affects the whole cluster, but these credentials only cover some collections";
+                Err(ApiError::new(Reason::PermissionDenied, message))
             }
-            // Checked when the name arrives, or the answer has only what the caller may see.
+            // The handler checks access itself, or filters its response.
             Scope::Deferred => Ok(()),
         }
     }
 }
 
-/// A client: a hash of the caller's tenant, or else of its name, or of its network if credentials are not required.
+/// The unit of fair sharing: a hash of the caller's tenant, or otherwise of its name, or otherwise of its network
+/// address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct ClientId(pub(crate) u64);
 
 impl ClientId {
+    // RENAME: new
     pub(crate) fn of(caller: &Caller, address: Option<SocketAddr>) -> Self {
         if let Some(tenant) = &caller.tenant {
             return Self(omma_common::tenant::id(tenant));
@@ -223,35 +232,38 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_are_told_apart_by_name_or_else_by_address() {
-        let named = |name: &str| Caller {
+    fn clients_are_identified_by_tenant_name_or_address() {
+        let named_caller = |name: &str| Caller {
             name: Some(name.into()),
             ..Caller::unrestricted()
         };
-        let at = |text: &str| Some(text.parse().unwrap());
+        let address = |text: &str| Some(text.parse().unwrap());
         assert_eq!(
-            ClientId::of(&named("a"), at("1.1.1.1:1")),
-            ClientId::of(&named("a"), at("2.2.2.2:2"))
+            ClientId::of(&named_caller("a"), address("1.1.1.1:1")),
+            ClientId::of(&named_caller("a"), address("2.2.2.2:2"))
         );
-        assert_ne!(ClientId::of(&named("a"), None), ClientId::of(&named("b"), None));
-        let of_acme = |name| {
+        assert_ne!(
+            ClientId::of(&named_caller("a"), None),
+            ClientId::of(&named_caller("b"), None)
+        );
+        let acme_client = |name| {
             ClientId::of(
                 &Caller {
                     tenant: Some("acme".into()),
-                    ..named(name)
+                    ..named_caller(name)
                 },
                 None,
             )
         };
-        assert_eq!(of_acme("a"), of_acme("b"));
+        assert_eq!(acme_client("a"), acme_client("b"));
         let unrestricted = Caller::unrestricted();
         assert_eq!(
-            ClientId::of(&unrestricted, at("1.1.1.1:1")),
-            ClientId::of(&unrestricted, at("1.1.1.1:2"))
+            ClientId::of(&unrestricted, address("1.1.1.1:1")),
+            ClientId::of(&unrestricted, address("1.1.1.1:2"))
         );
         assert_ne!(
-            ClientId::of(&unrestricted, at("1.1.1.1:1")),
-            ClientId::of(&unrestricted, at("1.1.1.2:1"))
+            ClientId::of(&unrestricted, address("1.1.1.1:1")),
+            ClientId::of(&unrestricted, address("1.1.1.2:1"))
         );
     }
 
@@ -266,33 +278,37 @@ mod tests {
     }
 
     #[test]
-    fn a_caller_stays_in_its_collections() {
-        let some = caller(&["a", "b"]);
-        assert!(some.authorise(&Scope::Collection("a")).is_ok());
-        for denied in [
+    fn a_caller_can_only_access_its_collections() {
+        let limited_caller = caller(&["a", "b"]);
+        assert!(limited_caller.authorize(&Scope::Collection("a")).is_ok());
+        for scope in [
             Scope::Collection("c"),
             Scope::Collection(""),
             Scope::Collection("*"),
             Scope::Cluster,
         ] {
             assert_eq!(
-                some.authorise(&denied).unwrap_err().reason,
+                limited_caller.authorize(&scope).unwrap_err().reason,
                 Reason::PermissionDenied,
-                "{denied:?}"
+                "{scope:?}"
             );
         }
-        let long = "c".repeat(1 << 20);
+        let long_name = "c".repeat(1 << 20);
         assert!(
-            some.authorise(&Scope::Collection(&long))
+            limited_caller
+                .authorize(&Scope::Collection(&long_name))
                 .unwrap_err()
                 .to_rpc_status()
                 .encoded_len()
                 < 1000
         );
-        let all = caller(&["*"]);
-        assert!(all.authorise(&Scope::Collection("c")).is_ok() && all.authorise(&Scope::Cluster).is_ok());
-        let none = caller(&[]);
-        assert!(none.authorise(&Scope::Collection("a")).is_err());
+        let global_caller = caller(&["*"]);
+        assert!(
+            global_caller.authorize(&Scope::Collection("c")).is_ok()
+                && global_caller.authorize(&Scope::Cluster).is_ok()
+        );
+        let empty_caller = caller(&[]);
+        assert!(empty_caller.authorize(&Scope::Collection("a")).is_err());
     }
 
     #[test]

@@ -1,13 +1,15 @@
-//! Inflates compressed requests (RFC 1952). Their size is known first, so that the limits apply before the work.
+//! Decompresses gzip requests (RFC 1952). The size is read from the trailer first, so that limits apply before any
+//! work.
 
 use std::io::Read;
 
 use omma_common::error::{ApiError, Reason};
 
-/// Deflate takes at least two bits for 258 bytes (RFC 1951).
+/// The maximum compression ratio of Deflate, which needs at least two bits for 258 bytes (RFC 1951).
 const MAX_RATIO: usize = 1032;
 
-/// The number of bytes that `compressed` claims to hold; 0 if it cannot hold so many, so that it is refused as damaged, not as too large.
+/// Returns the uncompressed size from the gzip trailer. Returns 0 for an impossible size, so that the request is
+/// rejected as corrupt rather than as too large.
 pub(crate) fn declared_size(compressed: &[u8]) -> usize {
     let size = compressed
         .last_chunk()
@@ -15,20 +17,22 @@ pub(crate) fn declared_size(compressed: &[u8]) -> usize {
     if size / MAX_RATIO <= compressed.len() { size } else { 0 }
 }
 
-/// Appends the content to `into`, and never more than its [`declared_size`]. Fails unless it is one whole member of that size.
-pub(crate) fn inflate(compressed: &[u8], mut into: Vec<u8>) -> Result<Vec<u8>, ApiError> {
-    let start = into.len();
+/// Decompresses at most [`declared_size`] bytes, and appends them to `output`. Fails unless the input is exactly one
+/// gzip member of that size.
+pub(crate) fn inflate(compressed: &[u8], mut output: Vec<u8>) -> Result<Vec<u8>, ApiError> {
+    let start = output.len();
     let mut decoder = flate2::bufread::GzDecoder::new(compressed);
-    into.resize(start + declared_size(compressed), 0);
-    // The last read compares the checksum.
+    output.resize(start + declared_size(compressed), 0);
+
+    // The final read verifies the checksum.
     match decoder
-        .read_exact(&mut into[start..])
+        .read_exact(&mut output[start..])
         .and_then(|()| decoder.read(&mut [0]))
     {
-        Ok(0) if decoder.get_ref().is_empty() => Ok(into),
+        Ok(0) if decoder.get_ref().is_empty() => Ok(output),
         _ => Err(ApiError::new(
             Reason::InvalidArgument,
-            "the request is not valid gzip: compress it as one piece",
+            "the request is not valid gzip: it must consist of exactly one complete gzip member",
         )),
     }
 }
@@ -47,15 +51,21 @@ pub(crate) mod tests {
 
     #[test]
     fn only_one_whole_member_of_the_declared_size_is_inflated() {
-        let sound = gzip(b"content");
-        assert_eq!(inflate(&sound, b"its ".into()).unwrap(), b"its content");
+        let valid_gzip = gzip(b"content");
+        assert_eq!(inflate(&valid_gzip, b"its ".into()).unwrap(), b"its content");
         assert_eq!(inflate(&gzip(b""), Vec::new()).unwrap(), b"");
-        let with = |from_end: usize, byte| {
-            let mut changed = sound.clone();
-            changed[sound.len() - from_end] = byte;
-            changed
+        let with_byte = |from_end: usize, byte| {
+            let mut bytes = valid_gzip.clone();
+            bytes[valid_gzip.len() - from_end] = byte;
+            bytes
         };
-        for damaged in [with(4, 6), with(4, 8), with(5, 0), sound.repeat(2), Vec::new()] {
+        for damaged in [
+            with_byte(4, 6),
+            with_byte(4, 8),
+            with_byte(5, 0),
+            valid_gzip.repeat(2),
+            Vec::new(),
+        ] {
             assert!(inflate(&damaged, Vec::new()).is_err(), "{damaged:?}");
         }
     }

@@ -1,8 +1,7 @@
-//! Tokens of an identity provider (JWT, RFC 7519). A token needs a signature by a key of the key set, our audience, the
-//! configured issuer, and valid times. Only public-key signatures are accepted: never `none`, never a shared secret.
+//! Validates JSON Web Tokens (RFC 7519). A token must be signed with a key from the key set, have the configured issuer
+//! and audience, and be within its validity period. Only public-key algorithms are accepted, never `none` or HMAC.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 
 use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, KeyAlgorithm, PublicKeyUse};
 use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode, decode_header, get_current_timestamp};
@@ -12,26 +11,16 @@ use serde::Deserialize;
 
 use super::AccessError;
 use super::caller::{Caller, Collections, parse_tenant};
+use crate::config::JwtConfig;
 
 mod signatures;
 
-/// Tolerated clock difference, in seconds.
-const LEEWAY: u64 = 30;
-/// Longest subject, in bytes: it is written to logs.
-const MAX_SUBJECT: usize = 256;
-/// Most tokens whose owners are remembered.
-const MAX_CACHED: usize = 4096;
-
-/// Which tokens are accepted.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct JwtConfig {
-    /// `iss` must be this.
-    pub issuer: String,
-    /// `aud` must contain this.
-    pub audience: String,
-    /// File with the issuer's public keys, a JSON Web Key Set (RFC 7517).
-    pub jwks: PathBuf,
-}
+/// The tolerated clock skew.
+const LEEWAY_SECONDS: u64 = 30;
+/// The maximum length of the `sub` claim, which is written to logs.
+const MAX_SUBJECT_BYTES: usize = 256;
+/// The maximum number of validated tokens in the cache.
+const MAX_CACHED_TOKENS: usize = 4096;
 
 /// A JSON Web Key Set with keys of any kind.
 #[derive(Deserialize)]
@@ -45,13 +34,13 @@ struct TokenKey {
     key: DecodingKey,
 }
 
-/// Checks tokens.
-pub(crate) struct Tokens {
+/// Validates tokens against one version of the key set.
+pub(crate) struct TokenValidator {
     config: JwtConfig,
     keys: Vec<TokenKey>,
-    /// The owners of checked tokens, and when these expire, by the tokens' digests. Clients send the same token with
-    /// each call, and checking a signature costs about as much as all other work for a small search.
-    checked: Cache<blake3::Hash, (Caller, u64)>,
+    /// The caller and expiry time of each validated token, by its digest. Clients send the same token with every
+    /// request, and verifying a signature costs about as much as the rest of a small search.
+    cache: Cache<blake3::Hash, (Caller, u64)>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -70,50 +59,54 @@ struct Claims {
 }
 
 impl JwtConfig {
-    pub(super) fn watch(&self) -> Result<Reloadable<Tokens>, AccessError> {
+    pub(super) fn watch(&self) -> Result<Reloadable<TokenValidator>, AccessError> {
         let config = self.clone();
         Reloadable::watch_files(ReloadedFiles::KeySet, vec![self.jwks.clone()], move || config.load())
     }
 
-    fn load(&self) -> Result<Tokens, AccessError> {
+    fn load(&self) -> Result<TokenValidator, AccessError> {
         signatures::install();
-        let unusable = |problem: String| AccessError {
+        let file_error = |problem: String| AccessError {
             path: self.jwks.clone(),
             problem,
         };
-        let text = std::fs::read(&self.jwks).map_err(|e| unusable(e.to_string()))?;
-        let set: KeySet = serde_json::from_slice(&text).map_err(|e| unusable(e.to_string()))?;
+        let text = std::fs::read(&self.jwks).map_err(|error| file_error(error.to_string()))?;
+        let set: KeySet = serde_json::from_slice(&text).map_err(|error| file_error(error.to_string()))?;
+
         let count = set.keys.len();
         let mut keys = Vec::new();
-        let mut problem = None;
+        let mut first_problem = None;
         for key in set.keys {
-            match token_key(key) {
+            match parse_key(key) {
                 Ok(key) => keys.push(key),
                 // RFC 7517, section 5: keys that are unknown or for another use are ignored.
-                Err(why) => drop(problem.get_or_insert(why)),
+                Err(error) => {
+                    first_problem.get_or_insert(error);
+                }
             }
         }
+
         if keys.is_empty() {
-            let first = problem
+            let detail = first_problem
                 .map(|problem| format!("; the first {problem}"))
                 .unwrap_or_default();
-            return Err(unusable(format!("none of its {count} keys is usable{first}")));
+            return Err(file_error(format!("none of its {count} keys is usable{detail}")));
         }
-        if let Some(first) = problem {
+        if let Some(problem) = first_problem {
             let file = self.jwks.display();
             let ignored = count - keys.len();
-            tracing::warn!(%file, ignored, of = count, "keys of the key set are ignored; the first of them {first}");
+            tracing::warn!(%file, ignored, total = count, "ignored some keys of the key set; the first of them {problem}");
         }
-        Ok(Tokens {
+        Ok(TokenValidator {
             config: self.clone(),
             keys,
-            checked: Cache::new(MAX_CACHED),
+            cache: Cache::new(MAX_CACHED_TOKENS),
         })
     }
 }
 
-/// Converts a key, or says why it is not usable; the text continues the sentence "the key …".
-fn token_key(key: serde_json::Value) -> Result<TokenKey, String> {
+/// Parses a JSON Web Key. The error message completes the sentence "the key …".
+fn parse_key(key: serde_json::Value) -> Result<TokenKey, String> {
     let jwk: Jwk = serde_json::from_value(key).map_err(|_| "is of an unknown type".to_owned())?;
     if jwk
         .common
@@ -123,31 +116,37 @@ fn token_key(key: serde_json::Value) -> Result<TokenKey, String> {
     {
         return Err("is not for signatures".to_owned());
     }
-    let possible = match &jwk.algorithm {
+
+    let supported_algorithms = match &jwk.algorithm {
         AlgorithmParameters::RSA(_) => {
             use Algorithm::{PS256, PS384, PS512, RS256, RS384, RS512};
             vec![RS256, RS384, RS512, PS256, PS384, PS512]
         }
-        AlgorithmParameters::EllipticCurve(p) if p.curve == EllipticCurve::P256 => vec![Algorithm::ES256],
-        AlgorithmParameters::EllipticCurve(p) if p.curve == EllipticCurve::P384 => vec![Algorithm::ES384],
-        AlgorithmParameters::OctetKeyPair(p) if p.curve == EllipticCurve::Ed25519 => vec![Algorithm::EdDSA],
+        AlgorithmParameters::EllipticCurve(params) if params.curve == EllipticCurve::P256 => vec![Algorithm::ES256],
+        AlgorithmParameters::EllipticCurve(params) if params.curve == EllipticCurve::P384 => vec![Algorithm::ES384],
+        AlgorithmParameters::OctetKeyPair(params) if params.curve == EllipticCurve::Ed25519 => vec![Algorithm::EdDSA],
         AlgorithmParameters::OctetKey(_) => {
             return Err("is a shared secret; only public keys are accepted".to_owned());
         }
         _ => return Err("is of an unsupported type".to_owned()),
     };
-    let named = jwk.common.key_algorithm.as_ref().map(KeyAlgorithm::to_string);
-    let algorithms: Vec<_> = possible
+    let declared_algorithm = jwk.common.key_algorithm.as_ref().map(KeyAlgorithm::to_string);
+    let algorithms: Vec<_> = supported_algorithms
         .into_iter()
-        .filter(|a| named.as_ref().is_none_or(|name| *name == format!("{a:?}")))
+        .filter(|algorithm| {
+            declared_algorithm
+                .as_ref()
+                .is_none_or(|name| *name == format!("{algorithm:?}"))
+        })
         .collect();
     if algorithms.is_empty() {
         return Err(format!(
             "is for the algorithm {}, which its type does not support",
-            named.unwrap_or_default()
+            declared_algorithm.unwrap_or_default()
         ));
     }
-    let key = DecodingKey::from_jwk(&jwk).map_err(|e| format!("cannot be read: {e}"))?;
+
+    let key = DecodingKey::from_jwk(&jwk).map_err(|error| format!("cannot be read: {error}"))?;
     Ok(TokenKey {
         id: jwk.common.key_id.clone(),
         algorithms,
@@ -155,18 +154,19 @@ fn token_key(key: serde_json::Value) -> Result<TokenKey, String> {
     })
 }
 
-impl Tokens {
-    /// The owner of a token, or why it is invalid. The reason is only for the log.
-    pub(super) fn holder(&self, token: &str) -> Result<Caller, String> {
+impl TokenValidator {
+    /// Validates a token, and returns its caller. The error is meant for the log, and must not be sent to the client.
+    pub(super) fn authenticate(&self, token: &str) -> Result<Caller, String> {
         let digest = blake3::hash(token.as_bytes());
-        if let Some((holder, _)) = self
-            .checked
+        if let Some((caller, _)) = self
+            .cache
             .get(&digest)
-            .filter(|(_, until)| get_current_timestamp() < *until)
+            .filter(|(_, expires_at)| get_current_timestamp() < *expires_at)
         {
-            return Ok(holder);
+            return Ok(caller);
         }
-        let header = decode_header(token).map_err(|e| e.to_string())?;
+
+        let header = decode_header(token).map_err(|error| error.to_string())?;
         let key = self
             .key(header.kid.as_deref())
             .ok_or("the key set has no key with its kid")?;
@@ -174,19 +174,21 @@ impl Tokens {
         if !key.algorithms.contains(&header.alg) {
             return Err(format!("its key is not for {:?}", header.alg));
         }
-        let mut rules = Validation::new(header.alg);
-        rules.leeway = LEEWAY;
-        rules.validate_nbf = true;
-        rules.set_issuer(&[&self.config.issuer]);
-        rules.set_audience(&[&self.config.audience]);
-        rules.set_required_spec_claims(&["exp", "iss", "aud", "sub"]);
-        let claims = decode::<Claims>(token, &key.key, &rules)
-            .map_err(|e| e.to_string())?
+
+        let mut validation = Validation::new(header.alg);
+        validation.leeway = LEEWAY_SECONDS;
+        validation.validate_nbf = true;
+        validation.set_issuer(&[&self.config.issuer]);
+        validation.set_audience(&[&self.config.audience]);
+        validation.set_required_spec_claims(&["exp", "iss", "aud", "sub"]);
+        let claims = decode::<Claims>(token, &key.key, &validation)
+            .map_err(|error| error.to_string())?
             .claims;
-        if claims.sub.is_empty() || claims.sub.len() > MAX_SUBJECT || claims.sub.chars().any(char::is_control) {
+        if claims.sub.is_empty() || claims.sub.len() > MAX_SUBJECT_BYTES || claims.sub.chars().any(char::is_control) {
             return Err("its sub is not a valid name".to_owned());
         }
-        // The list may also have roles of other services.
+
+        // Unknown roles are ignored, because they may belong to other services.
         let roles: BTreeSet<_> = claims.omma_roles.iter().filter_map(|role| role.parse().ok()).collect();
         let collections = Collections::parse(claims.omma_collections.iter().map(String::as_str))?;
         let tenant = claims.omma_tenant.as_deref().map(parse_tenant).transpose()?;
@@ -196,16 +198,18 @@ impl Tokens {
             collections,
             tenant,
         };
-        self.checked
-            .insert(digest, (caller.clone(), (claims.exp as u64).saturating_add(LEEWAY)));
+        self.cache.insert(
+            digest,
+            (caller.clone(), (claims.exp as u64).saturating_add(LEEWAY_SECONDS)),
+        );
         Ok(caller)
     }
 
     fn key(&self, id: Option<&str>) -> Option<&TokenKey> {
         match (id, self.keys.as_slice()) {
             (Some(id), keys) => keys.iter().find(|key| key.id.as_deref() == Some(id)),
-            // Without an id, the key is clear only if there is just one.
-            (None, [only]) => Some(only),
+            // A token without a key ID is only unambiguous if there is a single key.
+            (None, [key]) => Some(key),
             (None, _) => None,
         }
     }

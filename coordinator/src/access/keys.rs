@@ -1,8 +1,7 @@
 //! API keys: a file with one hashed key per line.
 //!
-//! A key is `omma.ID.SECRET` with a secret of 256 random bits. The file has the SHA-256 of the whole key. Slow, salted
-//! hashes protect passwords, which can be guessed. 256 random bits cannot be guessed, and a fast hash costs nothing per
-//! call.
+//! A key has the form `omma.ID.SECRET`, where the secret is 256 random bits. The file stores the SHA-256 of the whole
+//! key. Unlike a password, such a secret cannot be guessed, so it needs no slow, salted hash.
 //!
 //! ```text
 //! # id   hash           roles       collections  expires               tenant, if any
@@ -10,7 +9,7 @@
 //! ops    sha256:99a1…   admin       *            never
 //! ```
 //!
-//! Several lines may have the same id: to replace a key, add the new one and remove the old one later.
+//! Several lines may have the same ID. To rotate a key, add the new one first and remove the old one later.
 
 use std::path::Path;
 use std::time::SystemTime;
@@ -28,7 +27,7 @@ use super::caller::{Caller, Collections, Role, parse_tenant};
 const PREFIX: &str = "omma.";
 const HASH_PREFIX: &str = "sha256:";
 
-/// Why a key cannot be made.
+/// The error for invalid arguments to [`new_key`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("cannot create a key: {0}")]
 pub struct InvalidKey(String);
@@ -38,15 +37,16 @@ pub struct InvalidKey(String);
 pub struct NewKey {
     /// The secret key. It cannot be recovered from the line.
     pub key: String,
-    /// The line for the file of keys.
+    /// The line to add to the API key file.
     pub line: String,
 }
 
 impl NewKey {
-    /// Lets a key that has no tenant yet belong to this one.
+    /// Assigns the key to a tenant. Must be called at most once.
     ///
     /// # Errors
-    /// If the name is invalid.
+    /// Fails if the tenant name is invalid.
+    // RENAME: with_tenant
     pub fn of_tenant(self, tenant: &str) -> Result<Self, InvalidKey> {
         Ok(Self {
             line: format!("{} {}", self.line, parse_tenant(tenant).map_err(InvalidKey)?),
@@ -55,10 +55,10 @@ impl NewKey {
     }
 }
 
-/// Makes a key for `id`, with an optional expiry. `collections` are names, or `*` alone.
+/// Generates an API key. `collections` is a list of names, or a single `*` for all collections.
 ///
 /// # Errors
-/// If the id or a collection name is invalid, or there is no role.
+/// Fails if the ID or a collection name is invalid, or if `roles` is empty.
 pub fn new_key(
     id: &str,
     roles: &[Role],
@@ -73,14 +73,14 @@ pub fn new_key(
         |time| humantime::format_rfc3339_seconds(time).to_string(),
     );
     let columns: [&str; 5] = [id, &hash(&key), &roles.join(","), &collections.join(","), &expires];
-    entry(&columns).map_err(InvalidKey)?;
+    parse_entry(&columns).map_err(InvalidKey)?;
     Ok(NewKey {
         key,
         line: columns.join(" "),
     })
 }
 
-/// The hash of a key as in the file.
+/// Returns the hash of a key in the format of the key file.
 fn hash(key: &str) -> String {
     Sha256::digest(key)
         .iter()
@@ -100,7 +100,7 @@ struct Entry {
     caller: Caller,
 }
 
-/// The keys of a file.
+/// The entries of an API key file.
 #[derive(Debug, Default)]
 pub(crate) struct Keys(Vec<Entry>);
 
@@ -111,7 +111,7 @@ impl Keys {
     }
 
     fn load(path: &Path) -> Result<Self, AccessError> {
-        let text = std::fs::read_to_string(path).map_err(|e| e.to_string());
+        let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
         text.and_then(|text| Self::parse(&text)).map_err(|problem| AccessError {
             path: path.to_owned(),
             problem,
@@ -123,7 +123,7 @@ impl Keys {
         for (i, line) in text.lines().enumerate() {
             let columns: Vec<&str> = line.split('#').next().unwrap_or_default().split_whitespace().collect();
             if !columns.is_empty() {
-                entries.push(entry(&columns).map_err(|problem| {
+                entries.push(parse_entry(&columns).map_err(|problem| {
                     format!(
                         "line {}: {problem}; a line is ID sha256:HASH ROLES COLLECTIONS EXPIRES [TENANT]",
                         i + 1
@@ -134,15 +134,15 @@ impl Keys {
         Ok(Self(entries))
     }
 
-    /// The owner of a key; `None` if it is unknown or has expired.
-    pub(super) fn holder(&self, key: &str) -> Option<Caller> {
+    /// Returns the caller that a key belongs to, or `None` if the key is unknown or has expired.
+    pub(super) fn authenticate(&self, key: &str) -> Option<Caller> {
         let (id, _) = key.strip_prefix(PREFIX)?.split_once('.')?;
-        let given = hash(key);
+        let key_hash = hash(key);
         let now = SystemTime::now();
-        // Ids are not secret. Hashes are compared in constant time.
-        let same = |entry: &&Entry| entry.id == id && bool::from(entry.hash.as_bytes().ct_eq(given.as_bytes()));
-        // The last line counts, so that a line that is appended can prolong or restrict a key.
-        let entry = self.0.iter().rfind(same)?;
+        // IDs are not secret, but hashes must be compared in constant time.
+        let is_match = |entry: &&Entry| entry.id == id && bool::from(entry.hash.as_bytes().ct_eq(key_hash.as_bytes()));
+        // The last matching line wins, so that appending a line can extend or restrict a key.
+        let entry = self.0.iter().rfind(is_match)?;
         entry
             .expires
             .is_none_or(|expires| now < expires)
@@ -150,22 +150,24 @@ impl Keys {
     }
 }
 
-fn entry(columns: &[&str]) -> Result<Entry, String> {
+fn parse_entry(columns: &[&str]) -> Result<Entry, String> {
     let Some((&[id, hash, roles, collections, expires], tenant @ ([] | [_]))) = columns.split_first_chunk() else {
         return Err("it does not have five or six columns".to_owned());
     };
     let tenant = tenant.first().copied().map(parse_tenant).transpose()?;
-    check_collection_name(id).map_err(|problem| format!("the id {id:?} {problem}"))?;
+    check_collection_name(id).map_err(|problem| format!("the ID {id:?} {problem}"))?;
+
     let hash = hash.to_lowercase();
     let is_hex = |hex: &str| hex.len() == 64 && hex.bytes().all(|digit| digit.is_ascii_hexdigit());
     if !hash.strip_prefix(HASH_PREFIX).is_some_and(is_hex) {
-        return Err("the hash is not sha256: and 64 hex digits".to_owned());
+        return Err("the hash must be sha256: followed by 64 hex digits".to_owned());
     }
+
     let roles = roles.split(',').map(str::parse).collect::<Result<_, _>>()?;
     let collections = Collections::parse(collections.split(','))?;
     let expires = match expires {
         "never" => None,
-        time => Some(humantime::parse_rfc3339(time).map_err(|e| format!("{time:?} is not a valid time: {e}"))?),
+        time => Some(humantime::parse_rfc3339(time).map_err(|error| format!("{time:?} is not a valid time: {error}"))?),
     };
     let caller = Caller {
         name: Some(format!("key:{id}")),
@@ -192,67 +194,70 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_known_by_its_line_alone() {
-        let one = key("a", None);
-        let two = key("b", None);
-        let again = key("a", None);
-        let keys = Keys::parse(&format!("# keys\n\n{}\n{}  # the second\n", one.line, two.line)).unwrap();
-        let caller = keys.holder(&one.key).unwrap();
+    fn only_keys_in_the_file_are_accepted() {
+        let key_a = key("a", None);
+        let key_b = key("b", None);
+        let other_key_a = key("a", None);
+        let keys = Keys::parse(&format!("# keys\n\n{}\n{}  # the second\n", key_a.line, key_b.line)).unwrap();
+        let caller = keys.authenticate(&key_a.key).unwrap();
         assert_eq!(caller.name.as_deref(), Some("key:a"));
         assert!(caller.check_role(Role::Write).is_ok() && caller.check_role(Role::Admin).is_err());
         assert!(caller.may_see("photos") && !caller.may_see("shop"));
-        assert_eq!(keys.holder(&two.key).unwrap().name.as_deref(), Some("key:b"));
-        assert_eq!(keys.holder(&again.key), None, "same id, other secret");
-        for bad in [
+        assert_eq!(keys.authenticate(&key_b.key).unwrap().name.as_deref(), Some("key:b"));
+        assert_eq!(keys.authenticate(&other_key_a.key), None, "same id, other secret");
+        for invalid_value in [
             "",
             "omma.",
             "omma.a",
             "omma.a.",
             "omma.a.x",
-            &one.key[..one.key.len() - 1],
-            &one.line,
+            &key_a.key[..key_a.key.len() - 1],
+            &key_a.line,
         ] {
-            assert_eq!(keys.holder(bad), None, "{bad}");
+            assert_eq!(keys.authenticate(invalid_value), None, "{invalid_value}");
         }
         assert!(
-            !one.line.contains(one.key.rsplit('.').next().unwrap()),
+            !key_a.line.contains(key_a.key.rsplit('.').next().unwrap()),
             "the line must not hold the secret"
         );
     }
 
     #[test]
-    fn an_old_and_a_new_key_of_one_id_are_both_good() {
+    fn two_keys_with_the_same_id_are_both_valid() {
         let old = key("a", None);
         let new = key("a", None);
         let keys = Keys::parse(&format!("{}\n{}", old.line, new.line)).unwrap();
-        assert!(keys.holder(&old.key).is_some() && keys.holder(&new.key).is_some());
+        assert!(keys.authenticate(&old.key).is_some() && keys.authenticate(&new.key).is_some());
     }
 
     #[test]
-    fn the_last_line_of_a_key_counts() {
-        let ended = key("a", Some(SystemTime::now() - Duration::from_secs(60)));
-        let (line, _) = ended.line.rsplit_once(' ').unwrap();
-        let endless = format!("{line} never");
-        for (first, last, is_good) in [(&ended.line, &endless, true), (&endless, &ended.line, false)] {
+    fn the_last_line_of_a_key_wins() {
+        let expired_key = key("a", Some(SystemTime::now() - Duration::from_secs(60)));
+        let (line, _) = expired_key.line.rsplit_once(' ').unwrap();
+        let permanent_line = format!("{line} never");
+        for (first, last, is_valid) in [
+            (&expired_key.line, &permanent_line, true),
+            (&permanent_line, &expired_key.line, false),
+        ] {
             let keys = Keys::parse(&format!("{first}\n{last}")).unwrap();
-            assert_eq!(keys.holder(&ended.key).is_some(), is_good, "{last}");
+            assert_eq!(keys.authenticate(&expired_key.key).is_some(), is_valid, "{last}");
         }
     }
 
     #[test]
-    fn expired_keys_are_refused() {
+    fn expired_keys_are_rejected() {
         let now = SystemTime::now();
-        let gone = key("a", Some(now - Duration::from_secs(60)));
-        let good = key("b", Some(now + Duration::from_secs(60)));
-        let keys = Keys::parse(&format!("{}\n{}", gone.line, good.line)).unwrap();
-        assert!(keys.holder(&gone.key).is_none() && keys.holder(&good.key).is_some());
+        let expired_key = key("a", Some(now - Duration::from_secs(60)));
+        let valid_key = key("b", Some(now + Duration::from_secs(60)));
+        let keys = Keys::parse(&format!("{}\n{}", expired_key.line, valid_key.line)).unwrap();
+        assert!(keys.authenticate(&expired_key.key).is_none() && keys.authenticate(&valid_key.key).is_some());
     }
 
     #[test]
-    fn a_bad_line_is_named() {
-        let good = key("a", None).line;
-        let mut columns: Vec<&str> = good.split(' ').collect();
-        for (column, bad) in [
+    fn errors_include_the_line_number() {
+        let valid_key = key("a", None).line;
+        let mut columns: Vec<&str> = valid_key.split(' ').collect();
+        for (column, invalid_value) in [
             (0, "A"),
             (1, "sha256:00"),
             (1, "00"),
@@ -261,18 +266,18 @@ mod tests {
             (3, "A"),
             (4, "soon"),
         ] {
-            let kept = std::mem::replace(&mut columns[column], bad);
-            let problem = Keys::parse(&format!("{good}\n{}", columns.join(" "))).unwrap_err();
+            let original = std::mem::replace(&mut columns[column], invalid_value);
+            let problem = Keys::parse(&format!("{valid_key}\n{}", columns.join(" "))).unwrap_err();
             assert!(problem.starts_with("line 2: "), "{problem}");
-            columns[column] = kept;
+            columns[column] = original;
         }
-        for short in [1, 2, 3, 4] {
-            assert!(Keys::parse(&columns[..short].join(" ")).is_err());
+        for column_count in [1, 2, 3, 4] {
+            assert!(Keys::parse(&columns[..column_count].join(" ")).is_err());
         }
         assert!(
             ["A", "acme more"]
                 .iter()
-                .all(|rest| Keys::parse(&format!("{good} {rest}")).is_err())
+                .all(|rest| Keys::parse(&format!("{valid_key} {rest}")).is_err())
         );
     }
 

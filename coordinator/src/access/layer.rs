@@ -1,5 +1,5 @@
-//! The layer that every call of the public API passes: it identifies the caller, checks its rights, and applies the
-//! limits per client.
+//! The middleware in front of the public API. It authenticates the caller, checks its roles, and applies the per-client
+//! limits.
 
 use std::sync::Arc;
 
@@ -12,101 +12,107 @@ use tower::ServiceExt;
 use tower::util::{BoxCloneSyncService, service_fn};
 
 use super::Access;
-use super::audit::audit_refused;
-use super::call_time::CallTime;
+use super::audit::audit_rejection;
 use super::caller::{Caller, ClientId, Role};
-use super::limits::{ClientLimits, RequestMemory};
-use super::messages::Admission;
+use super::limiters::{ClientLimits, RequestMemory};
+use super::messages::BodyAdmission;
+use super::request_timeout::RequestTimeout;
 use crate::metrics::count_request;
 
-/// The health check has nothing confidential, and the probes of an orchestrator have no credentials.
-const OPEN: &str = "/grpc.health.v1.Health/Check";
-/// Calls that need credentials, but no role.
-const FOR_ANY_CALLER: [&str; 2] = [
+/// The only RPC that needs no credentials. It reveals nothing confidential, and orchestrator probes cannot
+/// authenticate.
+const HEALTH_CHECK_PATH: &str = "/grpc.health.v1.Health/Check";
+/// RPCs that need credentials, but no role.
+const PATHS_WITHOUT_ROLE: [&str; 2] = [
     "/grpc.health.v1.Health/Watch",
     "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
 ];
-const ENCODING: &str = "grpc-encoding";
+const ENCODING_HEADER: &str = "grpc-encoding";
 
-/// What each admitted request has, as an extension.
+/// The caller and the reserved resources of an admitted request, stored in its extensions.
 #[derive(Debug, Clone)]
-pub(crate) struct Admitted {
+pub(crate) struct AdmittedRequest {
     pub(crate) caller: Arc<Caller>,
     pub(crate) client: ClientId,
     pub(crate) memory: RequestMemory,
-    /// Counts it among the concurrent requests.
+    /// Counts the request against `--max-requests`.
     pub(crate) permit: Arc<QuotaGuard>,
 }
 
-/// The admission layer.
+/// A tower layer that performs authentication and admission control.
 #[derive(Debug, Clone)]
 pub(crate) struct AdmissionLayer {
     pub(crate) access: Access,
     pub(crate) limits: Arc<ClientLimits>,
-    /// The roles of which the call with a path needs one; `None` if Omma has no such call.
+    /// Returns the roles that each grant access to the RPC at a path, or `None` for an unknown RPC.
+    // RENAME: roles_for_path
     pub(crate) roles_of: fn(&str) -> Option<&'static [Role]>,
 }
 
 impl AdmissionLayer {
-    /// Returns the caller if it may make this call.
+    /// Authenticates the caller, and checks that it has a role for the RPC.
     fn authenticate(&self, request: &Request<Body>) -> Result<Arc<Caller>, ApiError> {
         if !self.access.requires_credentials() {
             return self.access.caller(request.headers());
         }
         let path = request.uri().path();
-        if path == OPEN {
+        if path == HEALTH_CHECK_PATH {
             return Ok(Arc::new(Caller::without_rights()));
         }
+
         let roles = (self.roles_of)(path);
-        if roles.is_none() && !FOR_ANY_CALLER.contains(&path) {
-            // The error does not contain the path, because a stranger's may be long.
+        if roles.is_none() && !PATHS_WITHOUT_ROLE.contains(&path) {
+            // The error omits the path, because an unauthenticated client could make it very long.
             return Err(ApiError::new(
                 Reason::PermissionDenied,
                 "unknown method: check the client's version",
             ));
         }
+
         let caller = self.access.caller(request.headers());
-        let caller = caller.inspect_err(|e| audit_refused(request, Some("unknown"), e))?;
-        if let Some([usual, others @ ..]) = roles
-            && others.iter().all(|other| caller.check_role(*other).is_err())
+        let caller = caller.inspect_err(|error| audit_rejection(request, Some("unknown"), error))?;
+        if let Some([primary_role, other_roles @ ..]) = roles
+            && other_roles.iter().all(|role| caller.check_role(*role).is_err())
         {
             caller
-                .check_role(*usual)
-                .inspect_err(|e| audit_refused(request, caller.name.as_deref(), e))?;
+                .check_role(*primary_role)
+                .inspect_err(|error| audit_rejection(request, caller.name.as_deref(), error))?;
         }
         Ok(caller)
     }
 
-    /// Adds [`Admitted`] to a request that may be served, and returns what admits its messages.
-    async fn admit(&self, request: &mut Request<Body>) -> Result<Admission, ApiError> {
+    /// Admits a request, and adds an [`AdmittedRequest`] to its extensions. Returns the admission control for its body.
+    async fn admit(&self, request: &mut Request<Body>) -> Result<BodyAdmission, ApiError> {
         let caller = self.authenticate(request)?;
         let address = request.extensions().get::<ConnectInfo>().map(|info| info.address);
         let client = ClientId::of(&caller, address);
-        let count = |rejection: &ApiError| count_request(caller.tenant.as_deref(), rejection.reason.name());
-        let permit = Arc::new(self.limits.admit(client).await.inspect_err(count)?);
+        let count_rejection = |rejection: &ApiError| count_request(caller.tenant.as_deref(), rejection.reason.name());
+        let permit = Arc::new(self.limits.admit(client).await.inspect_err(count_rejection)?);
         let memory = RequestMemory::new(&self.limits, client);
-        request.extensions_mut().insert(Admitted {
+        request.extensions_mut().insert(AdmittedRequest {
             caller,
             client,
             memory: memory.clone(),
             permit,
         });
+
         let is_gzip = request
             .headers()
-            .get(ENCODING)
+            .get(ENCODING_HEADER)
             .is_some_and(|encoding| encoding == "gzip");
         if is_gzip {
-            request.headers_mut().remove(ENCODING);
+            request.headers_mut().remove(ENCODING_HEADER);
         }
+
         let path = request.uri().path();
         let roles = (self.roles_of)(path);
-        let message = roles.map(|_| format!("{}Request", path.rsplit('/').next().unwrap_or_default()).into());
+        let message_type = roles.map(|_| format!("{}Request", path.rsplit('/').next().unwrap_or_default()).into());
         let is_read = roles.is_some_and(|roles| roles.starts_with(&[Role::Read]));
-        Ok(Admission {
+        Ok(BodyAdmission {
             limits: self.limits.clone(),
             client,
             memory,
-            message,
+            message_type,
             is_read,
             is_gzip,
         })
@@ -127,26 +133,29 @@ where
             let layer = layer.clone();
             let inner = inner.clone();
             async move {
-                let (memory, admission) = match layer.admit(&mut request).await {
-                    Ok(admission) => (admission.memory.clone(), admission),
+                let admission = match layer.admit(&mut request).await {
+                    Ok(admission) => admission,
                     Err(error) => return Ok(error.to_status().into_http()),
                 };
-                let time = CallTime::new(request.headers(), layer.limits.time);
-                request.extensions_mut().insert(time);
-                let request = request.map(|body| admission.of_body(body));
-                let Ok(answer) = tokio::time::timeout(time.allowed(), inner.oneshot(request)).await else {
+                let memory = admission.memory.clone();
+
+                let timeout = RequestTimeout::new(request.headers(), layer.limits.max_request_time);
+                request.extensions_mut().insert(timeout);
+                let request = request.map(|body| admission.wrap_body(body));
+                let Ok(response) = tokio::time::timeout(timeout.duration(), inner.oneshot(request)).await else {
                     let error = ApiError::new(
                         Reason::DeadlineExceeded,
-                        "the request was not received and answered in time",
+                        "the request was not received and processed in time",
                     );
-                    return Ok(time.explain(error).to_status().into_http());
+                    return Ok(timeout.explain(error).to_status().into_http());
                 };
-                memory.hold_fields(None);
-                let mut answer = hold_until_sent(answer?, memory);
-                answer
+
+                memory.set_field_permits(None);
+                let mut response = hold_until_sent(response?, memory);
+                response
                     .headers_mut()
                     .insert("grpc-accept-encoding", HeaderValue::from_static("gzip,identity"));
-                Ok(answer)
+                Ok(response)
             }
         }))
     }

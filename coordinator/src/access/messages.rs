@@ -1,7 +1,8 @@
 //! Admits the messages of a request body before they are decoded.
 //!
-//! A message reserves its bytes as soon as its length is known. But the time and the memory that it takes afterwards, here and on the
-//! shard nodes, follow from its fields. So it stays encoded until its client has few enough of those under way.
+//! Memory for a message is reserved as soon as its length is known. However, the cost of decoding and processing it
+//! depends on its number of protobuf fields rather than on its length. A message therefore stays encoded until its
+//! client has acquired a permit for each field.
 
 use std::sync::Arc;
 
@@ -17,91 +18,95 @@ use tonic::body::Body;
 
 use super::caller::ClientId;
 use super::gzip;
-use super::limits::{ClientLimits, MIN_COUNTED_BYTES, RequestMemory};
+use super::limiters::{ClientLimits, MIN_COUNTED_BYTES, RequestMemory};
 
-/// Bytes of the header of each gRPC message: a compression flag and the length.
+/// The size of a gRPC message header, which has a compression flag and the length.
 const HEADER_BYTES: usize = 5;
-/// A message with so few fields never waits.
-const FEW_FIELDS: usize = 256;
+/// A message with at most this many fields needs no permits.
+const MAX_FIELDS_WITHOUT_PERMITS: usize = 256;
 
 /// Admits the messages of one request.
-pub(super) struct Admission {
+pub(super) struct BodyAdmission {
     pub(super) limits: Arc<ClientLimits>,
     pub(super) client: ClientId,
     pub(super) memory: RequestMemory,
-    /// The name of their type; `None` for health checks and reflection, whose messages are small.
-    pub(super) message: Option<Arc<str>>,
+    /// The name of the protobuf type. `None` for health checks and reflection, whose messages are small.
+    pub(super) message_type: Option<Arc<str>>,
     pub(super) is_read: bool,
-    /// Compressed messages are gzip, and are passed on inflated.
+    /// Whether compressed messages use gzip. They are decompressed before they are passed on.
     pub(super) is_gzip: bool,
 }
 
-impl Admission {
-    /// The same body, with a frame for each admitted message.
-    pub(super) fn of_body(self, body: Body) -> Body {
-        let start = (self, body, BytesMut::new(), true);
-        let frames = futures::stream::try_unfold(start, |(own, mut body, mut arrived, is_first)| async move {
-            let message = own.next(&mut body, &mut arrived, is_first).await?;
-            Ok::<_, Status>((!message.is_empty()).then(|| (Frame::data(message), (own, body, arrived, false))))
+impl BodyAdmission {
+    /// Wraps `body`, so that it yields one frame for each admitted message.
+    pub(super) fn wrap_body(self, body: Body) -> Body {
+        let state = (self, body, BytesMut::new(), true);
+        let frames = futures::stream::try_unfold(state, |(admission, mut body, mut buffer, is_first)| async move {
+            let message = admission.next_message(&mut body, &mut buffer, is_first).await?;
+            Ok::<_, Status>((!message.is_empty()).then(|| (Frame::data(message), (admission, body, buffer, false))))
         });
         Body::new(StreamBody::new(frames))
     }
 
     fn is_stream(&self) -> bool {
-        self.message
+        self.message_type
             .as_deref()
             .is_none_or(|name| name == IngestImagesRequest::NAME)
     }
 
-    fn largest(&self) -> usize {
-        if self.message.is_some() {
-            self.limits.largest_message
+    fn max_message_bytes(&self) -> usize {
+        if self.message_type.is_some() {
+            self.limits.max_message_bytes
         } else {
             MIN_COUNTED_BYTES
         }
     }
 
-    /// The next message with its header; empty at the end. What is too large or incomplete is passed on, for the transport to refuse.
-    async fn next(&self, body: &mut Body, arrived: &mut BytesMut, is_first: bool) -> Result<Bytes, Status> {
+    /// Returns the next message with its header, or an empty buffer at the end of the body. Oversized and incomplete
+    /// messages are passed on, so that tonic rejects them.
+    async fn next_message(&self, body: &mut Body, buffer: &mut BytesMut, is_first: bool) -> Result<Bytes, Status> {
         loop {
-            if let Some([_, length @ ..]) = arrived.first_chunk::<HEADER_BYTES>() {
+            if let Some([_, length @ ..]) = buffer.first_chunk::<HEADER_BYTES>() {
                 let length = u32::from_be_bytes(*length) as usize;
-                // The transport would decode all further ones, and drop them.
+                // tonic would decode all extra messages, only to discard them.
                 if !is_first && !self.is_stream() {
-                    return Err(ApiError::new(Reason::InvalidArgument, "this call takes only one message").into());
+                    return Err(ApiError::new(Reason::InvalidArgument, "this RPC accepts only one message").into());
                 }
-                if length > self.largest() {
+                if length > self.max_message_bytes() {
                     break;
                 }
+
                 self.memory.reserve_message(length)?;
-                if arrived.len() >= HEADER_BYTES + length {
-                    let message = arrived.split_to(HEADER_BYTES + length).freeze();
-                    // The rest would keep the whole buffer.
+                if buffer.len() >= HEADER_BYTES + length {
+                    let message = buffer.split_to(HEADER_BYTES + length).freeze();
+                    // Copy the remainder, which would otherwise keep the large allocation alive.
                     if length > MIN_COUNTED_BYTES {
-                        *arrived = BytesMut::from(&arrived[..]);
+                        *buffer = BytesMut::from(&buffer[..]);
                     }
-                    let message = self.inflated(message).await?;
-                    self.wait_for_turn(message.slice(HEADER_BYTES..)).await?;
+                    let message = self.decompress(message).await?;
+                    self.acquire_field_permits(message.slice(HEADER_BYTES..)).await?;
                     return Ok(message);
                 }
-                arrived.reserve(HEADER_BYTES + length - arrived.len());
+                buffer.reserve(HEADER_BYTES + length - buffer.len());
             }
+
             let Some(frame) = body.frame().await.transpose()? else {
                 break;
             };
-            arrived.extend_from_slice(&frame.into_data().unwrap_or_default());
+            buffer.extend_from_slice(&frame.into_data().unwrap_or_default());
         }
-        Ok(arrived.split().freeze())
+        Ok(buffer.split().freeze())
     }
 
-    /// The message without compression. Of one that would be too large, only the header is passed on.
-    async fn inflated(&self, message: Bytes) -> Result<Bytes, ApiError> {
+    /// Decompresses a message if necessary. For an oversized message, returns only the header, which tonic rejects.
+    async fn decompress(&self, message: Bytes) -> Result<Bytes, ApiError> {
         if !self.is_gzip || message[0] != 1 {
             return Ok(message);
         }
+
         let size = gzip::declared_size(&message[HEADER_BYTES..]);
         let header = [&[0][..], &(size as u32).to_be_bytes()].concat();
-        if size > self.largest() {
+        if size > self.max_message_bytes() {
             return Ok(header.into());
         }
         self.memory.reserve_message(size)?;
@@ -109,20 +114,23 @@ impl Admission {
         Ok(self.limits.compute(self.client, inflate).await??.into())
     }
 
-    async fn wait_for_turn(&self, message: Bytes) -> Result<(), ApiError> {
-        let (bytes, Some(name)) = (message.len(), self.message.clone()) else {
+    async fn acquire_field_permits(&self, message: Bytes) -> Result<(), ApiError> {
+        let Some(name) = self.message_type.clone() else {
             return Ok(());
         };
-        let count = move || weight(&name, &message).unwrap_or(bytes);
+
+        let bytes = message.len();
+        let count_fields = move || weight(&name, &message).unwrap_or(bytes);
         let fields = if bytes <= MIN_COUNTED_BYTES {
-            count()
+            count_fields()
         } else {
-            self.limits.compute(self.client, count).await?
+            self.limits.compute(self.client, count_fields).await?
         };
-        // A stream may be idle for long, so each of its writes has permits of its own.
-        if fields > FEW_FIELDS && !self.is_stream() {
+
+        // A stream can be idle for a long time, so its handler acquires permits for each write instead.
+        if fields > MAX_FIELDS_WITHOUT_PERMITS && !self.is_stream() {
             self.memory
-                .hold_fields(self.limits.admit_fields(self.client, self.is_read, fields).await);
+                .set_field_permits(self.limits.admit_fields(self.client, self.is_read, fields).await);
         }
         Ok(())
     }
@@ -147,33 +155,33 @@ mod tests {
         [&[0][..], &(bytes as u32).to_be_bytes(), &vec![7; bytes]].concat()
     }
 
-    fn request(limits: &Arc<ClientLimits>, client: u64, name: &str, pieces: Vec<Vec<u8>>) -> (Body, RequestMemory) {
+    fn request(limits: &Arc<ClientLimits>, client: u64, name: &str, frames: Vec<Vec<u8>>) -> (Body, RequestMemory) {
         let client = ClientId(client);
-        let message = Some(name.into());
+        let message_type = Some(name.into());
         let memory = RequestMemory::new(limits, client);
-        let pieces = pieces
+        let frames = frames
             .into_iter()
             .map(|piece| Ok::<_, Status>(Frame::data(Bytes::from(piece))));
-        let admission = Admission {
+        let admission = BodyAdmission {
             limits: limits.clone(),
             client,
             memory: memory.clone(),
-            message,
+            message_type,
             is_read: false,
             is_gzip: true,
         };
         (
-            admission.of_body(Body::new(StreamBody::new(futures::stream::iter(pieces)))),
+            admission.wrap_body(Body::new(StreamBody::new(futures::stream::iter(frames)))),
             memory,
         )
     }
 
-    /// The memory that is reserved after a client has sent these pieces.
-    fn reserved(limits: &Arc<ClientLimits>, pieces: Vec<Vec<u8>>) -> Result<usize, Status> {
-        let sent = pieces.concat();
-        let (body, _memory) = request(limits, 1, IngestImagesRequest::NAME, pieces);
+    /// Sends a body in `frames`, and returns how much memory is reserved afterwards.
+    fn reserved_bytes(limits: &Arc<ClientLimits>, frames: Vec<Vec<u8>>) -> Result<usize, Status> {
+        let input = frames.concat();
+        let (body, _memory) = request(limits, 1, IngestImagesRequest::NAME, frames);
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        assert_eq!(runtime.block_on(body.collect())?.to_bytes(), sent);
+        assert_eq!(runtime.block_on(body.collect())?.to_bytes(), input);
         Ok(limits.memory.used())
     }
 
@@ -182,26 +190,30 @@ mod tests {
         fn the_largest_message_counts_for_any_frame_sizes(
             sizes in prop::collection::vec(prop_oneof![0usize..9, MIN_COUNTED_BYTES + 1..99_999], 1..9), piece in 1usize..70_000,
         ) {
-            let sent: Vec<u8> = sizes.iter().flat_map(|bytes| message(*bytes)).collect();
-            let got = reserved(&limits(), sent.chunks(piece).map(<[u8]>::to_vec).collect()).unwrap();
+            let input: Vec<u8> = sizes.iter().flat_map(|bytes| message(*bytes)).collect();
+            let actual = reserved_bytes(&limits(), input.chunks(piece).map(<[u8]>::to_vec).collect()).unwrap();
             let largest = sizes.into_iter().max().unwrap();
-            prop_assert!(got <= largest && got + MIN_COUNTED_BYTES >= largest, "{got} for {largest}");
+            prop_assert!(actual <= largest && actual + MIN_COUNTED_BYTES >= largest, "{actual} for {largest}");
         }
     }
 
     #[test]
-    fn a_message_that_exceeds_the_memory_is_refused_before_it_arrives() {
+    fn a_message_that_exceeds_the_memory_is_rejected_before_it_arrives() {
         let limits = limits();
         let header = message(600 << 10)[..HEADER_BYTES].to_vec();
-        assert_eq!(reserved(&limits, vec![header.clone()]).unwrap(), 600 << 10);
+        assert_eq!(reserved_bytes(&limits, vec![header.clone()]).unwrap(), 600 << 10);
         let _other = limits.memory.take(2, 500 << 10).unwrap();
-        let refused = reserved(&limits, vec![header]).unwrap_err();
-        assert_eq!(omma_common::error::reason_of(&refused), Some(Reason::Overloaded));
-        assert_eq!(limits.memory.used(), 500 << 10, "what ended gave its part back");
+        let status = reserved_bytes(&limits, vec![header]).unwrap_err();
+        assert_eq!(omma_common::error::reason_of(&status), Some(Reason::Overloaded));
+        assert_eq!(
+            limits.memory.used(),
+            500 << 10,
+            "completed requests must release their memory"
+        );
     }
 
-    async fn passed_on(sent: Vec<u8>) -> Result<Bytes, Option<Reason>> {
-        let collected = request(&limits(), 1, "UpsertImagesRequest", vec![sent])
+    async fn admit_body(input: Vec<u8>) -> Result<Bytes, Option<Reason>> {
+        let collected = request(&limits(), 1, "UpsertImagesRequest", vec![input])
             .0
             .collect()
             .await;
@@ -211,34 +223,37 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_call_with_one_message_refuses_a_second() {
+    async fn a_unary_rpc_rejects_a_second_message() {
         assert_eq!(
-            passed_on(message(0).repeat(2)).await,
+            admit_body(message(0).repeat(2)).await,
             Err(Some(Reason::InvalidArgument))
         );
     }
 
     #[tokio::test]
     async fn a_compressed_message_counts_with_its_inflated_size() {
-        let framed = |packed: Vec<u8>| [&[1][..], &(packed.len() as u32).to_be_bytes(), &packed].concat();
+        let framed = |payload: Vec<u8>| [&[1][..], &(payload.len() as u32).to_be_bytes(), &payload].concat();
         let compressed = |bytes| framed(gzip::tests::gzip(&vec![7; bytes]));
-        assert_eq!(passed_on(compressed(99_999)).await.unwrap(), message(99_999));
-        assert_eq!(passed_on(compressed(2 << 20)).await, Err(Some(Reason::Overloaded)));
-        // The last four bytes declare 135 MB, which only the longer one could hold.
-        assert_eq!(passed_on(framed(vec![8; 140_000])).await.unwrap(), [0, 8, 8, 8, 8][..]);
-        assert_eq!(passed_on(framed(vec![8; 20])).await, Err(Some(Reason::InvalidArgument)));
+        assert_eq!(admit_body(compressed(99_999)).await.unwrap(), message(99_999));
+        assert_eq!(admit_body(compressed(2 << 20)).await, Err(Some(Reason::Overloaded)));
+        // The last four bytes declare 135 MB, which is only plausible for the longer input.
+        assert_eq!(admit_body(framed(vec![8; 140_000])).await.unwrap(), [0, 8, 8, 8, 8][..]);
+        assert_eq!(
+            admit_body(framed(vec![8; 20])).await,
+            Err(Some(Reason::InvalidArgument))
+        );
     }
 
     #[tokio::test]
-    async fn messages_with_many_fields_wait_for_those_of_their_own_client() {
+    async fn messages_with_many_fields_only_wait_for_the_same_client() {
         let limits = limits();
         let empty_images = [0x12, 0].repeat(8192);
-        let sent = [&message(empty_images.len())[..HEADER_BYTES], &empty_images].concat();
+        let input = [&message(empty_images.len())[..HEADER_BYTES], &empty_images].concat();
         let admit = |client| {
-            let (body, memory) = request(&limits, client, "UpsertImagesRequest", vec![sent.clone()]);
+            let (body, memory) = request(&limits, client, "UpsertImagesRequest", vec![input.clone()]);
             body.collect().now_or_never().map(|_| memory)
         };
-        let mut running = Vec::from_iter((0..99).map_while(|_| admit(1)));
+        let mut running: Vec<_> = (0..99).map_while(|_| admit(1)).collect();
         assert!(running.len() == 15 && admit(2).is_some());
         running.pop();
         assert!(admit(1).is_some());

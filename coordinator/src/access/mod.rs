@@ -1,20 +1,22 @@
-//! Authentication and authorisation. Credentials identify a [`Caller`], the table of calls says what each call requires, and the
-//! message says which collection it concerns. Everything that is not explicitly allowed is denied.
+//! Authentication, authorization and admission control. Credentials identify a [`Caller`], the RPC table lists the
+//! roles that each RPC requires, and the request message names the collection. Anything not explicitly allowed is
+//! denied.
 //!
-//! The layer checks credentials and roles before it reads a message. `api` checks the collection afterwards.
+//! [`AdmissionLayer`] checks credentials and roles before the message is read. The `api` module then checks access to
+//! the collection.
 
 mod audit;
-mod call_time;
 mod caller;
 pub(crate) mod gzip;
 mod jwt;
 pub mod keys;
 mod layer;
-mod limits;
+mod limiters;
 mod messages;
 mod rejections;
+mod request_timeout;
+mod scheduler;
 mod scope;
-mod turns;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -24,22 +26,21 @@ use omma_common::tls::Reloadable;
 use tonic::codegen::http::HeaderMap;
 
 pub(crate) use audit::{AuditEvent, CANCELLED, may_have_taken_effect};
-pub(crate) use call_time::CallTime;
 pub use caller::Role;
 pub(crate) use caller::{Caller, ClientId};
-pub use jwt::JwtConfig;
-pub(crate) use layer::{AdmissionLayer, Admitted};
-pub(crate) use limits::{ClientLimits, RequestMemory, out_of_memory};
+pub(crate) use layer::{AdmissionLayer, AdmittedRequest};
+pub(crate) use limiters::{ClientLimits, RequestMemory, out_of_memory};
 pub(crate) use rejections::RejectionCost;
+pub(crate) use request_timeout::RequestTimeout;
+pub(crate) use scheduler::Work;
 pub(crate) use scope::Scope;
-pub(crate) use turns::Work;
 
-use jwt::Tokens;
+use jwt::TokenValidator;
 use keys::Keys;
 
-use crate::config::AccessArgs;
+use crate::config::{AccessArgs, JwtConfig};
 
-/// A file of API keys or of an issuer's keys that cannot be used.
+/// The error for an API key file or JWT key set that cannot be loaded.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot use the keys in {}: {problem}", path.display())]
 pub struct AccessError {
@@ -51,7 +52,7 @@ pub struct AccessError {
 #[derive(Debug, Clone)]
 pub(crate) struct Access {
     keys: Option<Reloadable<Keys>>,
-    tokens: Option<Reloadable<Tokens>>,
+    tokens: Option<Reloadable<TokenValidator>>,
     unrestricted: Arc<Caller>,
 }
 
@@ -71,45 +72,49 @@ impl Access {
         self.keys.is_some() || self.tokens.is_some()
     }
 
-    /// The caller who sent these headers.
+    /// Authenticates a request by its headers.
+    // RENAME: authenticate
     pub(crate) fn caller(&self, headers: &HeaderMap) -> Result<Arc<Caller>, ApiError> {
         if !self.requires_credentials() {
             return Ok(self.unrestricted.clone());
         }
-        let credential = bearer(headers).ok_or_else(|| refused("it has no credentials"))?;
+
+        let credential = bearer_credential(headers).ok_or_else(|| unauthenticated("it has no credentials"))?;
         let caller = if keys::is_key(credential) {
-            self.keys.as_ref().and_then(|keys| keys.get().holder(credential))
-        } else {
-            let holder = self
-                .tokens
-                .as_ref()
-                .map(|tokens| tokens.get().holder(credential))
-                .transpose();
-            holder
-                .inspect_err(|problem| tracing::debug!(%problem, "refused a token"))
+            self.keys.as_ref().and_then(|keys| keys.get().authenticate(credential))
+        } else if let Some(tokens) = &self.tokens {
+            tokens
+                .get()
+                .authenticate(credential)
+                .inspect_err(|problem| tracing::debug!(%problem, "rejected a token"))
                 .ok()
-                .flatten()
+        } else {
+            None
         };
-        // The error is the same in all cases: strangers need not know which part was wrong.
+
+        // The error is the same in all cases, so that it tells an attacker nothing.
         caller
             .map(Arc::new)
-            .ok_or_else(|| refused("its credentials are not known here, or have expired"))
+            .ok_or_else(|| unauthenticated("its credentials are invalid or have expired"))
     }
 }
 
-/// The credential in the header `authorization: Bearer …`; `None` if there are several headers.
-fn bearer(headers: &HeaderMap) -> Option<&str> {
-    let mut all = headers.get_all("authorization").iter();
-    let (only, None) = (all.next()?, all.next()) else {
+/// Returns the credential from the `authorization: Bearer …` header, or `None` unless there is exactly one such header.
+fn bearer_credential(headers: &HeaderMap) -> Option<&str> {
+    let mut values = headers.get_all("authorization").iter();
+    let value = values.next()?;
+    if values.next().is_some() {
         return None;
-    };
-    let (scheme, credential) = only.to_str().ok()?.split_once(' ')?;
+    }
+
+    let (scheme, credential) = value.to_str().ok()?.split_once(' ')?;
     scheme.eq_ignore_ascii_case("bearer").then_some(credential.trim())
 }
 
-fn refused(why: &str) -> ApiError {
-    let text = format!("the call was refused: {why}; send an API key or a token as the header authorization: Bearer …");
-    ApiError::new(Reason::Unauthenticated, text)
+fn unauthenticated(cause: &str) -> ApiError {
+    let message =
+        format!("the request was rejected: {cause}; send an API key or a token in the header authorization: Bearer …");
+    ApiError::new(Reason::Unauthenticated, message)
 }
 
 #[cfg(test)]
@@ -118,17 +123,17 @@ mod tests {
 
     #[test]
     fn one_bearer_credential_is_read() {
-        let headers = |all: &[&str]| {
+        let headers = |values: &[&str]| {
             let mut headers = HeaderMap::new();
-            for one in all {
-                headers.append("authorization", one.parse().unwrap());
+            for value in values {
+                headers.append("authorization", value.parse().unwrap());
             }
             headers
         };
-        assert_eq!(bearer(&headers(&["Bearer a.b"])), Some("a.b"));
-        assert_eq!(bearer(&headers(&["bearer  x"])), Some("x"));
-        for bad in [&[][..], &["Basic x"], &["x"], &["Bearer a", "Bearer b"]] {
-            assert_eq!(bearer(&headers(bad)), None, "{bad:?}");
+        assert_eq!(bearer_credential(&headers(&["Bearer a.b"])), Some("a.b"));
+        assert_eq!(bearer_credential(&headers(&["bearer  x"])), Some("x"));
+        for values in [&[][..], &["Basic x"], &["x"], &["Bearer a", "Bearer b"]] {
+            assert_eq!(bearer_credential(&headers(values)), None, "{values:?}");
         }
     }
 }

@@ -1,25 +1,25 @@
-//! The scope of a message: the collection or cluster that it concerns.
+//! The scope of a request, against which the caller's permissions are checked.
 
-/// What a call concerns.
+/// The resource that a request accesses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Scope<'a> {
-    /// One collection by its own name, which need not exist.
+    /// A collection name, which is not resolved as an alias. The collection need not exist.
     Collection(&'a str),
-    /// One collection by its own name or an alias.
+    /// A collection name or an alias.
     CollectionOrAlias(&'a str),
-    /// The collection with this uid, which had this name or alias when an operation of several calls began.
+    /// A collection UID, with the name or alias that it had when a multi-request operation started.
     Pinned(&'a str, u64),
     /// The cluster as a whole.
     Cluster,
-    /// Named later in a stream, or the answer has only what the caller may see.
+    /// The handler checks access itself: the collection arrives later in a stream, or the response is filtered.
     Deferred,
 }
 
 use Scope::{Cluster, Collection, CollectionOrAlias, Deferred, Pinned};
 
 impl<'a> Scope<'a> {
-    /// The scope of a message with the fields `collection` and `collection_uid`.
-    pub(crate) fn of(name: &'a str, uid: u64) -> Self {
+    /// Returns the scope of a request with the fields `collection` and `collection_uid`.
+    pub(crate) fn new(name: &'a str, uid: u64) -> Self {
         if uid == 0 {
             CollectionOrAlias(name)
         } else {
@@ -27,7 +27,7 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// The name that the caller gave the collection; empty if there is none.
+    /// Returns the collection name or alias from the request, or an empty string if there is none.
     pub(crate) fn collection(self) -> &'a str {
         match self {
             Collection(name) | CollectionOrAlias(name) | Pinned(name, _) => name,

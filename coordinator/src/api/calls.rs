@@ -1,6 +1,6 @@
 //! The table of all calls of the public API. A row has the role that the call needs, its handler, what its message
-//! concerns, and its REST routes. Rights, the audit log, the gRPC services, the OpenAPI document and the fuzzer follow from
-//! it. A call without a row is denied.
+//! concerns, and its REST routes. Rights, the audit log, the gRPC services, the OpenAPI document and the fuzzer follow
+//! from it. A call without a row is denied.
 
 use std::sync::LazyLock;
 
@@ -42,7 +42,7 @@ pub(crate) static CALLS: LazyLock<Table> = LazyLock::new(|| {
 
 fn of_images(t: &mut Table) {
     t.in_collection(Read, search::search_one, |m| {
-        Scope::of(&m.collection, PageToken::collection_of(&m.page_token))
+        Scope::new(&m.collection, PageToken::collection_of(&m.page_token))
     })
     .route(POST, "/v1/collections/{collection}/search", http::search::by_body())
     .route(
@@ -77,7 +77,7 @@ fn of_images(t: &mut Table) {
         .plain(GET, "/v1/collections/{collection}/count")
         .route(POST, "/v1/collections/{collection}/count", http::lists::count_by_body());
     t.in_collection(Write, delete::delete_images, |m| {
-        Scope::of(&m.collection, m.collection_uid)
+        Scope::new(&m.collection, m.collection_uid)
     })
     .plain(POST, "/v1/collections/{collection}/delete")
     .route(
@@ -86,19 +86,19 @@ fn of_images(t: &mut Table) {
         http::images::delete(),
     );
     t.change_in(Write, matching::delete_matching_images, |m| {
-        Scope::of(&m.collection, m.collection_uid)
+        Scope::new(&m.collection, m.collection_uid)
     })
     .plain(POST, "/v1/collections/{collection}/delete-matching");
 }
 
 fn of_updates(t: &mut Table) {
     t.in_collection(Write, update::update_attributes, |m| {
-        Scope::of(&m.collection, m.collection_uid)
+        Scope::new(&m.collection, m.collection_uid)
     })
     .plain(POST, "/v1/collections/{collection}/update")
     .route(PATCH, "/v1/collections/{collection}/images/{id}", http::update::one());
     t.change_in(Write, matching::update_matching_images, |m| {
-        Scope::of(&m.collection, m.collection_uid)
+        Scope::new(&m.collection, m.collection_uid)
     })
     .plain(POST, "/v1/collections/{collection}/update-matching");
 }
@@ -108,7 +108,7 @@ fn of_backups(t: &mut Table) {
         .plain(POST, "/v1/collections/{collection}/backup");
     t.in_collection(Admin, snapshots::read, snapshots::scope_of_read)
         .plain(GET, "/v1/collections/{collection}/backup");
-    t.in_collection(Admin, restore::images, |m| Scope::of(&m.collection, m.collection_uid))
+    t.in_collection(Admin, restore::images, |m| Scope::new(&m.collection, m.collection_uid))
         .plain(POST, "/v1/collections/{collection}/restore/images");
     t.change(Admin, restore::collection, |m| Collection(&m.collection))
         .plain(POST, "/v1/collections/{collection}/restore");
@@ -169,8 +169,8 @@ fn of_models(t: &mut Table) {
         .plain(DELETE, "/v1/models/{model}");
 }
 
-/// A job's collection is only known from the metadata, so the handlers check the right to it. Whoever may start a job may
-/// follow it.
+/// A job's collection is only known from the metadata, so the handlers check the right to it. Whoever may start a job
+/// may follow it.
 fn of_fields_and_jobs(t: &mut Table) {
     t.change(Admin, fields::add, |m| Collection(&m.collection))
         .plain(POST, "/v1/collections/{collection}/fields");
@@ -226,7 +226,7 @@ fn of_duplicates(t: &mut Table) {
 
 fn of_learning(t: &mut Table) {
     t.in_collection(Read, search::recommend, |m| {
-        Scope::of(&m.collection, PageToken::collection_of(&m.page_token))
+        Scope::new(&m.collection, PageToken::collection_of(&m.page_token))
     })
     .plain(POST, "/v1/collections/{collection}/recommend");
     t.change(Admin, learn::learn, |m| Collection(&m.collection))

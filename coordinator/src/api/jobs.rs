@@ -31,7 +31,7 @@ pub(super) async fn list(context: Context, request: pb::ListJobsRequest) -> Resu
     let map = context.cluster().fresh_map(context.deadline).await?;
     let mut only = None;
     if let Some(scope) = name.map(Scope::CollectionOrAlias) {
-        context.authorise(&scope)?;
+        context.authorize(&scope)?;
         only = Some(context.collection(scope).await?.entry.uid);
     }
     let is_shown =
@@ -181,7 +181,8 @@ async fn set_state(
     }
 }
 
-/// Converts a job to its public form, adding up its parts. `all_jobs` and `epoch` come from the same cluster map as the job.
+/// Converts a job to its public form, adding up its parts. `all_jobs` and `epoch` come from the same cluster map as the
+/// job.
 fn to_public(job: &JobEntry, all_jobs: &[JobEntry], epoch: u64) -> pb::Job {
     let mut session = Session::default();
     session.require(METADATA_GROUP, epoch);

@@ -1,5 +1,5 @@
-//! The public API. `calls` is the table of all calls, and `call` what each of them goes through. The other modules have their
-//! handlers, which check requests, ask the shard groups, and build answers.
+//! The public API. `calls` is the table of all calls, and `call` what each of them goes through. The other modules have
+//! their handlers, which check requests, ask the shard groups, and build answers.
 
 mod backup;
 mod call;

@@ -17,7 +17,8 @@ use crate::scatter::freshness::Freshness;
 use crate::search::{self, ENCODED_AT_ONCE, Options, PageToken, Plan};
 use crate::validate::{self, filter};
 
-/// Most values and bytes of all filters of a batch, with their parameters filled in. Each group gets them in one message.
+/// Most values and bytes of all filters of a batch, with their parameters filled in. Each group gets them in one
+/// message.
 const MAX_BATCH_FILTER_VALUES: usize = 1 << 17;
 const MAX_BATCH_FILTER_BYTES: usize = 4 << 20;
 
@@ -86,16 +87,15 @@ pub(super) async fn search_many(
     .await?;
     Box::pin(check_collection(reader, &planned)).await?;
 
-    let errors = Vec::from_iter(
-        planned
-            .iter()
-            .map(|plan| plan.as_ref().err().map(ApiError::to_rpc_status)),
-    );
-    let mut found = search::execute(reader, &Vec::from_iter(planned.into_iter().flatten()), options)
+    let errors: Vec<_> = planned
+        .iter()
+        .map(|plan| plan.as_ref().err().map(ApiError::to_rpc_status))
+        .collect();
+    let mut found = search::execute(reader, &planned.into_iter().flatten().collect::<Vec<_>>(), options)
         .await?
         .into_iter();
     context
-        .delay_refused_parts(
+        .delay_rejected_items(
             request
                 .queries
                 .iter()
@@ -127,7 +127,8 @@ pub(super) async fn search_many(
                     &mut room,
                 )
                 .await?;
-            // Nobody expects a result of a batch to be cut short. After the first that would be, no more thumbnails are read in vain.
+            // Nobody expects a result of a batch to be cut short. After the first that would be, no more thumbnails are
+            // read in vain.
             let left = before.checked_sub(page.encoded_len()).filter(|_| !page.truncated);
             (room, response, error) = (
                 left.unwrap_or(0).min(room),
@@ -152,7 +153,7 @@ async fn plan_all(reader: GroupReader<'_>, queries: &[pb::Query]) -> Result<Vec<
             .map_err(ApiError::unfinished_if_late)
     };
     let mut pending =
-        futures::stream::iter(Vec::from_iter(queries.iter().enumerate().map(plan))).buffered(ENCODED_AT_ONCE);
+        futures::stream::iter(queries.iter().enumerate().map(plan).collect::<Vec<_>>()).buffered(ENCODED_AT_ONCE);
     let mut planned = Vec::new();
     let mut values = 0;
     let mut bytes = 0;
@@ -179,8 +180,8 @@ async fn plan_all(reader: GroupReader<'_>, queries: &[pb::Query]) -> Result<Vec<
     Ok(planned)
 }
 
-/// Fails with the error of a query if that concerns the whole batch: its collection is gone, or has other fields than this
-/// coordinator knew. The call is then repeated.
+/// Fails with the error of a query if that concerns the whole batch: its collection is gone, or has other fields than
+/// this coordinator knew. The call is then repeated.
 async fn check_collection<T>(reader: GroupReader<'_>, planned: &[Result<T, ApiError>]) -> Result<(), ApiError> {
     let error = |reasons: &[Reason]| {
         planned
@@ -198,7 +199,7 @@ async fn check_collection<T>(reader: GroupReader<'_>, planned: &[Result<T, ApiEr
     let scope = Scope::Pinned(&reader.collection.entry.name, reader.collection.entry.uid);
     reader
         .context
-        .changed_collection(scope, reader.collection, error.clone())
+        .reload_collection(scope, reader.collection, error.clone())
         .await
         .map_or(Ok(()), |_| Err(error))
 }
@@ -243,15 +244,17 @@ pub(super) async fn embed(
         error: Some(error.to_rpc_status()),
         ..Default::default()
     };
-    let results = Vec::from_iter(outcomes.into_iter().map(|outcome| outcome.unwrap_or_else(failed)));
-    let parts = Vec::from_iter(
-        request
-            .inputs
-            .iter()
-            .zip(&results)
-            .map(|(input, result)| (input.encoded_len(), result.error.as_ref())),
-    );
-    context.delay_refused_parts(parts.into_iter()).await;
+    let results: Vec<_> = outcomes
+        .into_iter()
+        .map(|outcome| outcome.unwrap_or_else(failed))
+        .collect();
+    let parts: Vec<_> = request
+        .inputs
+        .iter()
+        .zip(&results)
+        .map(|(input, result)| (input.encoded_len(), result.error.as_ref()))
+        .collect();
+    context.delay_rejected_items(parts.into_iter()).await;
     Ok(pb::EmbedResponse { results, field })
 }
 

@@ -1,5 +1,5 @@
-//! Keeps the cluster map and the leaders fresh. It polls about every second, and at once when a request meets something
-//! that the map does not explain.
+//! Caches the cluster map and the group leaders. The cache polls the shard nodes about once a second, and immediately
+//! when a request finds it stale.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -20,42 +20,42 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 use tokio::sync::watch;
 
-use super::Collection;
 use super::leaders::Leaders;
 use super::map::ClusterMap;
-use crate::node_client::{NodeClient, Nodes};
-use crate::router::call_leader;
+use super::{Collection, send_to_leader};
+use crate::node_client::{NodeClient, NodePool};
 
-/// Longest wait for one node's metadata in a poll.
-const POLL_DEADLINE: Duration = Duration::from_millis(800);
-/// After the first answer, how much longer the other nodes are waited for.
-const GRACE: Duration = Duration::from_millis(100);
-/// Interval of polls while there is no map yet.
+/// How long a poll waits for a node's metadata.
+const POLL_TIMEOUT: Duration = Duration::from_millis(800);
+/// How long a poll waits for the other nodes after the first one has responded.
+const POLL_GRACE_PERIOD: Duration = Duration::from_millis(100);
+/// The poll interval until the first cluster map has arrived.
 const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
-/// After this long without an answer from any shard node, the coordinator reports that it is not ready. This is many
-/// polls, so that overloaded shard nodes do not take coordinators out of service.
-const DISCONNECTED_AFTER: Duration = Duration::from_secs(10);
+/// The coordinator reports that it is not ready if no shard node has responded for this long. This spans many polls, so
+/// that overloaded shard nodes do not take coordinators out of service.
+const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Scores are divided by the span of their scale. A projection with a narrower one counts as not calibrated.
+/// The minimum difference between a projection's match threshold and its unrelated score. Scores are divided by this
+/// difference, so a projection with a smaller one is treated as uncalibrated.
 const MIN_SCALE_SPAN: f32 = 1e-4;
 
 /// The newest known cluster map and leaders.
 #[derive(Debug)]
 pub(crate) struct ClusterCache {
     seeds: Vec<String>,
-    pub(crate) nodes: Nodes,
+    pub(crate) nodes: NodePool,
     map: watch::Sender<Option<Arc<ClusterMap>>>,
     pub(crate) leaders: watch::Sender<Leaders>,
-    /// The traits of the cluster's models by their vector spaces, as nodes last reported them.
+    /// The traits of each model, by vector space ID, as last reported by the nodes.
     traits: Mutex<BTreeMap<String, ModelTraits>>,
-    /// When a node last answered a poll.
+    /// When a node last responded to a poll.
     last_contact: Mutex<Option<Instant>>,
     refreshes: SingleFlight,
     linearizable_refreshes: SingleFlight,
 }
 
 impl ClusterCache {
-    pub(crate) fn new(seeds: Vec<String>, nodes: Nodes) -> Self {
+    pub(crate) fn new(seeds: Vec<String>, nodes: NodePool) -> Self {
         Self {
             seeds,
             nodes,
@@ -68,7 +68,7 @@ impl ClusterCache {
         }
     }
 
-    /// Polls without end.
+    /// Refreshes the cache periodically. Never returns.
     pub(crate) async fn poll(&self, interval: Duration) {
         loop {
             self.refresh().await;
@@ -77,42 +77,44 @@ impl ClusterCache {
             } else {
                 DISCOVERY_INTERVAL.min(interval)
             };
-            let spread = rand::rng().random_range(0.8..=1.2);
-            tokio::time::sleep(wait.mul_f64(spread)).await;
+            let jitter = rand::rng().random_range(0.8..=1.2);
+            tokio::time::sleep(wait.mul_f64(jitter)).await;
         }
     }
 
-    /// A channel that receives each new map.
+    /// Returns a channel that receives each new map.
     pub(crate) fn watch(&self) -> watch::Receiver<Option<Arc<ClusterMap>>> {
         self.map.subscribe()
     }
 
-    /// Time since a node last confirmed the map.
+    /// Returns the time since a node last confirmed the map.
     pub(crate) fn age(&self) -> Option<Duration> {
-        self.last_contact.lock().map(|at| at.elapsed())
+        self.last_contact.lock().map(|instant| instant.elapsed())
     }
 
-    /// Why requests cannot be forwarded; `None` if they can. One shard node that answers is enough.
+    /// Returns why requests cannot be routed, or `None` if the map is known and any shard node is reachable.
     pub(crate) fn disconnected_reason(&self) -> Option<String> {
         disconnected_reason(self.map.borrow().is_some(), self.age())
     }
 
-    /// The map, if there is one yet.
+    /// Returns the cached map, without fetching one.
+    // RENAME: cached_map
     pub(crate) fn known_map(&self) -> Option<Arc<ClusterMap>> {
         self.map.borrow().clone()
     }
 
-    /// The traits of a field's model or projection; `None` if it has neither, or no node has loaded the model yet.
+    /// Returns the traits of a field's model or projection, or `None` if it has neither or no node has loaded the
+    /// model.
     pub(crate) fn traits(&self, field: FieldView) -> Option<ModelTraits> {
         if let Some(projection) = &field.projection {
             let scale = ScoreScale {
                 unrelated: projection.unrelated_score,
                 match_threshold: projection.match_threshold,
             };
-            let pictures = Some(scale).filter(|scale| scale.match_threshold - scale.unrelated >= MIN_SCALE_SPAN);
+            let image_scale = Some(scale).filter(|scale| scale.match_threshold - scale.unrelated >= MIN_SCALE_SPAN);
             return Some(ModelTraits {
                 calibration: Some(Calibration {
-                    images: pictures,
+                    images: image_scale,
                     texts: None,
                 }),
                 supports_text: false,
@@ -125,14 +127,15 @@ impl ClusterCache {
             .filter(|_| field.has_model())
     }
 
-    /// What the scores of a field mean, as far as that is known.
+    /// Returns the score calibration of a field, which is empty if it is unknown.
     pub(crate) fn calibration(&self, field: FieldView) -> Calibration {
         self.traits(field)
             .and_then(|traits| traits.calibration)
             .unwrap_or_default()
     }
 
-    /// The whole metadata from their leader, with the embeddings of the subscriptions of the collection `backup_of`.
+    /// Reads all metadata from the metadata leader. Subscription embeddings are only included for the collection whose
+    /// UID is `backup_of`.
     pub(crate) async fn read_metadata(
         &self,
         backup_of: u64,
@@ -143,56 +146,56 @@ impl ClusterCache {
             backup_of,
             ..Default::default()
         };
-        call_leader(self, METADATA_GROUP, deadline, request).await
+        send_to_leader(self, METADATA_GROUP, deadline, request).await
     }
 
-    /// The map. Polls for it if there is none yet.
+    /// Returns the cached map, and fetches it first if there is none.
     pub(crate) async fn map(&self) -> Result<Arc<ClusterMap>, ApiError> {
         if let Some(map) = self.known_map() {
             return Ok(map);
         }
         self.refresh().await;
         self.known_map().ok_or_else(|| {
-            let text = format!(
+            let message = format!(
                 "none of the shard nodes {} has sent a cluster map yet",
                 self.seeds.join(", ")
             );
-            ApiError::new(Reason::ClusterForming, text)
+            ApiError::new(Reason::ClusterForming, message)
         })
     }
 
-    /// The map, at least as new as when the call began: it is read from the metadata leader.
+    /// Reads the map from the metadata leader, so that it reflects all changes that were committed before this call.
     pub(crate) async fn fresh_map(&self, deadline: Deadline) -> Result<Arc<ClusterMap>, ApiError> {
-        let run = async {
-            let answer = call_leader(self, METADATA_GROUP, deadline, self.metadata_request(true));
-            self.apply_metadata(answer.await?);
+        let refresh = async {
+            let response = send_to_leader(self, METADATA_GROUP, deadline, self.metadata_request(true)).await?;
+            self.apply_metadata(response);
             Ok::<_, ApiError>(())
         };
         deadline
-            .run("reading the metadata", self.linearizable_refreshes.run(run))
+            .run("reading the metadata", self.linearizable_refreshes.run(refresh))
             .await??;
         self.map().await
     }
 
-    /// Finds a collection in the map; `name` is for the error. If the cache does not know it, the metadata leader is asked
-    /// first, because another coordinator may have created it.
+    /// Looks up a collection with `find`. On a cache miss, reads the map from the metadata leader, because another
+    /// coordinator may have just created the collection. `name` is only used in the error.
     pub(crate) async fn collection(
         &self,
         name: &str,
         find: impl Fn(&ClusterMap) -> Option<&Arc<Collection>>,
         deadline: Deadline,
     ) -> Result<Arc<Collection>, ApiError> {
-        if let Some(found) = find(&*self.map().await?) {
-            return Ok(Arc::clone(found));
+        if let Some(collection) = find(&*self.map().await?) {
+            return Ok(Arc::clone(collection));
         }
         find(&*self.fresh_map(deadline).await?)
             .cloned()
             .ok_or_else(|| unknown_collection(name))
     }
 
-    /// Clients of those replicas of `group` whose addresses are known: working ones first, the least busy before
-    /// others. Ties are in random order, so that coordinators do not all choose the same node.
-    pub(crate) fn by_preference(&self, map: &ClusterMap, group: GroupId) -> Vec<Arc<NodeClient>> {
+    /// Returns clients for the replicas of `group`: healthy nodes first, and then by ascending load. Ties are broken
+    /// randomly, so that coordinators do not all choose the same node.
+    pub(crate) fn preferred_replicas(&self, map: &ClusterMap, group: GroupId) -> Vec<Arc<NodeClient>> {
         let addresses = map.replicas(group).iter().filter_map(|id| map.address(*id));
         let mut nodes: Vec<_> = addresses.filter_map(|address| self.nodes.get(address).ok()).collect();
         nodes.shuffle(&mut rand::rng());
@@ -209,7 +212,7 @@ impl ClusterCache {
         let Ok(()) = self.refreshes.run(run).await;
     }
 
-    /// Returns the map of this epoch or a later one.
+    /// Returns a map whose epoch is at least `epoch`.
     pub(crate) async fn map_since(&self, epoch: u64, deadline: Deadline) -> Result<Arc<ClusterMap>, ApiError> {
         if self.map().await?.epoch < epoch {
             self.refresh().await;
@@ -220,7 +223,7 @@ impl ClusterCache {
         }
     }
 
-    /// Polls for a newer map and waits briefly, before a call is repeated. Returns false if there is no time left.
+    /// Refreshes the map and backs off before a retry. Returns `false` if there is no time left to retry.
     pub(crate) async fn wait_for_new_map(&self, backoff: &mut Backoff, deadline: Deadline) -> bool {
         let pause = async {
             self.refresh().await;
@@ -243,78 +246,82 @@ impl ClusterCache {
 
     async fn poll_all(&self) {
         let map = self.known_map();
-        let known = map
+        let addresses = map
             .iter()
             .flat_map(|map| map.nodes.values())
             .map(|node| node.address.as_str());
-        if self.poll_nodes(known.collect()).await {
+        if self.poll_nodes(addresses.collect()).await {
             return;
         }
-        // There is no map yet, or all of its nodes have moved.
+        // There is no map yet, or all addresses in it are outdated.
         if !self.poll_nodes(self.seeds.iter().map(String::as_str).collect()).await {
-            tracing::debug!(seeds = ?self.seeds, "no shard node answered");
+            tracing::debug!(seeds = ?self.seeds, "no shard node responded");
         }
     }
 
-    /// Polls the nodes. Returns whether any of them answered.
+    /// Polls the nodes at `addresses`, and returns whether any node of this cluster responded.
     async fn poll_nodes(&self, addresses: BTreeSet<&str>) -> bool {
-        let deadline = Deadline::after(POLL_DEADLINE);
+        let deadline = Deadline::after(POLL_TIMEOUT);
         let clients = addresses.into_iter().filter_map(|address| self.nodes.get(address).ok());
-        let ask = |client: Arc<NodeClient>| async move { client.call(deadline, self.metadata_request(false)).await };
-        let mut answers: FuturesUnordered<_> = clients.map(ask).collect();
-        let mut until = deadline;
-        let mut any = false;
-        while let Ok(Some(answer)) = tokio::time::timeout_at(until.instant(), answers.next()).await {
-            if let Ok(answer) = answer {
-                any |= self.apply_metadata(answer);
-                until = until.within(GRACE);
+        let poll_node =
+            |client: Arc<NodeClient>| async move { client.call(deadline, self.metadata_request(false)).await };
+        let mut responses: FuturesUnordered<_> = clients.map(poll_node).collect();
+
+        let mut wait_until = deadline;
+        let mut has_response = false;
+        while let Ok(Some(response)) = tokio::time::timeout_at(wait_until.instant(), responses.next()).await {
+            if let Ok(response) = response {
+                has_response |= self.apply_metadata(response);
+                wait_until = wait_until.within(POLL_GRACE_PERIOD);
             }
         }
-        any
+        has_response
     }
 
-    /// Takes over newer metadata. Returns `false` if the node belongs to another cluster, and this one may still exist.
-    fn apply_metadata(&self, answer: GetMetadataResponse) -> bool {
-        if !self.is_same_cluster(&answer) {
+    /// Updates the cache from a node's response. Returns `false` if it was ignored because it is from another cluster.
+    fn apply_metadata(&self, response: GetMetadataResponse) -> bool {
+        if !self.accept_cluster(&response) {
             return false;
         }
+
         *self.last_contact.lock() = Some(Instant::now());
-        self.traits.lock().extend(answer.traits);
+        self.traits.lock().extend(response.traits);
         self.leaders.send_if_modified(|leaders| {
-            // `count()` and not `any()`, because every hint must be processed.
-            answer
-                .leaders
-                .iter()
-                .filter(|h| leaders.observe_term(h.group_id, h.leader_node_id, h.term))
-                .count()
-                > 0
+            let mut is_modified = false;
+            for hint in &response.leaders {
+                is_modified |= leaders.observe_term(hint.group_id, hint.leader_node_id, hint.term);
+            }
+            is_modified
         });
-        // There is no id before the cluster is formed.
-        let formed = answer.metadata.filter(|metadata| !metadata.cluster_id.is_empty());
-        match formed.map(ClusterMap::from_metadata) {
-            Some(Ok(map)) => self.take_over(Arc::new(map)),
+
+        // The cluster ID is empty until the cluster has formed.
+        let metadata = response.metadata.filter(|metadata| !metadata.cluster_id.is_empty());
+        match metadata.map(ClusterMap::from_metadata) {
+            Some(Ok(map)) => self.install_map(Arc::new(map)),
             Some(Err(error)) => tracing::warn!(%error, "ignored an invalid cluster map"),
             None => {}
         }
         true
     }
 
-    fn take_over(&self, map: Arc<ClusterMap>) {
-        let is_newer = self.map.send_if_modified(|known| {
-            if known
+    /// Stores `map` if it is newer than the cached one, and drops the state of models and nodes that were removed.
+    fn install_map(&self, map: Arc<ClusterMap>) {
+        let is_newer = self.map.send_if_modified(|cached| {
+            if cached
                 .as_ref()
-                .is_some_and(|k| k.version >= map.version || k.cluster_id != map.cluster_id)
+                .is_some_and(|cached| cached.version >= map.version || cached.cluster_id != map.cluster_id)
             {
                 return false;
             }
-            if known.is_none() {
+            if cached.is_none() {
                 let nodes = map.nodes.len();
                 let groups = map.groups.len();
                 tracing::info!(cluster = map.cluster_id, nodes, groups, "found the cluster");
             }
-            *known = Some(Arc::clone(&map));
+            *cached = Some(Arc::clone(&map));
             true
         });
+
         if is_newer {
             let is_used = |id: &String| {
                 map.models
@@ -324,32 +331,36 @@ impl ClusterCache {
             };
             self.traits.lock().retain(|id, _| is_used(id));
             let seeds = self.seeds.iter().map(String::as_str);
-            self.nodes
-                .retain(&map.nodes.values().map(|n| n.address.as_str()).chain(seeds).collect());
+            self.nodes.retain(
+                &map.nodes
+                    .values()
+                    .map(|node| node.address.as_str())
+                    .chain(seeds)
+                    .collect(),
+            );
         }
     }
 
-    /// Whether to accept a node's answer. It must belong to the known cluster. If that cluster has not answered for so
-    /// long that all its nodes must have been replaced, everything known of it is dropped, and the new one is accepted.
-    fn is_same_cluster(&self, answer: &GetMetadataResponse) -> bool {
-        let (known, Some(metadata)) = (self.map.borrow().clone(), &answer.metadata) else {
+    /// Returns whether to accept a response, based on its cluster ID. A different cluster is only accepted if the
+    /// cached one has been unreachable for [`DISCONNECT_TIMEOUT`], in which case the cache is cleared.
+    fn accept_cluster(&self, response: &GetMetadataResponse) -> bool {
+        let Some(metadata) = &response.metadata else {
             return true;
         };
-        let Some(known) = known.filter(|known| known.cluster_id != metadata.cluster_id) else {
+        let Some(cached) = self
+            .known_map()
+            .filter(|cached| cached.cluster_id != metadata.cluster_id)
+        else {
             return true;
         };
-        if metadata.cluster_id.is_empty()
-            || self
-                .last_contact
-                .lock()
-                .is_some_and(|at| at.elapsed() <= DISCONNECTED_AFTER)
-        {
+        if metadata.cluster_id.is_empty() || self.age().is_some_and(|age| age <= DISCONNECT_TIMEOUT) {
             return false;
         }
+
         tracing::warn!(
-            before = known.cluster_id,
+            before = cached.cluster_id,
             now = metadata.cluster_id,
-            "the shard nodes form another cluster"
+            "the shard nodes now belong to a different cluster"
         );
         self.leaders.send_replace(Leaders::default());
         self.map.send_replace(None);
@@ -358,31 +369,32 @@ impl ClusterCache {
     }
 }
 
-fn disconnected_reason(map_is_known: bool, heard: Option<Duration>) -> Option<String> {
-    match heard.filter(|_| map_is_known) {
+fn disconnected_reason(has_map: bool, map_age: Option<Duration>) -> Option<String> {
+    match map_age.filter(|_| has_map) {
         None => Some("no shard node has sent a cluster map yet".to_owned()),
-        Some(age) => (age > DISCONNECTED_AFTER).then(|| format!("no shard node has answered for {} s", age.as_secs())),
+        Some(age) => (age > DISCONNECT_TIMEOUT).then(|| format!("no shard node has responded for {} s", age.as_secs())),
     }
 }
 
-/// The error for an unknown collection.
+/// Returns the error for a collection that does not exist.
 pub(crate) fn unknown_collection(name: &str) -> ApiError {
     ApiError::new(Reason::CollectionNotFound, format!("there is no collection {name:?}")).with("collection", name)
 }
 
-/// When the latest run that succeeded began. Callers that arrive during a run share the next one.
+/// Coalesces concurrent refreshes: callers that arrive during one run share the next. Holds the start time of the
+/// latest successful run.
 #[derive(Debug, Default)]
 struct SingleFlight(tokio::sync::Mutex<Option<Instant>>);
 
 impl SingleFlight {
-    /// Returns once a run that began after this call has succeeded: `work`, or that of another caller.
+    /// Runs `work`, unless another caller's run started after this call and succeeded.
     async fn run<E>(&self, work: impl Future<Output = Result<(), E>>) -> Result<(), E> {
-        let asked = Instant::now();
-        let mut latest = self.0.lock().await;
-        if latest.is_none_or(|began| began <= asked) {
-            let began = Instant::now();
+        let called_at = Instant::now();
+        let mut last_start = self.0.lock().await;
+        if last_start.is_none_or(|started_at| started_at <= called_at) {
+            let started_at = Instant::now();
             work.await?;
-            *latest = Some(began);
+            *last_start = Some(started_at);
         }
         Ok(())
     }

@@ -1,18 +1,19 @@
-//! A collection, and its fields as requests name them.
+//! A collection in the cluster map, and the lookup of its fields by name.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{FieldId, GroupId};
 use omma_common::schema::{self, FieldView, Schema};
 use omma_proto::internal::v1::GroupRequestHeader;
 
-/// What requests need to know of a collection.
+/// The metadata of a collection that is needed to serve requests.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Collection {
     pub(crate) entry: omma_proto::v1::Collection,
+    // RENAME: is_deleting
     pub(crate) deleting: bool,
-    /// Highest id that one of its fields has had.
+    /// The highest field ID that has ever been assigned in this collection.
     pub(crate) last_field_id: FieldId,
-    /// Its cluster: in another one, the same uid means another collection.
+    /// Collection UIDs are only unique within this cluster.
     pub(crate) cluster_id: String,
 }
 
@@ -21,42 +22,46 @@ impl Collection {
         Schema::from(&self.entry)
     }
 
-    /// The added field that a request names at `path`.
+    /// Looks up a field that is not built in. `path` is the location of `name` in the request, for error messages.
     pub(crate) fn field(&self, path: &str, name: &str) -> Result<FieldView<'_>, ApiError> {
         self.schema().named(name).ok_or_else(|| {
-            let problem = format!("names the field {name:.64?}; the collection has {}", self.field_names());
+            let problem = format!(
+                "refers to the unknown field {name:.64?}; the collection has {}",
+                self.field_names()
+            );
             ApiError::bad_field(Reason::FieldNotFound, path, problem)
         })
     }
 
-    /// The same where the field must have an embedding of each whole image.
+    /// Looks up a field that stores one embedding per image.
+    // RENAME: vector_field
     pub(crate) fn vector(&self, path: &str, name: &str) -> Result<FieldView<'_>, ApiError> {
         match self.field(path, name)? {
             field if field.is_vector() => Ok(field),
             field if field.is_regions() => Err(ApiError::field(
                 path,
                 format!(
-                    "names {name:?}, which has only the regions of {:?}: name that",
+                    "refers to {name:?}, which only has the regions of {:?}: use that field instead",
                     field.input
                 ),
             )),
             _ => Err(ApiError::field(
                 path,
-                format!("names {name:?}, which has no embeddings: use it in a filter"),
+                format!("refers to {name:?}, which has no embeddings: use it in a filter"),
             )),
         }
     }
 
-    /// The field that is meant where `path` names none.
+    /// Returns the vector field to use if the request does not specify one at `path`.
     pub(crate) fn default_field(&self, path: &str) -> Result<FieldView<'_>, ApiError> {
         self.vector(path, &self.entry.default_field)
     }
 
-    /// The field of the embedding at `path`, which names none.
+    /// Returns the field of a client-supplied embedding that does not specify one.
     pub(crate) fn embedding_field(&self, path: &str) -> Result<FieldView<'_>, ApiError> {
         self.schema().embedding_field().ok_or_else(|| {
             let problem = format!(
-                "must name its field, since the collection's first one was dropped: it has {}",
+                "must specify its field, because the collection's first field was dropped; the collection has {}",
                 self.field_names()
             );
             ApiError::bad_field(Reason::InvalidEmbedding, path, problem)
@@ -72,12 +77,13 @@ impl Collection {
             .join(", ")
     }
 
-    /// Whether no field was added or dropped between `other` and this.
-    pub(crate) fn has_fields_of(&self, other: &GroupRequestHeader) -> bool {
-        (self.last_field_id, self.entry.fields.len()) == (other.last_field_id, other.fields.len())
+    /// Returns whether no field has been added or dropped since `header` was created.
+    pub(crate) fn has_same_fields(&self, header: &GroupRequestHeader) -> bool {
+        (self.last_field_id, self.entry.fields.len()) == (header.last_field_id, header.fields.len())
     }
 
-    /// The header of a request to `group`. Each attempt completes it: [`super::ClusterMap::for_attempt`].
+    /// Returns the header of a request to `group`. [`super::ClusterMap::prepare_request`] completes it for each
+    /// attempt.
     pub(crate) fn header(&self, group: GroupId) -> GroupRequestHeader {
         GroupRequestHeader {
             group_id: group,

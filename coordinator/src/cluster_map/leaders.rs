@@ -1,4 +1,4 @@
-//! The known leader of each group (pure).
+//! Tracks the last known leader of each Raft group.
 
 use std::collections::BTreeMap;
 
@@ -6,71 +6,73 @@ use omma_common::ids::{GroupId, NodeId};
 
 use crate::error::LeaderAddress;
 
-/// The leader of a group, as far as it is known.
+/// The last known leader of a group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Leader {
-    /// `None`: the leader of this term is unknown or could not be reached.
+    /// `None` if the leader of this term is unknown or unreachable.
     pub(crate) node_id: Option<NodeId>,
-    /// `host:port` if the hint had it; otherwise the cluster map has it.
+    /// The `host:port` from a leader hint, for a node that may not be in the cluster map yet.
     pub(crate) address: Option<String>,
     /// Raft term.
     pub(crate) term: u64,
 }
 
-/// The newest leader of each group.
+/// The last known leader of each group.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Leaders(BTreeMap<GroupId, Leader>);
 
 impl Leaders {
+    // RENAME: get
     pub(crate) fn of(&self, group: GroupId) -> Leader {
         self.0.get(&group).cloned().unwrap_or_default()
     }
 
-    /// A node reports that `node_id` leads `group` in `term`. Accepted if the term is newer, or if this term's leader
-    /// is unknown. Returns whether it was accepted.
+    /// Records that `node_id` leads `group` in `term`, if the term is newer or its leader was unknown. Returns whether
+    /// anything changed.
     pub(crate) fn observe_term(&mut self, group: GroupId, node_id: NodeId, term: u64) -> bool {
-        let known = self.0.entry(group).or_default();
-        let news = node_id != 0 && (term > known.term || (term == known.term && known.node_id.is_none()));
-        if news {
-            *known = Leader {
+        let leader = self.0.entry(group).or_default();
+        let is_newer = node_id != 0 && (term > leader.term || (term == leader.term && leader.node_id.is_none()));
+        if is_newer {
+            *leader = Leader {
                 node_id: Some(node_id),
                 address: None,
                 term,
             };
         }
-        news
+        is_newer
     }
 
-    /// A replica that does not lead named another one. It gave no term, so any later report may correct this.
-    pub(crate) fn set_leader_hint(&mut self, group: GroupId, to: &LeaderAddress) {
-        let known = self.0.entry(group).or_default();
-        (known.node_id, known.address) = (Some(to.node_id), to.address.clone());
+    /// Records the leader that a follower redirected to. A hint has no term, so the known term stays unchanged.
+    pub(crate) fn set_leader_hint(&mut self, group: GroupId, hint: &LeaderAddress) {
+        let leader = self.0.entry(group).or_default();
+        leader.node_id = Some(hint.node_id);
+        leader.address = hint.address.clone();
     }
 
-    /// `node_id` could not be reached or does not lead. Forgets it if it was the known leader.
+    /// Forgets the leader of `group` if it is `node_id`, which turned out to be unreachable or a follower.
     pub(crate) fn invalidate_leader(&mut self, group: GroupId, node_id: NodeId) {
-        let known = self.0.entry(group).or_default();
-        if known.node_id == Some(node_id) {
-            *known = Leader {
-                term: known.term,
+        let leader = self.0.entry(group).or_default();
+        if leader.node_id == Some(node_id) {
+            *leader = Leader {
+                term: leader.term,
                 ..Leader::default()
             };
         }
     }
 }
 
-/// The next node to call: the known leader unless it has just failed, otherwise the next replica.
-pub(crate) fn next_node(leader: Option<NodeId>, replicas: &[NodeId], failed: &[NodeId]) -> Option<NodeId> {
+/// Returns the next node to try: the leader, or otherwise the first replica that is not in `failed_nodes`.
+pub(crate) fn next_node(leader: Option<NodeId>, replicas: &[NodeId], failed_nodes: &[NodeId]) -> Option<NodeId> {
     leader
-        .filter(|l| !failed.contains(l))
-        .or_else(|| replicas.iter().copied().find(|replica| !failed.contains(replica)))
+        .filter(|leader| !failed_nodes.contains(leader))
+        .or_else(|| replicas.iter().copied().find(|replica| !failed_nodes.contains(replica)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn node(leaders: &Leaders) -> Option<NodeId> {
+    fn leader_id(leaders: &Leaders) -> Option<NodeId> {
         leaders.of(1).node_id
     }
 
@@ -81,9 +83,9 @@ mod tests {
         assert!(!leaders.observe_term(1, 11, 4));
         assert!(!leaders.observe_term(1, 11, 5));
         assert!(!leaders.observe_term(1, 0, 9));
-        assert_eq!(node(&leaders), Some(10));
+        assert_eq!(leader_id(&leaders), Some(10));
         assert!(leaders.observe_term(1, 11, 6));
-        assert_eq!(node(&leaders), Some(11));
+        assert_eq!(leader_id(&leaders), Some(11));
     }
 
     #[test]
@@ -99,9 +101,9 @@ mod tests {
         );
         assert_eq!(leaders.of(1).address.as_deref(), Some("c:1"));
         assert!(!leaders.observe_term(1, 10, 5));
-        assert_eq!(node(&leaders), Some(12));
+        assert_eq!(leader_id(&leaders), Some(12));
         assert!(leaders.observe_term(1, 10, 6));
-        assert_eq!(node(&leaders), Some(10));
+        assert_eq!(leader_id(&leaders), Some(10));
     }
 
     #[test]
@@ -109,15 +111,15 @@ mod tests {
         let mut leaders = Leaders::default();
         leaders.observe_term(1, 10, 5);
         leaders.invalidate_leader(1, 11);
-        assert_eq!(node(&leaders), Some(10));
+        assert_eq!(leader_id(&leaders), Some(10));
         leaders.invalidate_leader(1, 10);
-        assert_eq!(node(&leaders), None);
+        assert_eq!(leader_id(&leaders), None);
         assert!(!leaders.observe_term(1, 10, 4));
         assert!(leaders.observe_term(1, 10, 5));
     }
 
     #[test]
-    fn replicas_are_asked_in_turn_when_the_leader_fails() {
+    fn replicas_are_tried_in_order_when_the_leader_fails() {
         let replicas = [1, 2, 3];
         assert_eq!(next_node(Some(2), &replicas, &[]), Some(2));
         assert_eq!(next_node(Some(2), &replicas, &[2]), Some(1));

@@ -1,4 +1,4 @@
-//! Flags for what a cluster may have. They can only be lowered, because the metadata must fit into a message.
+//! Flags for cluster-wide quotas. They can only be lowered, because the cluster metadata must fit into one message.
 
 use omma_common::limits::{
     MAX_ALIASES, MAX_BACKGROUND_FIELDS, MAX_CLUSTER_SUBSCRIPTIONS, MAX_COLLECTIONS, MAX_FILTER_JOBS, MAX_JOBS,
@@ -8,35 +8,35 @@ use omma_proto::internal::v1::Quotas;
 
 use super::within;
 
-const PROJECTION_MIB: usize = (MAX_PROJECTION_BYTES >> 20) as usize;
-const SUBSCRIPTION_MIB: usize = (2 * MAX_SUBSCRIPTION_BYTES) >> 20;
+const MAX_PROJECTION_MIB: usize = (MAX_PROJECTION_BYTES >> 20) as usize;
+const MAX_SUBSCRIPTION_MIB: usize = (2 * MAX_SUBSCRIPTION_BYTES) >> 20;
 
-/// What all tenants may have together. Each can use up to 50 % of the capacity that the others are not using.
+/// Quotas that all tenants share. A tenant can use up to 50 % of the capacity that other tenants are not using.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::Args)]
 pub struct QuotaArgs {
-    /// Most collections, of all tenants together.
+    /// Maximum number of collections in the cluster.
     #[arg(long, value_name = "COLLECTIONS", default_value_t = MAX_COLLECTIONS, value_parser = within(1, MAX_COLLECTIONS))]
     pub max_collections: usize,
-    /// Most aliases, of all tenants together.
+    /// Maximum number of aliases in the cluster.
     #[arg(long, value_name = "ALIASES", default_value_t = MAX_ALIASES, value_parser = within(0, MAX_ALIASES))]
     pub max_aliases: usize,
-    /// Most jobs that have not ended, without those of background fields, of all tenants together.
+    /// Maximum number of unfinished jobs in the cluster, excluding the jobs of background fields.
     #[arg(long, value_name = "JOBS", default_value_t = MAX_JOBS, value_parser = within(0, MAX_JOBS))]
     pub max_jobs: usize,
-    /// Most updates and deletions by filter that have not ended, of all tenants together.
+    /// Maximum number of unfinished update-by-filter and delete-by-filter jobs in the cluster.
     #[arg(long, value_name = "JOBS", default_value_t = MAX_FILTER_JOBS, value_parser = within(0, MAX_FILTER_JOBS))]
     pub max_filter_jobs: usize,
-    /// Most fields that follow writes in the background, of all tenants together.
+    /// Maximum number of fields in the cluster that are computed in the background.
     #[arg(long, value_name = "FIELDS", default_value_t = MAX_BACKGROUND_FIELDS, value_parser = within(0, MAX_BACKGROUND_FIELDS))]
     pub max_background_fields: usize,
-    /// Most MiB of the weights of tags, maps and learned fields, of all tenants together.
-    #[arg(long, value_name = "MIB", default_value_t = PROJECTION_MIB, value_parser = within(0, PROJECTION_MIB))]
+    /// Maximum total size of the weights of all tags, map and projection fields in the cluster.
+    #[arg(long, value_name = "MIB", default_value_t = MAX_PROJECTION_MIB, value_parser = within(0, MAX_PROJECTION_MIB))]
     pub max_projection_mib: usize,
-    /// Most subscriptions, of all tenants together.
+    /// Maximum number of subscriptions in the cluster.
     #[arg(long, value_name = "SUBSCRIPTIONS", default_value_t = MAX_CLUSTER_SUBSCRIPTIONS, value_parser = within(0, MAX_CLUSTER_SUBSCRIPTIONS))]
     pub max_subscriptions: usize,
-    /// Most MiB of subscriptions, of all tenants together.
-    #[arg(long, value_name = "MIB", default_value_t = SUBSCRIPTION_MIB, value_parser = within(0, SUBSCRIPTION_MIB))]
+    /// Maximum total size of all subscriptions in the cluster.
+    #[arg(long, value_name = "MIB", default_value_t = MAX_SUBSCRIPTION_MIB, value_parser = within(0, MAX_SUBSCRIPTION_MIB))]
     pub max_subscription_mib: usize,
 }
 

@@ -14,12 +14,12 @@ use crate::error::RetryAction;
 use crate::node_client::NodeRequest;
 use crate::scatter::retry_budget::MAX_RETRY_TIME;
 
-/// If a node serves no such call for this time, another one is asked as well: the first may be frozen. One that serves others only
-/// has a queue, and asking all nodes would then make each do the work of all.
+/// If a node serves no such call for this time, another one is asked as well: the first may be frozen. One that serves
+/// others only has a queue, and asking all nodes would then make each do the work of all.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Sends `request` to the least busy node, and to another one if that fails or is silent, or if `check` refuses its answer,
-/// which it gets with the node's address. `task` is what the node does, for a message.
+/// Sends `request` to the least busy node, and to another one if that fails or is silent, or if `check` refuses its
+/// answer, which it gets with the node's address. `task` is what the node does, for a message.
 pub(crate) async fn ask<R: NodeRequest, T>(
     context: &Context,
     task: &str,
@@ -27,7 +27,7 @@ pub(crate) async fn ask<R: NodeRequest, T>(
     check: impl Fn(&str, R::Response) -> Result<T, ApiError>,
 ) -> Result<T, ApiError> {
     let cluster = context.cluster();
-    let nodes = cluster.by_preference(&*cluster.map().await?, METADATA_GROUP);
+    let nodes = cluster.preferred_replicas(&*cluster.map().await?, METADATA_GROUP);
     let mut last = ApiError::new(
         Reason::NodeUnreachable,
         format!("no shard node is known that could {task}"),
@@ -45,14 +45,14 @@ pub(crate) async fn ask<R: NodeRequest, T>(
             }
         }
         match untried.next() {
-            Some(node) => tries.push(node.call(context.deadline, request.clone()).map_ok(move |answer| {
+            Some(node) => tries.push(node.call(context.deadline, request.clone()).map_ok(move |response| {
                 node.tasks_done.fetch_add(1, Ordering::Relaxed);
-                (node, answer)
+                (node, response)
             })),
             None if tries.is_empty() => return Err(last),
             None => {}
         }
-        let answer = match untried.len() {
+        let response = match untried.len() {
             // Each try ends by the deadline.
             0 => tries.next().await,
             left => loop {
@@ -60,11 +60,11 @@ pub(crate) async fn ask<R: NodeRequest, T>(
                 let before = progress();
                 match tokio::time::timeout(SILENCE_TIMEOUT, tries.next()).await {
                     Err(_) if progress() != before => {}
-                    answer => break answer.unwrap_or_default(),
+                    response => break response.unwrap_or_default(),
                 }
             },
         };
-        match answer.map(|answer| answer.map(|(node, answer)| check(&node.address, answer))) {
+        match response.map(|response| response.map(|(node, response)| check(&node.address, response))) {
             Some(Ok(Ok(checked))) => return Ok(checked),
             Some(Ok(Err(refused))) => last = refused,
             Some(Err(e)) if e.next == RetryAction::Stop && !concerns_the_node(e.error.reason) => return Err(e.error),

@@ -11,7 +11,7 @@ use omma_proto::internal::v1::{self as node, GroupImage};
 
 use crate::cluster_map::ClusterMap;
 use crate::router::GroupReader;
-use crate::router::moves::{by_group, repeat_if_moved};
+use crate::router::moves::{by_group, retry_if_moved};
 use crate::scatter::retry_budget::RetryBudget;
 
 /// How many images to read at once for an answer that may be full soon: with thumbnails or embeddings, and without.
@@ -90,8 +90,8 @@ pub(crate) async fn images(
                 }),
         )
     };
-    let answers = repeat_if_moved(context, freshness.min_epoch(), send).await?;
-    let found = answers.into_iter().flat_map(|answer| answer.images);
+    let responses = retry_if_moved(context, freshness.min_epoch(), send).await?;
+    let found = responses.into_iter().flat_map(|response| response.images);
     let found: HashMap<String, GroupImage> = found.map(|image| (image.id.clone(), image)).collect();
     Ok(ids.iter().filter_map(|id| found.get(id).cloned()).collect())
 }

@@ -1,5 +1,5 @@
-//! Reports how many images lack the fields that a read depends on. A filter treats a value that is not computed yet as absent, so
-//! without these counts a response would omit images silently.
+//! Reports how many images lack the fields that a read depends on. A filter treats a value that is not computed yet as
+//! absent, so without these counts a response would omit images silently.
 
 use std::collections::BTreeMap;
 

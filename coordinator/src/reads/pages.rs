@@ -28,8 +28,8 @@ pub(crate) fn bytes_of(entry: &impl Message) -> usize {
     prost::encoding::message::encoded_len(1, entry)
 }
 
-/// The room that the attributes among `values` take on a page besides their bytes. A short text in a list takes twenty times its
-/// bytes once it is decoded, so pages with many of them end earlier.
+/// The room that the attributes among `values` take on a page besides their bytes. A short text in a list takes twenty
+/// times its bytes once it is decoded, so pages with many of them end earlier.
 pub(crate) fn overhead(values: &Values) -> usize {
     /// Each name and each text begins with this byte.
     const TAG: u8 = 0x0A;

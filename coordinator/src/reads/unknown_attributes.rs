@@ -1,5 +1,5 @@
-//! Says why nothing satisfies a filter: it needs an attribute that no image has, which is probably misspelled, or it has a number
-//! in quotes.
+//! Says why nothing satisfies a filter: it needs an attribute that no image has, which is probably misspelled, or it
+//! has a number in quotes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -42,9 +42,12 @@ async fn mistyped(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<String> {
         context: &hurried(reader.context),
         ..reader
     };
-    let counts = join_all(Vec::from_iter(
-        others.into_iter().map(|other| image_count(reader, Some(other))),
-    ))
+    let counts = join_all(
+        others
+            .into_iter()
+            .map(|other| image_count(reader, Some(other)))
+            .collect::<Vec<_>>(),
+    )
     .await;
     let found = names
         .into_iter()
@@ -57,12 +60,12 @@ fn hurried(context: &Context) -> Context {
     context.with_deadline(context.deadline.within(PATIENCE.min(context.deadline.left() / 2)))
 }
 
-/// The attributes that some of `filters` need and that no image has. Empty if that cannot be found out soon, and in an empty
-/// collection, where each attribute is still to come.
+/// The attributes that some of `filters` need and that no image has. Empty if that cannot be found out soon, and in an
+/// empty collection, where each attribute is still to come.
 pub(crate) async fn find(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<String> {
     let needed: BTreeSet<_> = filters.iter().flat_map(|filter| attributes(filter, false)).collect();
     let is_attribute = |name: &String| name != HIDDEN && reader.collection.schema().with_attribute(name).is_none();
-    let needed = Vec::from_iter(needed.into_iter().filter(is_attribute).take(MOST));
+    let needed: Vec<_> = needed.into_iter().filter(is_attribute).take(MOST).collect();
     let reader = GroupReader {
         context: &hurried(reader.context),
         ..reader

@@ -1,4 +1,5 @@
-//! Follows slots that move: a group refuses slots that it no longer serves, and the request is repeated by a newer map.
+//! Retries requests during resharding. A group rejects requests for slots that it no longer owns, and they are then
+//! sent again with a newer cluster map.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -12,75 +13,83 @@ use super::slots_moved;
 use crate::cluster_map::ClusterMap;
 use crate::context::Context;
 
-/// The answers that one map led to.
+/// The results of one attempt, in which all requests were routed with the same cluster map.
 pub(crate) struct Round<A> {
-    pub(crate) answers: A,
-    /// The epoch of that map.
+    pub(crate) results: A,
+    /// The epoch of the cluster map.
     pub(crate) epoch: u64,
-    /// Whether slots have moved, and there is time to repeat the calls that failed for this reason.
-    pub(crate) again: bool,
+    /// Whether some requests failed because slots have moved, and there is time to retry them.
+    pub(crate) should_retry: bool,
 }
 
-/// Answers that may say that slots have moved.
-pub(crate) trait MayHaveMoved {
-    fn have_moved(&self) -> bool;
+/// Results that can contain a `SLOTS_MOVED` error.
+pub(crate) trait RoundResults {
+    fn has_moved_slots(&self) -> bool;
 }
 
-impl<T> MayHaveMoved for Result<T, ApiError> {
-    fn have_moved(&self) -> bool {
+impl<T> RoundResults for Result<T, ApiError> {
+    fn has_moved_slots(&self) -> bool {
         self.as_ref().is_err_and(slots_moved)
     }
 }
 
-impl<Call, T> MayHaveMoved for Vec<(Call, Result<T, ApiError>)> {
-    fn have_moved(&self) -> bool {
-        self.iter().any(|(_, answer)| answer.have_moved())
+impl<Request, T> RoundResults for Vec<(Request, Result<T, ApiError>)> {
+    fn has_moved_slots(&self) -> bool {
+        self.iter().any(|(_, result)| result.has_moved_slots())
     }
 }
 
-/// Sends what is `pending` by a map of at least `min_epoch`, and waits for a newer map if slots have moved. Then `settle`
-/// ends the request, or returns what is still pending; it may only do so if [`Round::again`] is set.
-pub(crate) async fn follow_moves<Pending, T, F: Future<Output: MayHaveMoved>>(
+/// Calls `send` with the `pending` work and a cluster map of at least `min_epoch`, and refreshes the map if slots have
+/// moved. `handle_round` then either breaks with the final result, or continues with the remaining work. It may only
+/// continue if [`Round::should_retry`] is set.
+pub(crate) async fn follow_moves<Pending, T, F: Future<Output: RoundResults>>(
     context: &Context,
     min_epoch: u64,
     mut pending: Pending,
     send: impl Fn(Arc<ClusterMap>, Pending) -> F,
-    mut settle: impl FnMut(Round<F::Output>) -> ControlFlow<Result<T, ApiError>, Pending>,
+    mut handle_round: impl FnMut(Round<F::Output>) -> ControlFlow<Result<T, ApiError>, Pending>,
 ) -> Result<T, ApiError> {
     let mut backoff = Backoff::in_cluster();
     loop {
         let map = context.cluster().map_since(min_epoch, context.deadline).await?;
         let epoch = map.epoch;
-        let answers = send(map, pending).await;
-        let again = answers.have_moved() && context.cluster().wait_for_new_map(&mut backoff, context.deadline).await;
-        match settle(Round { answers, epoch, again }) {
-            ControlFlow::Continue(rest) => pending = rest,
+        let results = send(map, pending).await;
+        let should_retry =
+            results.has_moved_slots() && context.cluster().wait_for_new_map(&mut backoff, context.deadline).await;
+        match handle_round(Round {
+            results,
+            epoch,
+            should_retry,
+        }) {
+            ControlFlow::Continue(remaining) => pending = remaining,
             ControlFlow::Break(result) => return result,
         }
     }
 }
 
-/// As [`follow_moves`], for a request that is repeated as a whole.
-pub(crate) fn repeat_if_moved<T, F: Future<Output = Result<T, ApiError>>>(
+/// Calls `send` again with a newer cluster map for as long as it fails because slots have moved.
+pub(crate) fn retry_if_moved<T, F: Future<Output = Result<T, ApiError>>>(
     context: &Context,
     min_epoch: u64,
     send: impl Fn(Arc<ClusterMap>) -> F,
 ) -> impl Future<Output = Result<T, ApiError>> {
-    let settle = |Round { answers, again, .. }| {
-        if again {
+    let handle_round = |Round {
+                            results, should_retry, ..
+                        }| {
+        if should_retry {
             ControlFlow::Continue(())
         } else {
-            ControlFlow::Break(answers)
+            ControlFlow::Break(results)
         }
     };
-    follow_moves(context, min_epoch, (), move |map, ()| send(map), settle)
+    follow_moves(context, min_epoch, (), move |map, ()| send(map), handle_round)
 }
 
-/// Splits `items` by the group that `map` has for their image `id`.
+/// Partitions `items` by the shard group that owns their image ID.
 pub(crate) fn by_group<T>(map: &ClusterMap, items: Vec<T>, id: fn(&T) -> &str) -> BTreeMap<GroupId, Vec<T>> {
     let mut groups = BTreeMap::<_, Vec<T>>::new();
-    items
-        .into_iter()
-        .for_each(|item| groups.entry(map.group_of(id(&item))).or_default().push(item));
+    for item in items {
+        groups.entry(map.group_of(id(&item))).or_default().push(item);
+    }
     groups
 }

@@ -1,5 +1,5 @@
-//! Wakes the readers whose subscriptions have got events. All readers of a coordinator share one poll of each shard group, so waiting
-//! costs the same for one reader and for hundreds.
+//! Wakes event readers when their subscriptions have new events. All readers on a coordinator share one poll of each
+//! shard group, so the cost of waiting does not depend on their number.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
@@ -11,45 +11,49 @@ use omma_proto::internal::v1::{GroupRequestHeader, PollEventsRequest, Subscripti
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::cluster_map::{ClusterCache, ClusterMap};
-use crate::router::call_leader;
+use crate::cluster_map::{ClusterCache, ClusterMap, send_to_leader};
 
-const INTERVAL: Duration = Duration::from_millis(200);
-/// If a poll takes longer, all readers look for themselves, and get the error if there is one.
-const TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// If a poll times out, all readers are woken. They then query the groups directly, and receive any error.
+const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The subscriptions that have readers. Each reader is a request, so their number is bounded.
+/// The subscriptions that currently have readers. Each reader is a request, so `--max-requests` bounds their number.
 #[derive(Debug, Default)]
 pub(crate) struct EventPoll(Mutex<HashMap<SubscriptionKey, watch::Sender<()>>>);
 
 impl EventPoll {
-    /// Signals whenever the subscription may have got events, or is gone. Call it before reading, so that none is missed in between.
+    /// Returns a channel that signals when the subscription may have new events or was deleted. Call this before
+    /// reading events, so that none are missed.
     pub(crate) fn watch(&self, subscription: SubscriptionKey) -> watch::Receiver<()> {
         self.0.lock().entry(subscription).or_default().subscribe()
     }
 
-    /// Number of readers, by the uids of their collections.
+    /// Returns the number of readers for each collection UID.
     pub(crate) fn readers(&self) -> HashMap<u64, usize> {
         let mut counts = HashMap::new();
-        self.0
-            .lock()
-            .iter()
-            .for_each(|(key, readers)| *counts.entry(key.collection_uid).or_default() += readers.receiver_count());
+        for (key, readers) in self.0.lock().iter() {
+            *counts.entry(key.collection_uid).or_default() += readers.receiver_count();
+        }
         counts
     }
 
-    /// Polls without end, while there are readers.
+    /// Polls the shard groups whenever there are readers. Never returns.
     pub(crate) async fn run(&self, cluster: &ClusterCache) {
-        let mut indexes = BTreeMap::new();
+        let mut applied_indexes = BTreeMap::new();
         loop {
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             self.0.lock().retain(|_, readers| !readers.is_closed());
             let Some(map) = cluster.known_map().filter(|_| !self.0.lock().is_empty()) else {
                 continue;
             };
-            let news = poll(cluster, &map, &mut indexes).await;
+
+            let changed_keys = poll(cluster, &map, &mut applied_indexes).await;
             for (key, readers) in self.0.lock().iter() {
-                if news.as_ref().is_none_or(|news| news.contains(key)) || !map.has_subscription(*key) {
+                if changed_keys
+                    .as_ref()
+                    .is_none_or(|changed_keys| changed_keys.contains(key))
+                    || !map.has_subscription(*key)
+                {
                     readers.send_replace(());
                 }
             }
@@ -57,14 +61,15 @@ impl EventPoll {
     }
 }
 
-/// The subscriptions with events after the groups' log `indexes`, which it advances. `None` if any may have some.
+/// Returns the subscriptions that have events after `applied_indexes`, and advances these log indexes. Returns `None`
+/// if the set is unknown, in which case all readers must be woken.
 async fn poll(
     cluster: &ClusterCache,
     map: &ClusterMap,
-    indexes: &mut BTreeMap<GroupId, u64>,
+    applied_indexes: &mut BTreeMap<GroupId, u64>,
 ) -> Option<HashSet<SubscriptionKey>> {
-    let deadline = Deadline::after(TIMEOUT);
-    let mut calls = Vec::new();
+    let deadline = Deadline::after(POLL_TIMEOUT);
+    let mut pending = Vec::new();
     for &group_id in map.groups.keys() {
         let header = Some(GroupRequestHeader {
             group_id,
@@ -73,17 +78,23 @@ async fn poll(
         });
         let request = PollEventsRequest {
             header,
-            after_index: indexes.get(&group_id).copied().unwrap_or(0),
+            after_index: applied_indexes.get(&group_id).copied().unwrap_or(0),
         };
-        calls.push(call_leader(cluster, group_id, deadline, request));
+        pending.push(send_to_leader(cluster, group_id, deadline, request));
     }
-    let answers = try_join_all(calls).await.ok()?;
-    *indexes = map
+
+    let responses = try_join_all(pending).await.ok()?;
+    *applied_indexes = map
         .groups
         .keys()
         .copied()
-        .zip(answers.iter().map(|answer| answer.applied_index))
+        .zip(responses.iter().map(|response| response.applied_index))
         .collect();
-    let is_complete = answers.iter().all(|answer| !answer.is_incomplete);
-    is_complete.then(|| answers.into_iter().flat_map(|answer| answer.subscriptions).collect())
+    let is_complete = responses.iter().all(|response| !response.is_incomplete);
+    is_complete.then(|| {
+        responses
+            .into_iter()
+            .flat_map(|response| response.subscriptions)
+            .collect()
+    })
 }

@@ -1,10 +1,10 @@
-//! How fresh a read must be.
+//! The consistency requirements of reads.
 
 use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_common::session::Session;
 use omma_proto::v1::Consistency;
 
-/// How fresh a read must be.
+/// The consistency level of a read, and the session whose writes it must see.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Freshness {
     pub(crate) consistency: Consistency,
@@ -13,7 +13,7 @@ pub(crate) struct Freshness {
 }
 
 impl Freshness {
-    /// A read with it sees all acknowledged writes.
+    /// Requires a read to see all acknowledged writes.
     pub(crate) fn linearizable() -> Self {
         Self {
             consistency: Consistency::Linearizable,
@@ -21,7 +21,7 @@ impl Freshness {
         }
     }
 
-    /// The applied index that a replica of `group` must have reached.
+    /// Returns the log index that a replica of `group` must have applied.
     pub(crate) fn min_applied_index(&self, group: GroupId) -> u64 {
         match self.consistency {
             Consistency::Session => self.session.required(group),
@@ -29,7 +29,8 @@ impl Freshness {
         }
     }
 
-    /// The epoch that the cluster map must have reached: slots that were written in this session may have moved before.
+    /// Returns the minimum epoch of the cluster map. An older map could route the read to the previous owner of a slot
+    /// that the session has written to.
     pub(crate) fn min_epoch(&self) -> u64 {
         self.min_applied_index(METADATA_GROUP)
     }

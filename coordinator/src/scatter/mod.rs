@@ -1,4 +1,4 @@
-//! Reads from many groups: selects replicas, hedges slow calls, and handles missing groups.
+//! Building blocks for reading from many shard groups: replica selection, hedging, retries and partial results.
 
 pub(crate) mod coverage;
 pub(crate) mod event_poll;

@@ -1,5 +1,5 @@
-//! Calls that any replica of a group can serve. The best replica is asked first, a second one if the first is slow, and
-//! the next one at once if a call fails.
+//! Sends reads that any replica can serve. A read goes to the preferred replica first, is hedged if that one is slow,
+//! and moves on to the next replica after a failure.
 
 use std::pin::pin;
 
@@ -13,99 +13,99 @@ use tokio::time::Instant;
 
 use super::hedge::HedgeDelay;
 use super::retry_budget::RetryBudget;
-use crate::context::Coordinator;
+use crate::cluster_map::ClusterCache;
 use crate::error::{CallError, RetryAction, group_removed};
-use crate::metrics::HEDGES;
-use crate::node_client::{CallKind, NodeRequest};
+use crate::metrics::HEDGED_REQUESTS;
+use crate::node_client::NodeRequest;
 
-/// Sends `request` to a replica of `group`. If none can answer, tries all again while `budget` lasts. `request` must be a
-/// read, because it may be sent more than once.
-pub(crate) async fn call_replica<R: NodeRequest>(
-    coordinator: &Coordinator,
+/// Sends `request` to a replica of `group`. If all replicas fail, retries them while `budget` lasts. `request` must be
+/// a read, because it may be sent more than once.
+pub(crate) async fn send_to_replica<R: NodeRequest>(
+    cluster: &ClusterCache,
+    hedge: &HedgeDelay,
     group: GroupId,
     mut budget: RetryBudget,
     request: R,
 ) -> Result<R::Response, ApiError> {
-    let cluster = &coordinator.cluster;
     let deadline = budget.deadline;
-    let hedge = if R::KIND == CallKind::Lookup {
-        &coordinator.lookup_hedge
-    } else {
-        &coordinator.search_hedge
-    };
     let mut backoff = Backoff::in_cluster();
-    let last = loop {
+    let last_error = loop {
         let map = cluster.map().await?;
         if map.replicas(group).is_empty() {
             return Err(group_removed(group));
         }
-        let nodes = cluster.by_preference(&map, group);
+
+        let nodes = cluster.preferred_replicas(&map, group);
         let map = &map;
         let request = &request;
-        let calls = nodes.iter().map(|node| node.call(deadline, map.for_attempt(request)));
-        let last = match race(calls, deadline, hedge).await {
-            Ok(answer) => return Ok(answer),
-            // Every replica reports this, so the map is outdated.
+        let attempts = nodes
+            .iter()
+            .map(|node| node.call(deadline, map.prepare_request(request)));
+        let last_error = match race(attempts, deadline, hedge).await {
+            Ok(response) => return Ok(response),
+            // Retrying in this group cannot help: the error is permanent, or the slots are elsewhere.
             Err(Some(CallError {
-                next: RetryAction::Stop | RetryAction::Moved,
+                retry: RetryAction::Stop | RetryAction::Moved,
                 error,
             })) => return Err(error),
             Err(error) => error,
         };
-        let pause = cluster.wait_for_new_map(&mut backoff, budget.until);
+
+        let pause = cluster.wait_for_new_map(&mut backoff, budget.retry_deadline);
         if !budget.after_failure(pause).await {
-            break last;
+            break last_error;
         }
     };
-    let why = last.map_or_else(|| "no replica is known".to_owned(), |e| e.error.message);
-    let text = format!("no replica of shard group {group} could answer: {why}");
-    Err(ApiError::new(Reason::GroupUnavailable, text).with("group_id", group))
+
+    let cause = last_error.map_or_else(|| "no replica is known".to_owned(), |failure| failure.error.message);
+    let message = format!("no replica of shard group {group} is available: {cause}");
+    Err(ApiError::new(Reason::GroupUnavailable, message).with("group_id", group))
 }
 
-/// Starts the calls in order: the second one too if the first is slow, and the next one whenever a call fails.
-/// `Err(None)`: there were no calls.
+/// Returns the first successful response. Starts the first attempt immediately, one more after the hedge delay, and
+/// another after each failure. Returns `Err(None)` if `attempts` is empty.
 async fn race<T>(
-    mut calls: impl Iterator<Item = impl Future<Output = Result<T, CallError>>>,
+    mut attempts: impl Iterator<Item = impl Future<Output = Result<T, CallError>>>,
     deadline: Deadline,
     hedge: &HedgeDelay,
 ) -> Result<T, Option<CallError>> {
-    let mut asked: FuturesUnordered<_> = calls.next().map(timed).into_iter().collect();
+    let mut in_flight: FuturesUnordered<_> = attempts.next().map(timed).into_iter().collect();
     let mut delay = pin!(tokio::time::sleep_until(deadline.within(hedge.now()).instant()).fuse());
-    let mut last: Option<CallError> = None;
+    let mut last_error: Option<CallError> = None;
     loop {
         tokio::select! {
             biased;
-            answer = asked.next() => match answer {
-                None => return Err(last),
-                Some((begun, Ok(answer))) => {
-                    hedge.learn(begun.elapsed());
-                    return Ok(answer);
+            outcome = in_flight.next() => match outcome {
+                None => return Err(last_error),
+                Some((started, Ok(response))) => {
+                    hedge.learn(started.elapsed());
+                    return Ok(response);
                 }
-                // The request is at fault, and not this replica.
-                Some((_, Err(error))) if error.next == RetryAction::Stop
+                // The request itself is invalid, so other replicas would reject it too.
+                Some((_, Err(error))) if error.retry == RetryAction::Stop
                     && !matches!(error.error.reason, Reason::Overloaded | Reason::DataLoss | Reason::Internal) =>
                 {
                     return Err(Some(error));
                 }
                 Some((_, Err(error))) => {
-                    // "Slots have moved" says more, because a newer map solves it, even if other nodes are unreachable.
-                    last = last.filter(|error| error.next == RetryAction::Moved).or(Some(error));
-                    asked.extend(calls.next().map(timed));
+                    // Keep a SLOTS_MOVED error, because a newer map resolves it even if other nodes are unreachable.
+                    last_error = last_error.filter(|error| error.retry == RetryAction::Moved).or(Some(error));
+                    in_flight.extend(attempts.next().map(timed));
                 }
             },
             () = &mut delay => {
-                if let Some(second) = calls.next() {
-                    HEDGES.inc();
-                    asked.push(timed(second));
+                if let Some(hedged_attempt) = attempts.next() {
+                    HEDGED_REQUESTS.inc();
+                    in_flight.push(timed(hedged_attempt));
                 }
             }
         }
     }
 }
 
-/// When `call` began, and its answer.
-async fn timed<T>(call: impl Future<Output = T>) -> (Instant, T) {
-    (Instant::now(), call.await)
+/// Awaits `future`, and returns its start time and output.
+async fn timed<T>(future: impl Future<Output = T>) -> (Instant, T) {
+    (Instant::now(), future.await)
 }
 
 #[cfg(test)]
@@ -114,71 +114,77 @@ mod tests {
 
     use super::*;
 
-    const FOR_EVER: Duration = Duration::from_secs(3600);
+    const FOREVER: Duration = Duration::from_secs(3600);
 
-    fn failed(next: RetryAction) -> CallError {
-        let reason = if next == RetryAction::Stop {
+    fn node_error(retry: RetryAction) -> CallError {
+        let reason = if retry == RetryAction::Stop {
             Reason::InvalidArgument
         } else {
             Reason::NodeUnreachable
         };
         CallError {
-            next,
+            retry,
             error: ApiError::new(reason, "x"),
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_damaged_or_busy_replica_is_passed_over() {
-        let call = |answer: Result<u32, Reason>| async move { answer.map_err(|r| ApiError::new(r, "x").into()) };
+    async fn a_damaged_or_overloaded_replica_is_skipped() {
+        let attempt =
+            |response: Result<u32, Reason>| async move { response.map_err(|reason| ApiError::new(reason, "x").into()) };
         let deadline = Deadline::after(Duration::from_secs(10));
         let hedge = HedgeDelay::default();
         let nodes = vec![Err(Reason::DataLoss), Err(Reason::Overloaded), Ok(3)];
-        assert_eq!(race(nodes.into_iter().map(call), deadline, &hedge).await.unwrap(), 3);
-        let error = race([call(Err(Reason::DataLoss))].into_iter(), deadline, &hedge)
+        assert_eq!(race(nodes.into_iter().map(attempt), deadline, &hedge).await.unwrap(), 3);
+        let error = race([attempt(Err(Reason::DataLoss))].into_iter(), deadline, &hedge)
             .await
             .unwrap_err()
             .unwrap();
         assert_eq!(error.error.reason, Reason::DataLoss);
     }
 
-    /// Races nodes, each given by its delay and its answer.
-    async fn raced(nodes: Vec<(Duration, Result<u32, RetryAction>)>) -> (Result<u32, Option<RetryAction>>, Duration) {
-        let begun = Instant::now();
+    /// Races fake replicas, each with a latency and a result. Returns the outcome and the elapsed time.
+    async fn run_race(
+        nodes: Vec<(Duration, Result<u32, RetryAction>)>,
+    ) -> (Result<u32, Option<RetryAction>>, Duration) {
+        let started = Instant::now();
         let hedge = HedgeDelay::default();
-        let call = |(wait, answer): (Duration, Result<u32, RetryAction>)| async move {
+        let attempt = |(wait, response): (Duration, Result<u32, RetryAction>)| async move {
             tokio::time::sleep(wait).await;
-            answer.map_err(failed)
+            response.map_err(node_error)
         };
-        let got = race(
-            nodes.into_iter().map(call),
+        let result = race(
+            nodes.into_iter().map(attempt),
             Deadline::after(Duration::from_secs(10)),
             &hedge,
         )
         .await;
-        (got.map_err(|e| e.map(|e| e.next)), begun.elapsed())
+        (
+            result.map_err(|failure| failure.map(|failure| failure.retry)),
+            started.elapsed(),
+        )
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_slow_replica_is_hedged_once() {
-        let (got, took) = raced(vec![
-            (FOR_EVER, Ok(1)),
+        let (result, elapsed) = run_race(vec![
+            (FOREVER, Ok(1)),
             (Duration::from_millis(5), Ok(2)),
             (Duration::ZERO, Ok(3)),
         ])
         .await;
-        assert_eq!(got, Ok(2));
-        assert_eq!(took, HedgeDelay::default().now() + Duration::from_millis(5));
+        assert_eq!(result, Ok(2));
+        assert_eq!(elapsed, HedgeDelay::default().now() + Duration::from_millis(5));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_next_is_asked_at_once_when_one_fails() {
+    async fn the_next_replica_is_tried_immediately_after_a_failure() {
         let nodes = vec![
             (Duration::ZERO, Err(RetryAction::OtherReplica)),
             (Duration::ZERO, Err(RetryAction::Unknown)),
             (Duration::ZERO, Ok(3)),
         ];
-        assert_eq!(raced(nodes).await, (Ok(3), Duration::ZERO));
+        assert_eq!(run_race(nodes).await, (Ok(3), Duration::ZERO));
     }
 
     #[tokio::test(start_paused = true)]
@@ -188,21 +194,21 @@ mod tests {
             [RetryAction::OtherReplica, RetryAction::Moved],
         ] {
             let nodes = nodes.map(|next| (Duration::ZERO, Err(next))).to_vec();
-            assert_eq!(raced(nodes).await.0, Err(Some(RetryAction::Moved)));
+            assert_eq!(run_race(nodes).await.0, Err(Some(RetryAction::Moved)));
         }
         let nodes = vec![(Duration::ZERO, Err(RetryAction::Moved)), (Duration::ZERO, Ok(2))];
-        assert_eq!(raced(nodes).await.0, Ok(2), "one that lags is passed over");
+        assert_eq!(run_race(nodes).await.0, Ok(2), "a lagging replica is skipped");
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_final_error_or_a_round_without_nodes_ends_the_race() {
         let nodes = vec![(Duration::ZERO, Err(RetryAction::Stop)), (Duration::ZERO, Ok(2))];
-        assert_eq!(raced(nodes).await.0, Err(Some(RetryAction::Stop)));
-        assert_eq!(raced(vec![]).await.0, Err(None));
+        assert_eq!(run_race(nodes).await.0, Err(Some(RetryAction::Stop)));
+        assert_eq!(run_race(vec![]).await.0, Err(None));
         let nodes = vec![
             (Duration::ZERO, Err(RetryAction::Unknown)),
             (Duration::ZERO, Err(RetryAction::OtherReplica)),
         ];
-        assert_eq!(raced(nodes).await.0, Err(Some(RetryAction::OtherReplica)));
+        assert_eq!(run_race(nodes).await.0, Err(Some(RetryAction::OtherReplica)));
     }
 }

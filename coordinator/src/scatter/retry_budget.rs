@@ -1,4 +1,4 @@
-//! How long to retry a group while none of its replicas can answer.
+//! Limits how long a read is retried while no replica of a shard group is available.
 
 use std::time::Duration;
 
@@ -7,59 +7,59 @@ use futures::future::{BoxFuture, pending};
 use omma_common::deadline::Deadline;
 use tokio::sync::watch;
 
-/// Longest time of retries: a replica may be starting or catching up.
+/// How long to keep retrying, in case a replica is starting or catching up.
 pub(crate) const MAX_RETRY_TIME: Duration = Duration::from_secs(5);
-/// With partial answers allowed, how much longer unavailable groups are retried after all others have answered.
-const GRACE: Duration = Duration::from_millis(200);
+/// If partial results are allowed, how long unavailable groups are still retried after all others have responded.
+const GRACE_PERIOD: Duration = Duration::from_millis(200);
 
 /// The retry budget of one group.
 pub(crate) struct RetryBudget {
-    /// When a call has to end.
+    /// The deadline of each attempt.
     pub(crate) deadline: Deadline,
-    /// When retries have to end.
-    pub(super) until: Deadline,
-    /// Dropped when the group has answered or turned out to be unavailable.
-    open: Option<watch::Sender<()>>,
-    /// Completes [`GRACE`] after that has happened in every group of the search.
+    /// No retry starts after this deadline.
+    pub(super) retry_deadline: Deadline,
+    /// Dropped when the group has responded or turned out to be unavailable.
+    pending_guard: Option<watch::Sender<()>>,
+    /// Completes [`GRACE_PERIOD`] after all groups of the search have dropped their `pending_guard`.
     end_of_grace: BoxFuture<'static, ()>,
 }
 
 impl RetryBudget {
-    /// Calls may last until `deadline`; the replicas are retried for [`MAX_RETRY_TIME`].
+    /// Creates a budget that allows retries for [`MAX_RETRY_TIME`], regardless of other groups.
     pub(crate) fn independent(deadline: Deadline) -> Self {
         Self {
             deadline,
-            until: deadline.within(MAX_RETRY_TIME),
-            open: None,
+            retry_deadline: deadline.within(MAX_RETRY_TIME),
+            pending_guard: None,
             end_of_grace: pending().boxed(),
         }
     }
 
-    /// One budget for each of `groups` that are searched together.
+    /// Creates one budget for each group of a search that allows partial results.
     pub(crate) fn shared(deadline: Deadline, groups: usize) -> Vec<Self> {
-        let (open, settled) = watch::channel(());
-        let one = |_| {
-            let mut settled = settled.clone();
+        let (pending_guard, receiver) = watch::channel(());
+        let new_budget = |_| {
+            let mut receiver = receiver.clone();
             let end_of_grace = async move {
-                // Fails when no group is open any more.
-                let _ = settled.changed().await;
-                tokio::time::sleep(GRACE).await;
+                // Nothing is ever sent, so this returns when all senders have been dropped.
+                let _ = receiver.changed().await;
+                tokio::time::sleep(GRACE_PERIOD).await;
             };
             Self {
-                open: Some(open.clone()),
+                pending_guard: Some(pending_guard.clone()),
                 end_of_grace: end_of_grace.boxed(),
                 ..Self::independent(deadline)
             }
         };
-        (0..groups).map(one).collect()
+        (0..groups).map(new_budget).collect()
     }
 
-    /// Call this when no replica could answer. Returns whether to retry: what `pause` returns, or false once the budget
-    /// is used.
-    pub(super) async fn after_failure(&mut self, pause: impl Future<Output = bool>) -> bool {
-        drop(self.open.take());
+    /// Marks the group as unavailable, awaits `backoff`, and returns whether to retry. Returns `false` if `backoff`
+    /// does, or if the grace period ends first.
+    pub(super) async fn after_failure(&mut self, backoff: impl Future<Output = bool>) -> bool {
+        drop(self.pending_guard.take());
         tokio::select! {
-            again = pause => again,
+            should_retry = backoff => should_retry,
             () = &mut self.end_of_grace => false,
         }
     }
@@ -71,43 +71,47 @@ mod tests {
 
     use super::*;
 
-    /// Fails repeatedly; returns after what time the budget was used.
-    async fn fails(mut budget: RetryBudget) -> Duration {
-        let begun = Instant::now();
-        let until = budget.until;
-        let pause = || async move {
+    /// Simulates a group that always fails, and returns how long its budget lasted.
+    async fn fail_until_exhausted(mut budget: RetryBudget) -> Duration {
+        let started = Instant::now();
+        let retry_deadline = budget.retry_deadline;
+        let backoff = || async move {
             tokio::time::sleep(Duration::from_millis(10)).await;
-            !until.passed()
+            !retry_deadline.passed()
         };
-        while budget.after_failure(pause()).await {}
-        begun.elapsed()
+        while budget.after_failure(backoff()).await {}
+        started.elapsed()
     }
 
-    async fn answers(budget: RetryBudget, after: Duration) {
-        tokio::time::sleep(after).await;
+    async fn respond_after(budget: RetryBudget, delay: Duration) {
+        tokio::time::sleep(delay).await;
         drop(budget);
     }
 
-    const A_LITTLE: Duration = Duration::from_millis(300);
-    const LATE: Duration = Duration::from_secs(2);
+    const SHORT_DELAY: Duration = Duration::from_millis(300);
+    const LONG_DELAY: Duration = Duration::from_secs(2);
 
     #[tokio::test(start_paused = true)]
-    async fn a_group_that_nobody_serves_is_asked_while_others_are_slow_and_a_little_longer() {
-        let [one, two, three] = RetryBudget::shared(Deadline::after(MAX_RETRY_TIME), 3)
+    async fn unavailable_groups_are_retried_until_the_grace_period_ends() {
+        let [one, two, three] = RetryBudget::shared(Deadline::delay(MAX_RETRY_TIME), 3)
             .try_into()
             .ok()
             .unwrap();
-        let (dead, also_dead, ()) = tokio::join!(fails(one), fails(two), answers(three, A_LITTLE));
-        assert_eq!([dead, also_dead], [A_LITTLE + GRACE; 2]);
+        let (retry_time, other_retry_time, ()) = tokio::join!(
+            fail_until_exhausted(one),
+            fail_until_exhausted(two),
+            respond_after(three, SHORT_DELAY)
+        );
+        assert_eq!([retry_time, other_retry_time], [SHORT_DELAY + GRACE_PERIOD; 2]);
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_deadline_limits_shared_retries() {
-        let [one, two] = RetryBudget::shared(Deadline::after(A_LITTLE), 2)
+        let [one, two] = RetryBudget::shared(Deadline::delay(SHORT_DELAY), 2)
             .try_into()
             .ok()
             .unwrap();
-        let (dead, ()) = tokio::join!(fails(one), answers(two, LATE));
-        assert_eq!(dead, A_LITTLE);
+        let (retry_time, ()) = tokio::join!(fail_until_exhausted(one), respond_after(two, LONG_DELAY));
+        assert_eq!(retry_time, SHORT_DELAY);
     }
 }

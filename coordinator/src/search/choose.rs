@@ -13,8 +13,8 @@ use crate::validate::{self, QueryTerm};
 
 const WEIGHTS: RangeInclusive<f32> = 0.001..=100.0;
 
-/// The fields with their weights; at least one. They are in the order of the schema, so that the order in which a query has
-/// `named` them changes nothing. `path` is the query's place in the request.
+/// The fields with their weights; at least one. They are in the order of the schema, so that the order in which a query
+/// has `named` them changes nothing. `path` is the query's place in the request.
 pub(super) fn choose<'a>(
     path: &str,
     collection: &'a Collection,

@@ -20,13 +20,12 @@ pub(crate) async fn embed(
     request: &pb::EmbedRequest,
 ) -> Result<(String, Vec<Result<pb::EmbedResult, ApiError>>), ApiError> {
     let limits = &reader.context.coordinator.limits;
-    let inputs = Vec::from_iter(
-        request
-            .inputs
-            .iter()
-            .enumerate()
-            .map(|(i, input)| terms(&format!("inputs[{i}]"), input, limits)),
-    );
+    let inputs: Vec<_> = request
+        .inputs
+        .iter()
+        .enumerate()
+        .map(|(i, input)| terms(&format!("inputs[{i}]"), input, limits))
+        .collect();
     let field = if request.field.is_empty() {
         let takes_words = |field: FieldView| {
             reader
@@ -35,7 +34,7 @@ pub(crate) async fn embed(
                 .traits(field)
                 .is_none_or(|traits| traits.supports_text)
         };
-        let all = Vec::from_iter(inputs.iter().flatten().flatten().cloned());
+        let all: Vec<_> = inputs.iter().flatten().flatten().cloned().collect();
         // Queries and puts take the embeddings of a projection's input.
         choose("inputs", reader.collection, &[], &all, takes_words)?[0].0.base()
     } else {
@@ -48,7 +47,7 @@ pub(crate) async fn embed(
         weight: 1.0,
         with_regions: false,
     };
-    let pending = Vec::from_iter(inputs.into_iter().map(|terms| one(&encoder, terms)));
+    let pending: Vec<_> = inputs.into_iter().map(|terms| one(&encoder, terms)).collect();
     Ok((
         field.name.clone(),
         futures::stream::iter(pending).buffered(ENCODED_AT_ONCE).collect().await,

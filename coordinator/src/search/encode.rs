@@ -31,7 +31,8 @@ pub(super) struct Encoded<'a> {
     pub(super) embedding: Option<Bytes>,
     /// What its scores mean, if that is known.
     pub(super) scale: Option<ScoreScale>,
-    /// If the query is one picture, and its hits can be verified: its thumbnail, and its embedding before any projection.
+    /// If the query is one picture, and its hits can be verified: its thumbnail, and its embedding before any
+    /// projection.
     pub(super) picture: Option<(Bytes, Bytes)>,
     pub(super) notes: Notes,
 }
@@ -132,7 +133,7 @@ impl<'a> TermEncoder<'a> {
             let part = self.part(term).await?;
             Ok::<_, ApiError>((self.projected(part.embedding).await?, part.notes))
         };
-        let parts = try_join_all(Vec::from_iter(terms.iter().map(projected))).await?;
+        let parts = try_join_all(terms.iter().map(projected).collect::<Vec<_>>()).await?;
         let mut all = Notes {
             timings: slowest(parts.iter().map(|(_, notes)| notes)),
             ..Notes::default()
@@ -177,7 +178,7 @@ impl<'a> TermEncoder<'a> {
             self.reader.context,
             "project the query",
             request,
-            |_, answer| Ok(Some(answer.embedding)),
+            |_, response| Ok(Some(response.embedding)),
         ))
         .await
     }
@@ -197,7 +198,7 @@ impl<'a> TermEncoder<'a> {
             Target::ImageId(id) => {
                 // A projection has no regions, so only verification can find the image inside others.
                 let is_verified = self.with_regions && base.id != self.field.id && base.regions_field().is_some();
-                let needed = Vec::from_iter(is_verified.then_some(THUMBNAIL).into_iter().chain([base.id]));
+                let needed: Vec<_> = is_verified.then_some(THUMBNAIL).into_iter().chain([base.id]).collect();
                 let mut stored = get::image(self.reader, id, &needed).await?.values;
                 match values::whole_embedding(&stored, base.id) {
                     Some(own) => Ok(Part {
@@ -274,7 +275,7 @@ impl<'a> TermEncoder<'a> {
         validate::encodable(path, std::iter::once(self.field.base()))?;
         let begun = Instant::now();
         let dimension = self.field.base().dimension();
-        let checked = |address: &str, answer: R::Response| match answer.into() {
+        let checked = |address: &str, response: R::Response| match response.into() {
             Part {
                 embedding: Some(packed),
                 ..

@@ -21,10 +21,12 @@ use crate::router::GroupReader;
 const MAX_CONCURRENT_PLANS: usize = 4;
 /// The maximum number of retrievals for one plan: the first one, and those that its stages request.
 const MAX_RETRIEVALS: usize = 3;
-/// Merging grouped hits with more bytes of fingerprints than this takes milliseconds, so it runs outside the async workers.
+/// Merging grouped hits with more bytes of fingerprints than this takes milliseconds, so it runs outside the async
+/// workers.
 const MAX_INLINE_MERGE_BYTES: usize = 64 << 10;
 
-/// Executes `plans`, and returns their results in the same order. The first retrieval sends all plans in one request per group.
+/// Executes `plans`, and returns their results in the same order. The first retrieval sends all plans in one request
+/// per group.
 ///
 /// # Errors
 /// Fails if a stage fails, or if a shard group fails and `options` does not allow partial results.
@@ -98,7 +100,8 @@ async fn run_stages(context: &mut StageContext<'_>, ranking: &mut Ranking) -> Re
     Ok(StageOutcome::Done)
 }
 
-/// Queries all shard groups until the hits of every retrieval are known. Only grouped queries can need more than one round.
+/// Queries all shard groups until the hits of every retrieval are known. Only grouped queries can need more than one
+/// round.
 async fn retrieve(
     reader: GroupReader<'_>,
     options: Options<'_>,

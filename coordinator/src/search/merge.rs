@@ -1,8 +1,9 @@
 //! The best hits of one query over all groups. Pure.
 //!
-//! If a query collapses its hits, the groups may send many that are refused here, and so too few others. A group's answer says
-//! nothing about images behind its last hit. So hits are only taken up to there, and the groups are asked again, with the
-//! values of those, as for a further page. Each round adds at least one hit. All other queries need one round.
+//! If a query collapses its hits, the groups may send many that are refused here, and so too few others. A group's
+//! answer says nothing about images behind its last hit. So hits are only taken up to there, and the groups are asked
+//! again, with the values of those, as for a further page. Each round adds at least one hit. All other queries need one
+//! round.
 
 use omma_common::plan::{self, Collapser, by_rank};
 use omma_proto::internal::v1::{GroupHit, GroupHits, GroupQuery};

@@ -1,11 +1,11 @@
-//! Search. A query becomes a [`Plan`]: retrievers, a filter and a fusion, which each shard group evaluates, followed by stages that
-//! process the merged hits.
+//! Search. A query becomes a [`Plan`]: retrievers, a filter and a fusion, which each shard group evaluates, followed by
+//! stages that process the merged hits.
 //!
 //! | step | module | uses |
 //! |---|---|---|
-//! | plan | `planner` | `reading` parses dates, `choose` selects fields, `encode` embeds the terms, `retrievers` and `words` build the query |
-//! | execute | `executor` | `merge` joins the groups' hits, `stages` rerank or drop them, `report` tracks failed groups |
-//! | respond | `response`, `page` | `token` encodes the position of the next page |
+//! | plan | `planner` | `reading` parses dates, `choose` selects fields, `encode` embeds the terms, `retrievers` and
+//! `words` build the query | | execute | `executor` | `merge` joins the groups' hits, `stages` rerank or drop them,
+//! `report` tracks failed groups | | respond | `response`, `page` | `token` encodes the position of the next page |
 
 mod choose;
 mod embed;

@@ -7,7 +7,7 @@ use omma_common::file_attributes::Attributes;
 use omma_common::limits::MAX_ATTRIBUTES;
 
 use crate::context::Context;
-use crate::scatter::coverage::time_for_groups;
+use crate::scatter::coverage::fan_out_timeout;
 use crate::validate;
 
 /// The validated options of a search, batch search or recommendation.
@@ -59,9 +59,10 @@ impl<'a> Options<'a> {
         attributes
     }
 
-    /// Returns the context for one round of requests to the shard groups. Its deadline leaves time to merge and respond.
+    /// Returns the context for one round of requests to the shard groups. Its deadline leaves time to merge and
+    /// respond.
     pub(super) fn fan_out_context(self, context: &Context) -> Context {
-        let timeout = time_for_groups(context.deadline.left(), self.allow_partial);
+        let timeout = fan_out_timeout(context.deadline.left(), self.allow_partial);
         context.with_deadline(context.deadline.within(timeout))
     }
 }

@@ -1,4 +1,5 @@
-//! Makes a page of hits: adds their thumbnails, keeps those that fit into the answer, and says where the search goes on.
+//! Makes a page of hits: adds their thumbnails, keeps those that fit into the answer, and says where the search goes
+//! on.
 
 use std::collections::HashMap;
 
@@ -88,7 +89,7 @@ impl Found {
 }
 
 async fn add_thumbnails(reader: GroupReader<'_>, hits: &mut [PageHit]) -> Result<(), ApiError> {
-    let ids = Vec::from_iter(hits.iter().map(|one| one.hit.id.clone()));
+    let ids: Vec<_> = hits.iter().map(|one| one.hit.id.clone()).collect();
     let images = get::images(reader, &ids, &[THUMBNAIL]).await?.into_iter();
     let mut thumbnails: HashMap<_, _> = images
         .filter_map(|mut image| Some((image.id, image.values.remove(&THUMBNAIL)?)))

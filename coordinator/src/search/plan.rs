@@ -28,7 +28,8 @@ pub(crate) struct Plan {
     pub(crate) unknown_words: Vec<String>,
     /// The date and the negation that were parsed from the query text.
     pub(super) reading: Option<ParsedQuery>,
-    /// Why no model could encode the query text. The search fails with this error unless keyword search finds something.
+    /// Why no model could encode the query text. The search fails with this error unless keyword search finds
+    /// something.
     pub(super) rejection: Option<ApiError>,
     /// The timings of the term that took longest to encode.
     pub(super) timings: SearchTimings,
@@ -58,13 +59,15 @@ impl Plan {
         }
     }
 
-    /// Returns each signal of the fusion with its first input, which names the vector field that the query is compared with.
+    /// Returns each signal of the fusion with its first input, which names the vector field that the query is compared
+    /// with.
     pub(crate) fn compared(&self) -> impl Iterator<Item = (&Signal, &Knn)> {
         let signals = self.query.fusion.iter().flat_map(|fusion| &fusion.signals);
         signals.filter_map(|signal| Some((signal, self.knn(signal.inputs.first()?.retriever)?)))
     }
 
-    /// Returns what a kept copy needs, apart from passing the filter, so that this plan finds it in place of a hidden image.
+    /// Returns what a kept copy needs, apart from passing the filter, so that this plan finds it in place of a hidden
+    /// image.
     pub(super) fn kept_copy_requirements(&self) -> GetKeptCopiesRequest {
         GetKeptCopiesRequest {
             words: words::of(self).cloned(),
@@ -128,7 +131,8 @@ pub(super) struct StageContext<'a> {
 }
 
 impl StageContext<'_> {
-    /// Sends `request` to all shard groups, and returns their responses. A group that fails appears in the search's coverage.
+    /// Sends `request` to all shard groups, and returns their responses. A group that fails appears in the search's
+    /// coverage.
     ///
     /// # Errors
     /// Fails if a group fails and the search does not allow partial results.

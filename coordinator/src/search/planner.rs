@@ -46,7 +46,8 @@ pub(crate) async fn plan(reader: GroupReader<'_>, path: &str, query: &pb::Query)
     Ok(plan)
 }
 
-/// As [`plan`], but only what pictures show counts. What a query means must not depend on the images of the moment if it is stored.
+/// As [`plan`], but only what pictures show counts. What a query means must not depend on the images of the moment if
+/// it is stored.
 pub(crate) async fn plan_literally(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Plan, ApiError> {
     of_terms(
         reader,
@@ -110,13 +111,12 @@ async fn of_terms(
     };
     let fields = choose(path, reader.collection, &query.fields, &terms, takes_words)?;
     let encoded = encode(reader, path, &fields, &terms, with_regions).await;
-    let common = Vec::from_iter(
-        encoded
-            .iter()
-            .flatten()
-            .flat_map(|one| &one.notes.common_words)
-            .cloned(),
-    );
+    let common: Vec<_> = encoded
+        .iter()
+        .flatten()
+        .flat_map(|one| &one.notes.common_words)
+        .cloned()
+        .collect();
     let words = TextQuery::new(reader.collection, &terms, &common, text_weight);
     let (mut plan, encoded) = with_words(encoded, words, &terms, with_regions)?;
     if plan.query.retrievers.is_empty() {
@@ -174,7 +174,8 @@ fn read_filter(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result
     Ok(Some(filter))
 }
 
-/// The retrievers of what the models have made of the `terms`, and of their `words`; none if nothing is left to search for.
+/// The retrievers of what the models have made of the `terms`, and of their `words`; none if nothing is left to search
+/// for.
 fn with_words<'a>(
     encoded: Result<Vec<Encoded<'a>>, ApiError>,
     words: Option<TextQuery>,
@@ -252,15 +253,21 @@ async fn encode<'a>(
     terms: &[QueryTerm],
     with_regions: bool,
 ) -> Result<Vec<Encoded<'a>>, ApiError> {
-    let encoders = Vec::from_iter(fields.iter().map(|&(field, weight)| TermEncoder {
-        reader,
-        field,
-        weight,
-        with_regions,
-    }));
-    let mut encoded = join_all(Vec::from_iter(
-        encoders.iter().map(|encoder| encoder.encode(path, terms)),
-    ))
+    let encoders: Vec<_> = fields
+        .iter()
+        .map(|&(field, weight)| TermEncoder {
+            reader,
+            field,
+            weight,
+            with_regions,
+        })
+        .collect();
+    let mut encoded = join_all(
+        encoders
+            .iter()
+            .map(|encoder| encoder.encode(path, terms))
+            .collect::<Vec<_>>(),
+    )
     .await;
     // A model that knows none of the words is left out, like one that takes no words.
     if encoded.iter().flatten().any(|one| !one.is_unknown()) {

@@ -1,4 +1,5 @@
-//! Finds a date and a negation in the text of a query. Embedding models ignore both. The result depends only on the text.
+//! Finds a date and a negation in the text of a query. Embedding models ignore both. The result depends only on the
+//! text.
 
 mod period;
 
@@ -38,7 +39,8 @@ impl Word<'_> {
 
 /// Parses the first text term that has a negation or, with `parse_dates`, a date.
 ///
-/// Returns what was found, and the filter for the date. The date is removed from its term, and so is a term without other words.
+/// Returns what was found, and the filter for the date. The date is removed from its term, and so is a term without
+/// other words.
 pub(super) fn parse_terms(terms: &mut Vec<QueryTerm>, parse_dates: bool) -> (Option<ParsedQuery>, Option<Filter>) {
     let parse_term = |(position, term): (usize, &QueryTerm)| {
         let Target::Text(text) = &term.target else {
@@ -66,8 +68,8 @@ pub(super) fn parse_terms(terms: &mut Vec<QueryTerm>, parse_dates: bool) -> (Opt
     (Some(reading), Some(filter))
 }
 
-/// The words of a date as a name or a receipt may have them. Their order does not count, so there are none for a month in numbers that
-/// is asked for alone: 2019-07 would list 2019-03-07.
+/// The words of a date as a name or a receipt may have them. Their order does not count, so there are none for a month
+/// in numbers that is asked for alone: 2019-07 would list 2019-03-07.
 pub(super) fn as_written(ParsedQuery { date, text, .. }: &ParsedQuery) -> Option<&str> {
     let rest = date
         .split_once(' ')
@@ -92,11 +94,11 @@ fn parse_negation(text: &str) -> ParsedQuery {
 /// Finds the first date in `text`, and a negation in the remaining words.
 fn parse_text(text: &str) -> ParsedQuery {
     let mut words = words(text);
-    let period = Period::among(&Vec::from_iter(words.iter().map(|word| word.plain())));
+    let period = Period::among(&words.iter().map(|word| word.plain()).collect::<Vec<_>>());
     let Some(Period { place, filter }) = period else {
         return parse_negation(text);
     };
-    let date = joined(&Vec::from_iter(words.drain(place)));
+    let date = joined(&words.drain(place).collect::<Vec<_>>());
     if words.iter().all(|word| FILLERS.contains(&word.plain().as_str())) {
         words.clear();
     }
@@ -120,7 +122,10 @@ fn words(text: &str) -> Vec<Word<'_>> {
 }
 
 fn joined(words: &[Word<'_>]) -> String {
-    Vec::from_iter(words.iter().map(|word| word.text))
+    words
+        .iter()
+        .map(|word| word.text)
+        .collect::<Vec<_>>()
         .join(" ")
         .trim_matches([',', ';', ' '])
         .to_owned()

@@ -101,13 +101,13 @@ pub(crate) async fn recommend(
             ..Plan::default()
         }
     };
-    let plans = Vec::from_iter(aims.into_iter().map(plan));
+    let plans: Vec<_> = aims.into_iter().map(plan).collect();
     let mut found = Box::pin(execute(reader, &plans, options)).await?;
     let hits = take_turns(
         &interests,
         found
             .iter_mut()
-            .map(|answer| std::mem::take(&mut answer.hits))
+            .map(|response| std::mem::take(&mut response.hits))
             .collect(),
         k,
     );
@@ -159,7 +159,7 @@ async fn read_history(
     request: &pb::RecommendRequest,
 ) -> Result<(Embedded, Embedded, Vec<String>), ApiError> {
     let all: BTreeSet<&String> = request.likes.iter().chain(&request.dislikes).collect();
-    let mut known = get::embeddings(reader, field, &Vec::from_iter(all.iter().copied().cloned())).await?;
+    let mut known = get::embeddings(reader, field, &all.iter().copied().cloned().collect::<Vec<_>>()).await?;
     let unknown = all.into_iter().filter(|id| !known.contains_key(*id)).cloned().collect();
     let [likes, dislikes] = [&request.likes, &request.dislikes].map(|ids| {
         let (ids, embeddings) = ids.iter().filter_map(|id| known.remove_entry(id)).unzip();
@@ -208,11 +208,10 @@ fn interests(likes: &Embedded, dislikes: &Embedded, k: usize, calibration: Calib
                 .zip(&dislikes.embeddings[at])
                 .for_each(|(sum, number)| *sum += number);
         }
-        let terms = Vec::from_iter(
-            term(interest.embedding_sum.clone(), 1.0)
-                .into_iter()
-                .chain(term(avoided, -DISLIKE_WEIGHT)),
-        );
+        let terms: Vec<_> = term(interest.embedding_sum.clone(), 1.0)
+            .into_iter()
+            .chain(term(avoided, -DISLIKE_WEIGHT))
+            .collect();
         let first = || (likes.embeddings[interest.likes[0]].clone(), scale);
         terms::sum(&terms, calibration, dimension).unwrap_or_else(first)
     };
@@ -248,9 +247,12 @@ async fn explained(
         .iter()
         .filter(|(interest, _)| interest.likes.len() > 1)
         .map(|(_, one)| one.hit.id.clone());
-    let embeddings: HashMap<_, _> = get::embeddings(reader, field, &Vec::from_iter(unclear)).await?;
+    let embeddings: HashMap<_, _> = get::embeddings(reader, field, &unclear.into_iter().collect::<Vec<_>>()).await?;
     let likes = likes.clone();
-    let hits = Vec::from_iter(hits.into_iter().map(|(interest, hit)| (interest.likes.clone(), hit)));
+    let hits: Vec<_> = hits
+        .into_iter()
+        .map(|(interest, hit)| (interest.likes.clone(), hit))
+        .collect();
     let explain = move |(
         own,
         PageHit {

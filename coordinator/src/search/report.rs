@@ -7,12 +7,13 @@ use omma_common::ids::GroupId;
 use omma_proto::internal::v1::{GroupHits, SearchGroupResponse};
 use omma_proto::v1::Coverage;
 
-use crate::metrics::PARTIAL;
+use crate::metrics::PARTIAL_SEARCHES;
 use crate::reads::missing::MissingCounts;
-use crate::router::Answers;
+use crate::router::GroupResults;
 use crate::scatter::coverage::{accept, coverage};
 
-/// Every fan-out of a search passes its results through one report, so a group that fails in any round appears in the coverage.
+/// Every fan-out of a search passes its results through one report, so a group that fails in any round appears in the
+/// coverage.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Report {
     allow_partial: bool,
@@ -40,7 +41,7 @@ impl Report {
     ///
     /// # Errors
     /// Fails if any group has failed, unless the request allows partial results and some group has responded.
-    pub(super) fn record<T>(&mut self, results: Answers<T>) -> Result<Vec<T>, ApiError> {
+    pub(super) fn record<T>(&mut self, results: GroupResults<T>) -> Result<Vec<T>, ApiError> {
         let group_count = results.len();
         let mut responses = Vec::new();
         let mut failures = Vec::new();
@@ -52,7 +53,7 @@ impl Report {
         }
 
         if self.failures.is_empty() && !failures.is_empty() {
-            PARTIAL.inc();
+            PARTIAL_SEARCHES.inc();
         }
         accept(group_count, &failures, self.allow_partial)?;
 
@@ -62,13 +63,14 @@ impl Report {
         Ok(responses)
     }
 
-    /// Records one round of retrieval with `query_count` queries. Returns the hits of each group, in the order of the queries.
+    /// Records one round of retrieval with `query_count` queries. Returns the hits of each group, in the order of the
+    /// queries.
     ///
     /// # Errors
     /// Fails like [`Report::record`]. A response with the wrong number of results counts as a failure.
     pub(super) fn record_hits(
         &mut self,
-        mut results: Answers<SearchGroupResponse>,
+        mut results: GroupResults<SearchGroupResponse>,
         query_count: usize,
     ) -> Result<Vec<Vec<GroupHits>>, ApiError> {
         for (group, result) in &mut results {

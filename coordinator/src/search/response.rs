@@ -105,7 +105,8 @@ fn timings(plan: &Plan, ranking: &Ranking, report: &Report, options: Options) ->
     }
 }
 
-/// For each filtered plan whose first page is empty, adds hints about misspelled or mistyped attributes to its response.
+/// For each filtered plan whose first page is empty, adds hints about misspelled or mistyped attributes to its
+/// response.
 pub(super) async fn explain_empty(reader: GroupReader<'_>, plans: &[Plan], results: &mut [Found]) {
     let mut empty = Vec::new();
     for (plan, found) in plans.iter().zip(results) {

@@ -23,7 +23,10 @@ pub(super) fn of(encoded: &[Encoded], with_regions: bool) -> Plan {
     let timings = slowest(notes());
     let boost = notes().find_map(|notes| notes.boost.clone());
 
-    let embedded = Vec::from_iter(encoded.iter().filter_map(|one| Some((one, one.embedding.as_ref()?))));
+    let embedded: Vec<_> = encoded
+        .iter()
+        .filter_map(|one| Some((one, one.embedding.as_ref()?)))
+        .collect();
     if let ([], Some(colors)) = (&embedded[..], &boost) {
         let query = plan::single(plan::condition(colors.clone()), 0);
         let scale = encoded.iter().find_map(|one| one.scale);
@@ -35,7 +38,12 @@ pub(super) fn of(encoded: &[Encoded], with_regions: bool) -> Plan {
             ..Plan::default()
         };
     }
-    let (shares, scale) = shares(&Vec::from_iter(embedded.iter().map(|(one, _)| (one.weight, one.scale))));
+    let (shares, scale) = shares(
+        &embedded
+            .iter()
+            .map(|(one, _)| (one.weight, one.scale))
+            .collect::<Vec<_>>(),
+    );
     let mut query = GroupQuery::default();
     let mut fusion = Fusion::default();
     for ((one, embedding), weight) in embedded.into_iter().zip(shares) {
@@ -71,7 +79,8 @@ pub(super) fn add_knn(query: &mut GroupQuery, field: FieldView, embedding: &Byte
     })
 }
 
-/// The share of each field in the fused score, by its weight and its scale. Also the scale of that score, if all have one.
+/// The share of each field in the fused score, by its weight and its scale. Also the scale of that score, if all have
+/// one.
 fn shares(fields: &[(f32, Option<ScoreScale>)]) -> (Vec<f32>, Option<ScoreScale>) {
     let scales: Option<Vec<ScoreScale>> = fields.iter().map(|(_, scale)| *scale).collect();
     let span = |at: usize| {
@@ -79,9 +88,13 @@ fn shares(fields: &[(f32, Option<ScoreScale>)]) -> (Vec<f32>, Option<ScoreScale>
             .as_ref()
             .map_or(1.0, |scales| scales[at].match_threshold - scales[at].unrelated)
     };
-    let factors = Vec::from_iter(fields.iter().enumerate().map(|(at, (weight, _))| weight / span(at)));
+    let factors: Vec<_> = fields
+        .iter()
+        .enumerate()
+        .map(|(at, (weight, _))| weight / span(at))
+        .collect();
     let sum: f32 = factors.iter().sum();
-    let shares = Vec::from_iter(factors.iter().map(|factor| factor / sum));
+    let shares: Vec<_> = factors.iter().map(|factor| factor / sum).collect();
     let mean = |scales: &[ScoreScale], of: fn(&ScoreScale) -> f32| {
         scales.iter().zip(&shares).map(|(own, share)| share * of(own)).sum()
     };
@@ -108,7 +121,10 @@ mod tests {
         };
         let (calibrated, scale) = shares(&[(1.0, Some(wide)), (1.0, Some(narrow))]);
         assert_eq!(
-            Vec::from_iter(calibrated.iter().map(|share| (share * 100.0).round())),
+            calibrated
+                .iter()
+                .map(|share| (share * 100.0).round())
+                .collect::<Vec<_>>(),
             [25.0, 75.0]
         );
         assert!((scale.unwrap().unrelated - 0.375).abs() < 1e-6);

@@ -54,8 +54,8 @@ pub(super) fn sum(terms: &[Term], model: Calibration, dimension: usize) -> Optio
     Some((sum, scale.filter(|scale| span(*scale).is_normal())))
 }
 
-/// The factor with which all avoided terms together weigh as much as the heaviest of them (their centroid: Rocchio 1971).
-/// If they added up, being unlike them would soon count more than being like what is wanted.
+/// The factor with which all avoided terms together weigh as much as the heaviest of them (their centroid: Rocchio
+/// 1971). If they added up, being unlike them would soon count more than being like what is wanted.
 fn share_of_avoided(terms: &[Term]) -> f32 {
     let avoided = terms.iter().map(|term| -term.weight).filter(|weight| *weight > 0.0);
     avoided.clone().fold(0.0, f32::max) / avoided.sum::<f32>().max(f32::MIN_POSITIVE)
@@ -63,8 +63,9 @@ fn share_of_avoided(terms: &[Term]) -> f32 {
 
 /// How much an image that just matches the whole query resembles `term`: from 0 for unrelated to 1 for alike.
 ///
-/// What is avoided often resembles what is wanted, as a boot resembles a shoe. Then good hits resemble it, too. Allowing
-/// for none of that rejects most of them, and allowing for all of it accepts unrelated images; half is the compromise.
+/// What is avoided often resembles what is wanted, as a boot resembles a shoe. Then good hits resemble it, too.
+/// Allowing for none of that rejects most of them, and allowing for all of it accepts unrelated images; half is the
+/// compromise.
 fn expected_level(term: &Term, all: &[Term], model: Calibration) -> f32 {
     if term.weight > 0.0 {
         return 1.0;

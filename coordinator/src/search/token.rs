@@ -1,8 +1,8 @@
 //! The token of a search's next page. Pure.
 //!
-//! Neither an offset nor a last score would do. The index is approximate, and each replica has its own graph, so the next search may
-//! find an image that belongs before the last hit, or miss one that was shown. Stages reorder hits, too. So a token names all hits
-//! so far, and the next page is the same search without them.
+//! Neither an offset nor a last score would do. The index is approximate, and each replica has its own graph, so the
+//! next search may find an image that belongs before the last hit, or miss one that was shown. Stages reorder hits,
+//! too. So a token names all hits so far, and the next page is the same search without them.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -18,7 +18,8 @@ use crate::cluster_map::Collection;
 use crate::config::Limits;
 use crate::validate;
 
-/// A page begins within so many times the most hits of one page. It costs as much as a search for all hits up to its end.
+/// A page begins within so many times the most hits of one page. It costs as much as a search for all hits up to its
+/// end.
 const DEPTH_IN_PAGES: usize = 10;
 /// Most values of grouped hits that a token names.
 const MAX_VALUES: usize = 20_000;
@@ -107,8 +108,8 @@ impl PageToken {
         Ok(token)
     }
 
-    /// The token of the page after this one, which has `hits`. Beyond the limits there is one, too, which is refused: an empty one
-    /// would say that there are no more hits.
+    /// The token of the page after this one, which has `hits`. Beyond the limits there is one, too, which is refused:
+    /// an empty one would say that there are no more hits.
     pub(super) fn after(self, hits: &[PageHit]) -> String {
         let Shown { ids, values } = self.shown.unwrap_or_default();
         let mut ids = Vec::from(ids);

@@ -11,8 +11,8 @@ use super::{Plan, reading};
 use crate::cluster_map::Collection;
 use crate::validate::QueryTerm;
 
-/// A perfect match adds so many times the distance from unrelated pictures to those that really match. So it comes before all that
-/// the model finds, while a word that a file's name may have by chance lifts an image just among those.
+/// A perfect match adds so many times the distance from unrelated pictures to those that really match. So it comes
+/// before all that the model finds, while a word that a file's name may have by chance lifts an image just among those.
 const SPANS: f32 = 3.0;
 /// That distance for a model without a calibration.
 const USUAL_SPAN: f32 = 0.1;

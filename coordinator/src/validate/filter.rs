@@ -20,7 +20,8 @@ use crate::validate;
 
 /// Most parameters of one text.
 const MAX_PARAMETERS: usize = 1000;
-/// The maximum number of conditions on the hidden mark. Each needs a lookup, and grows by the keys that lack a kept copy.
+/// The maximum number of conditions on the hidden mark. Each needs a lookup, and grows by the keys that lack a kept
+/// copy.
 const MAX_ON_HIDDEN: usize = 2;
 
 /// Checks a filter, if there is one, and parses its texts. `field` is its path in the request.
@@ -33,7 +34,8 @@ pub(crate) fn read(field: &str, filter: Option<&Filter>) -> Result<Option<Filter
     .whole(filter)
 }
 
-/// As [`read`], for a write that changes or deletes images. A part that was left empty by mistake must not widen its work.
+/// As [`read`], for a write that changes or deletes images. A part that was left empty by mistake must not widen its
+/// work.
 pub(crate) fn read_for_write(field: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
     Reader {
         root: field,
@@ -156,7 +158,11 @@ impl Reader<'_> {
         match condition {
             Condition::Text(_) => return self.check_filled(field, depth == 1).map(|()| None),
             Condition::AllOf(list) => {
-                let parts = Vec::from_iter(self.parts(&at("all_of"), &list.filters, depth)?.into_iter().flatten());
+                let parts: Vec<_> = self
+                    .parts(&at("all_of"), &list.filters, depth)?
+                    .into_iter()
+                    .flatten()
+                    .collect();
                 return Ok((!parts.is_empty()).then(|| all_of(parts)));
             }
             Condition::AnyOf(list) => {
@@ -235,12 +241,13 @@ impl Reader<'_> {
     }
 
     fn check_filled(&self, field: &str, is_filled: bool) -> Result<(), ApiError> {
-        match is_filled || !self.is_for_write {
-            true => Ok(()),
-            false => Err(ApiError::field(
+        if is_filled || !self.is_for_write {
+            Ok(())
+        } else {
+            Err(ApiError::field(
                 field,
                 "is empty, which a write takes for a mistake: send it only if there are values",
-            )),
+            ))
         }
     }
 }
@@ -278,7 +285,8 @@ fn parameters(field: &str, filter: &Filter) -> Result<(), ApiError> {
     }
 }
 
-/// What each `$` within quotation marks may have been meant to name. Letters may follow the name there, so each beginning counts.
+/// What each `$` within quotation marks may have been meant to name. Letters may follow the name there, so each
+/// beginning counts.
 fn quoted_names(text: &str) -> impl Iterator<Item = &str> {
     const LONGEST: usize = 32;
     let mut quote = None;

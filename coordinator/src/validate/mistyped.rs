@@ -1,5 +1,5 @@
-//! Filters that reveal a value of the wrong type, such as a number in quotes. Values of different types are never equal, so such a
-//! condition holds for no image, and its negation for all. Pure.
+//! Filters that reveal a value of the wrong type, such as a number in quotes. Values of different types are never
+//! equal, so such a condition holds for no image, and its negation for all. Pure.
 
 use std::collections::BTreeSet;
 
@@ -53,14 +53,15 @@ impl Type {
     }
 }
 
-/// For the attributes that a filter compares under a negation: the images that may satisfy it only because of their value's type.
+/// For the attributes that a filter compares under a negation: the images that may satisfy it only because of their
+/// value's type.
 pub(crate) fn under_negations(filter: &Filter) -> Vec<(String, Filter)> {
     let mut found = Vec::new();
     let text = string("");
     for (leaf, _) in leaves(filter).into_iter().filter(|(_, is_negated)| *is_negated) {
         let (name, values) = match leaf {
-            Condition::Equals(one) => (&one.attribute, Vec::from_iter(&one.value)),
-            Condition::In(list) => (&list.attribute, Vec::from_iter(&list.values)),
+            Condition::Equals(one) => (&one.attribute, &one.value.collect::<Vec<_>>()),
+            Condition::In(list) => (&list.attribute, &list.values.collect::<Vec<_>>()),
             Condition::Range(range) => {
                 let lower = range
                     .lower
@@ -86,7 +87,8 @@ pub(crate) fn under_negations(filter: &Filter) -> Vec<(String, Filter)> {
     found
 }
 
-/// The attribute of a comparison, and the same comparison with numbers or bools for its strings, or the other way round.
+/// The attribute of a comparison, and the same comparison with numbers or bools for its strings, or the other way
+/// round.
 pub(crate) fn with_other_type(condition: &Condition) -> Option<(String, Filter)> {
     let (name, values) = match condition {
         Condition::Equals(one) => (&one.attribute, one.value.as_slice()),
@@ -107,6 +109,6 @@ pub(crate) fn with_other_type(condition: &Condition) -> Option<(String, Filter)>
         Kind::BoolValue(truth) => Some(string(truth.to_string())),
         _ => None,
     };
-    let others = Vec::from_iter(values.iter().flat_map(|value| &value.kind).filter_map(other));
+    let others: Vec<_> = values.iter().flat_map(|value| &value.kind).filter_map(other).collect();
     (!others.is_empty()).then(|| (name.clone(), is_in(name, others)))
 }

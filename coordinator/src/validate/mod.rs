@@ -60,12 +60,11 @@ pub(crate) fn image_url(field: &str, url: &str) -> Result<(), ApiError> {
     bytes_at_most(field, url.len(), "picture url bytes", MAX_IMAGE_URL_BYTES)?;
     let is_web = ["http://", "https://"].iter().any(|scheme| url.starts_with(scheme));
     let names_image = url.contains("{id}") && !url.contains(char::is_control);
-    match url.is_empty() || (is_web && names_image) {
-        true => Ok(()),
-        false => {
-            let problem = "must be like https://pictures.example/{id}, where {id} stands for the image's id";
-            Err(ApiError::field(field, problem))
-        }
+    if url.is_empty() || (is_web && names_image) {
+        Ok(())
+    } else {
+        let problem = "must be like https://pictures.example/{id}, where {id} stands for the image's id";
+        Err(ApiError::field(field, problem))
     }
 }
 

@@ -1,4 +1,5 @@
-//! Validates values that Omma has stored before, and that a caller hands back: those of a backup, and those of a renamed image.
+//! Validates values that Omma has stored before, and that a caller hands back: those of a backup, and those of a
+//! renamed image.
 
 use bytes::Bytes;
 use omma_common::boxes;
@@ -19,8 +20,8 @@ use super::{at_most, bytes_at_most, collection_name, image_id};
 use crate::Limits;
 use crate::cluster_map::Collection;
 
-/// Largest value of the kind `BYTES`. The encoder's thumbnails have 256 × 1024 pixels at most, which take less even without
-/// compression.
+/// Largest value of the kind `BYTES`. The encoder's thumbnails have 256 × 1024 pixels at most, which take less even
+/// without compression.
 const MAX_BYTES: usize = 1 << 20;
 /// Largest value with attributes of Omma's own.
 const MAX_ANNOTATION_BYTES: usize = 256 << 10;
@@ -133,8 +134,8 @@ fn decode_short<M: Message + Default>(encoded: &[u8]) -> Option<M> {
     None
 }
 
-/// Decodes attributes, unless their bytes hide more, such as under a name that comes twice. They are stored as they are, and each
-/// replica would decode that again and again.
+/// Decodes attributes, unless their bytes hide more, such as under a name that comes twice. They are stored as they
+/// are, and each replica would decode that again and again.
 fn decode_attributes(encoded: &[u8]) -> Option<AttributesValue> {
     const MOST_FIELDS: usize = 4096;
     omma_proto::codec::field_count("AttributesValue", encoded)
@@ -271,7 +272,7 @@ mod tests {
     fn embeddings_are_restored_as_they_are_if_they_fit_their_field() {
         let good = embedded(&[0.6, 0.800_01]);
         assert_eq!(
-            Vec::from_iter(read(&good).unwrap().values.into_values()),
+            read(&good).unwrap().values.into_values().collect::<Vec<_>>(),
             [good.values[0].value.clone()]
         );
         let part = (

@@ -1,4 +1,4 @@
-//! Verifies the signatures of tokens with ring, which TLS uses, too.
+//! Verifies token signatures with ring, which is already a dependency for TLS.
 
 use jsonwebtoken::crypto::{CryptoProvider, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::{ErrorKind, Result};
@@ -13,7 +13,7 @@ static PROVIDER: CryptoProvider = CryptoProvider {
     key_utils: KeyUtils::new_unimplemented(),
 };
 
-/// Has to be called before tokens are checked.
+/// Installs the crypto provider. Must be called before any token is validated.
 pub(super) fn install() {
     // Fails if it is installed already.
     let _ = PROVIDER.install_default();
@@ -39,29 +39,29 @@ impl JwtVerifier for RingVerifier {
 
 impl Verifier<Vec<u8>> for RingVerifier {
     fn verify(&self, message: &[u8], signature: &Vec<u8>) -> std::result::Result<(), Error> {
-        let rsa = |parameters| match self.key.kind() {
+        let verify_rsa = |parameters| match self.key.kind() {
             DecodingKeyKind::RsaModulusExponent { n, e } => {
                 RsaPublicKeyComponents { n, e }.verify(parameters, message, signature)
             }
             DecodingKeyKind::SecretOrDer(_) => Err(Unspecified),
         };
-        let other = |algorithm: &'static dyn algorithms::VerificationAlgorithm| match self.key.kind() {
+        let verify_elliptic = |algorithm: &'static dyn algorithms::VerificationAlgorithm| match self.key.kind() {
             DecodingKeyKind::SecretOrDer(key) => UnparsedPublicKey::new(algorithm, key).verify(message, signature),
             DecodingKeyKind::RsaModulusExponent { .. } => Err(Unspecified),
         };
-        let verified = match self.algorithm {
-            Algorithm::RS256 => rsa(&algorithms::RSA_PKCS1_2048_8192_SHA256),
-            Algorithm::RS384 => rsa(&algorithms::RSA_PKCS1_2048_8192_SHA384),
-            Algorithm::RS512 => rsa(&algorithms::RSA_PKCS1_2048_8192_SHA512),
-            Algorithm::PS256 => rsa(&algorithms::RSA_PSS_2048_8192_SHA256),
-            Algorithm::PS384 => rsa(&algorithms::RSA_PSS_2048_8192_SHA384),
-            Algorithm::PS512 => rsa(&algorithms::RSA_PSS_2048_8192_SHA512),
-            Algorithm::ES256 => other(&algorithms::ECDSA_P256_SHA256_FIXED),
-            Algorithm::ES384 => other(&algorithms::ECDSA_P384_SHA384_FIXED),
-            Algorithm::EdDSA => other(&algorithms::ED25519),
-            // Shared secrets are never taken.
+        let result = match self.algorithm {
+            Algorithm::RS256 => verify_rsa(&algorithms::RSA_PKCS1_2048_8192_SHA256),
+            Algorithm::RS384 => verify_rsa(&algorithms::RSA_PKCS1_2048_8192_SHA384),
+            Algorithm::RS512 => verify_rsa(&algorithms::RSA_PKCS1_2048_8192_SHA512),
+            Algorithm::PS256 => verify_rsa(&algorithms::RSA_PSS_2048_8192_SHA256),
+            Algorithm::PS384 => verify_rsa(&algorithms::RSA_PSS_2048_8192_SHA384),
+            Algorithm::PS512 => verify_rsa(&algorithms::RSA_PSS_2048_8192_SHA512),
+            Algorithm::ES256 => verify_elliptic(&algorithms::ECDSA_P256_SHA256_FIXED),
+            Algorithm::ES384 => verify_elliptic(&algorithms::ECDSA_P384_SHA384_FIXED),
+            Algorithm::EdDSA => verify_elliptic(&algorithms::ED25519),
+            // HMAC algorithms are never accepted.
             _ => Err(Unspecified),
         };
-        verified.map_err(|_| Error::new())
+        result.map_err(|_| Error::new())
     }
 }

@@ -48,7 +48,7 @@ impl Issuer {
     }
 }
 
-/// A token whose signature is what `sign` makes of its header and claims.
+/// Builds a token, and signs its header and claims with `sign`.
 fn token(alg: &str, kid: &str, claims: &Value, sign: impl FnOnce(&[u8]) -> Vec<u8>) -> String {
     let header = json!({ "alg": alg, "typ": "JWT", "kid": kid }).to_string();
     let message = format!("{}.{}", b64(header.as_bytes()), b64(claims.to_string().as_bytes()));
@@ -76,19 +76,19 @@ fn claims() -> Value {
 #[test]
 fn a_valid_token_has_a_name_roles_and_collections() {
     let issuer = Issuer::new("k1");
-    let tokens = config(&json!({ "keys": [issuer.jwk()] }), "good").load().unwrap();
-    let caller = tokens.holder(&issuer.sign(&claims())).unwrap();
+    let validator = config(&json!({ "keys": [issuer.jwk()] }), "good").load().unwrap();
+    let caller = validator.authenticate(&issuer.sign(&claims())).unwrap();
     assert_eq!(caller.name.as_deref(), Some("jwt:ann"));
     assert!(caller.check_role(Role::Read).is_ok() && caller.check_role(Role::Admin).is_err());
     assert!(caller.may_see("photos") && !caller.may_see("shop"));
-    // Without claims for Omma it has no rights.
-    let bare = json!({ "sub": "ann", "iss": "https://id.example", "aud": "omma", "exp": now() + 60 });
-    let caller = tokens.holder(&issuer.sign(&bare)).unwrap();
+    // A token without Omma's claims has no permissions.
+    let minimal_claims = json!({ "sub": "ann", "iss": "https://id.example", "aud": "omma", "exp": now() + 60 });
+    let caller = validator.authenticate(&issuer.sign(&minimal_claims)).unwrap();
     assert!(caller.check_role(Role::Read).is_err() && !caller.may_see("photos"));
 }
 
-/// A key for this test, as PKCS #1 in base64: ring makes none.
-const RSA: &str = concat!(
+/// A test key in base64-encoded PKCS #1, because ring cannot generate RSA keys.
+const RSA_KEY: &str = concat!(
     "MIIEpQIBAAKCAQEA00fdRBqg+ooK7K/F6Sir/uKny+KUeRbqviNGYlMaS3BRiEPz16HhXCbTDcOfEpDeD9vqJ01iqsHQakGDQ6vYBQZOTVb7lB",
     "IXMnYMtRUW6JlHNPWR1a9hYzS+4p1+sHQH+ZGYa1NJugmiQd8ncLJ1wPJRSAYjA4kWSgNJ2b8v5A7h6YUmah3r4s276vXA9W4f9TszHHZICkrk",
     "rMBx1I4TLfcAMbP99ryO+VsSXkCfhH5QCuGhv0Oo/AqXW9kmg1Y6Psaj4PEsvAaIGAN9IVsbvlbmY8fyr7lCPHRn/G+hjTFw4HzTS2ny0zbe9H",
@@ -109,27 +109,27 @@ const RSA: &str = concat!(
 #[test]
 fn each_algorithm_is_verified() {
     let random = SystemRandom::new();
-    let rsa = RsaKeyPair::from_der(&base64::engine::general_purpose::STANDARD.decode(RSA).unwrap()).unwrap();
+    let rsa = RsaKeyPair::from_der(&base64::engine::general_purpose::STANDARD.decode(RSA_KEY).unwrap()).unwrap();
     let ed = Ed25519KeyPair::from_pkcs8(Ed25519KeyPair::generate_pkcs8(&random).unwrap().as_ref()).unwrap();
     let p384 = &ring_signature::ECDSA_P384_SHA384_FIXED_SIGNING;
     let ec = EcdsaKeyPair::generate_pkcs8(p384, &random).unwrap();
     let ec = EcdsaKeyPair::from_pkcs8(p384, ec.as_ref(), &random).unwrap();
     let public = rsa.public();
     let point = ec.public_key().as_ref();
-    let RsaPublicKeyComponents { n, e } = RsaPublicKeyComponents::<Vec<u8>>::from(public);
+    let RsaPublicKeyComponents { n, error } = RsaPublicKeyComponents::<Vec<u8>>::from(public);
     let keys = json!({ "keys": [
-        { "kty": "RSA", "kid": "rsa", "n": b64(&n), "e": b64(&e) },
+        { "kty": "RSA", "kid": "rsa", "n": b64(&n), "e": b64(&error) },
         { "kty": "EC", "crv": "P-384", "kid": "ec", "x": b64(&point[1..49]), "y": b64(&point[49..]) },
         { "kty": "OKP", "crv": "Ed25519", "kid": "ed", "x": b64(ed.public_key().as_ref()) },
     ] });
-    let tokens = config(&keys, "algorithms").load().unwrap();
+    let validator = config(&keys, "algorithms").load().unwrap();
     let rsa_sign = |padding: &'static dyn ring_signature::RsaEncoding, message: &[u8]| {
         let mut signature = vec![0; public.modulus_len()];
         rsa.sign(padding, &random, message, &mut signature).unwrap();
         signature
     };
     type Sign<'a> = Box<dyn Fn(&[u8]) -> Vec<u8> + 'a>;
-    let all: [(&str, &str, Sign<'_>); 8] = [
+    let cases: [(&str, &str, Sign<'_>); 8] = [
         (
             "RS256",
             "rsa",
@@ -167,18 +167,18 @@ fn each_algorithm_is_verified() {
         ),
         ("EdDSA", "ed", Box::new(|message| ed.sign(message).as_ref().to_vec())),
     ];
-    for (alg, kid, sign) in all {
-        let good = token(alg, kid, &claims(), &sign);
-        assert!(tokens.holder(&good).is_ok(), "{alg}");
-        let of_another = token(alg, kid, &claims(), |_| sign(b"something else"));
-        assert!(tokens.holder(&of_another).is_err(), "{alg}");
+    for (alg, kid, sign) in cases {
+        let valid_token = token(alg, kid, &claims(), &sign);
+        assert!(validator.authenticate(&valid_token).is_ok(), "{alg}");
+        let forged_token = token(alg, kid, &claims(), |_| sign(b"something else"));
+        assert!(validator.authenticate(&forged_token).is_err(), "{alg}");
     }
 }
 
 #[test]
-fn tokens_for_others_and_expired_ones_are_refused() {
+fn tokens_with_invalid_claims_are_rejected() {
     let issuer = Issuer::new("k1");
-    let tokens = config(&json!({ "keys": [issuer.jwk()] }), "bad").load().unwrap();
+    let validator = config(&json!({ "keys": [issuer.jwk()] }), "bad").load().unwrap();
     for (claim, value) in [
         ("iss", json!("https://evil.example")),
         ("iss", Value::Null),
@@ -200,36 +200,39 @@ fn tokens_for_others_and_expired_ones_are_refused() {
             Value::Null => drop(claims.as_object_mut().unwrap().remove(claim)),
             value => claims[claim] = value.clone(),
         }
-        assert!(tokens.holder(&issuer.sign(&claims)).is_err(), "{claim} {value}");
+        assert!(
+            validator.authenticate(&issuer.sign(&claims)).is_err(),
+            "{claim} {value}"
+        );
     }
 }
 
 #[test]
-fn a_token_may_be_good_for_ever() {
+fn the_maximum_expiry_time_does_not_overflow() {
     let issuer = Issuer::new("k1");
-    let tokens = config(&json!({ "keys": [issuer.jwk()] }), "endless").load().unwrap();
+    let validator = config(&json!({ "keys": [issuer.jwk()] }), "endless").load().unwrap();
     let mut claims = claims();
     claims["exp"] = json!(u64::MAX);
     let token = issuer.sign(&claims);
-    assert!(tokens.holder(&token).is_ok() && tokens.holder(&token).is_ok());
+    assert!(validator.authenticate(&token).is_ok() && validator.authenticate(&token).is_ok());
 }
 
 #[test]
-fn only_signatures_of_the_issuers_keys_are_believed() {
+fn forged_signatures_are_rejected() {
     let issuer = Issuer::new("k1");
-    let stranger = Issuer::new("k1");
-    let tokens = config(&json!({ "keys": [issuer.jwk(), Issuer::new("k2").jwk()] }), "keys")
+    let attacker = Issuer::new("k1");
+    let validator = config(&json!({ "keys": [issuer.jwk(), Issuer::new("k2").jwk()] }), "keys")
         .load()
         .unwrap();
-    let good = issuer.sign(&claims());
-    assert!(tokens.holder(&good).is_ok());
+    let valid_token = issuer.sign(&claims());
+    assert!(validator.authenticate(&valid_token).is_ok());
     assert!(
-        tokens.holder(&stranger.sign(&claims())).is_err(),
+        validator.authenticate(&attacker.sign(&claims())).is_err(),
         "another key with the same kid"
     );
     assert!(
-        tokens
-            .holder(
+        validator
+            .authenticate(
                 &Issuer {
                     pair: issuer.pair,
                     kid: "k3"
@@ -240,7 +243,7 @@ fn only_signatures_of_the_issuers_keys_are_believed() {
         "an unknown kid"
     );
 
-    let parts: Vec<&str> = good.split('.').collect();
+    let parts: Vec<&str> = valid_token.split('.').collect();
     let body = b64(
         json!({ "sub": "root", "iss": "https://id.example", "aud": "omma", "exp": now() + 60,
         "omma_roles": ["admin"], "omma_collections": ["*"] })
@@ -257,7 +260,7 @@ fn only_signatures_of_the_issuers_keys_are_believed() {
         {
             let secret = ring::hmac::Key::new(
                 ring::hmac::HMAC_SHA256,
-                tokens.keys[0].id.as_deref().unwrap().as_bytes(),
+                validator.keys[0].id.as_deref().unwrap().as_bytes(),
             );
             token("HS256", "k1", &claims(), |message| {
                 ring::hmac::sign(&secret, message).as_ref().to_vec()
@@ -266,37 +269,37 @@ fn only_signatures_of_the_issuers_keys_are_believed() {
         format!("{}.{}", parts[0], parts[1]),
         String::new(),
         "..".to_owned(),
-        format!("{good}{}", "A".repeat(8 << 10)),
+        format!("{valid_token}{}", "A".repeat(8 << 10)),
     ] {
-        assert!(tokens.holder(&forged).is_err(), "{forged:.80}");
+        assert!(validator.authenticate(&forged).is_err(), "{forged:.80}");
     }
 }
 
 #[test]
-fn a_new_key_set_is_taken_without_a_restart() {
+fn the_key_set_is_reloaded_without_a_restart() {
     let old = Issuer::new("k1");
     let new = Issuer::new("k2");
     let config = config(&json!({ "keys": [old.jwk()] }), "rotated");
-    let watched = config.watch().unwrap();
-    let known = |issuer: &Issuer| watched.get().holder(&issuer.sign(&claims())).is_ok();
-    assert!(known(&old) && !known(&new));
-    // Another length, so that the change is noticed even if file times are coarse.
+    let validator = config.watch().unwrap();
+    let is_accepted = |issuer: &Issuer| validator.get().authenticate(&issuer.sign(&claims())).is_ok();
+    assert!(is_accepted(&old) && !is_accepted(&new));
+    // The new file has a different length, so that the change is detected even with coarse timestamps.
     std::fs::write(
         &config.jwks,
         json!({ "keys": [new.jwk(), Issuer::new("k3").jwk()] }).to_string(),
     )
     .unwrap();
-    let begin = SystemTime::now();
-    while !known(&new) {
-        assert!(begin.elapsed().unwrap().as_secs() < 20, "the new key is not known");
+    let started = SystemTime::now();
+    while !is_accepted(&new) {
+        assert!(started.elapsed().unwrap().as_secs() < 20, "the new key is not known");
         std::thread::sleep(std::time::Duration::from_millis(100));
     }
-    assert!(!known(&old), "the old key is still believed");
+    assert!(!is_accepted(&old), "the old key is still accepted");
 }
 
 #[test]
 fn key_sets_hold_public_keys_for_signatures() {
-    let good = Issuer::new("k1").jwk();
+    let jwk = Issuer::new("k1").jwk();
     for (name, keys) in [
         ("none", json!({ "keys": [] })),
         (
@@ -305,11 +308,11 @@ fn key_sets_hold_public_keys_for_signatures() {
         ),
         (
             "other-use",
-            json!({ "keys": [{ "kty": "EC", "crv": "P-256", "use": "enc", "x": good["x"], "y": good["y"] }] }),
+            json!({ "keys": [{ "kty": "EC", "crv": "P-256", "use": "enc", "x": jwk["x"], "y": jwk["y"] }] }),
         ),
         (
             "other-alg",
-            json!({ "keys": [{ "kty": "EC", "crv": "P-256", "alg": "RS256", "x": good["x"], "y": good["y"] }] }),
+            json!({ "keys": [{ "kty": "EC", "crv": "P-256", "alg": "RS256", "x": jwk["x"], "y": jwk["y"] }] }),
         ),
         ("no-json", json!("x")),
     ] {
@@ -319,14 +322,14 @@ fn key_sets_hold_public_keys_for_signatures() {
 
 /// RFC 7517, section 5.
 #[test]
-fn keys_for_something_else_are_ignored() {
+fn unusable_keys_are_ignored() {
     let issuer = Issuer::new("k1");
-    let mut encrypts = Issuer::new("k2").jwk();
-    encrypts["use"] = json!("enc");
+    let mut encryption_key = Issuer::new("k2").jwk();
+    encryption_key["use"] = json!("enc");
     let mut other_alg = Issuer::new("k3").jwk();
     other_alg["alg"] = json!("ECDH-ES");
-    let odd = [
-        encrypts,
+    let unusable_keys = [
+        encryption_key,
         other_alg,
         json!({ "kty": "AKP", "alg": "ML-DSA-44", "pub": "AA", "kid": "k4" }),
         json!({ "kty": "EC", "crv": "secp256k1", "x": "AA", "y": "AA", "kid": "k5" }),
@@ -335,16 +338,16 @@ fn keys_for_something_else_are_ignored() {
         json!({ "kid": "k8" }),
         json!("k9"),
     ];
-    for (i, key) in odd.iter().enumerate() {
+    for (i, key) in unusable_keys.iter().enumerate() {
         let set = json!({ "keys": [key, issuer.jwk(), key] });
-        let tokens = config(&set, &format!("odd-{i}")).load().unwrap();
-        assert_eq!(tokens.keys.len(), 1, "{key}");
-        assert!(tokens.holder(&issuer.sign(&claims())).is_ok(), "{key}");
-        let alone = config(&json!({ "keys": [key, key] }), &format!("odd-alone-{i}"))
+        let validator = config(&set, &format!("odd-{i}")).load().unwrap();
+        assert_eq!(validator.keys.len(), 1, "{key}");
+        assert!(validator.authenticate(&issuer.sign(&claims())).is_ok(), "{key}");
+        let result = config(&json!({ "keys": [key, key] }), &format!("odd-alone-{i}"))
             .load()
             .map(drop);
         assert!(
-            alone.is_err_and(|e| e.to_string().contains("none of its 2 keys")),
+            result.is_err_and(|error| error.to_string().contains("none of its 2 keys")),
             "{key}"
         );
     }

@@ -16,10 +16,9 @@ use crate::api::call::rejections::not_created;
 use crate::api::call::request_id::{WriteId, identity};
 use crate::api::collections::define;
 use crate::api::subscriptions::manage;
-use crate::cluster_map::{ClusterMap, Collection};
+use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
-use crate::router::call_leader;
-use crate::router::moves::{by_group, repeat_if_moved};
+use crate::router::moves::{by_group, retry_if_moved};
 use crate::validate;
 
 /// Most images of one `RestoreImages` call.
@@ -95,7 +94,7 @@ pub(crate) async fn collection(
         .map_err(|rejection| not_restored(rejection, &map, &wanted))?
         .collection;
     if let Some((now, newest)) = map
-        .pinned_collection(collection.uid)
+        .collection_by_uid(collection.uid)
         .zip(map.subscriptions(collection.uid).last())
     {
         manage::announce(&context, now, newest.id).await?;
@@ -184,7 +183,7 @@ pub(crate) async fn images(
             .map(|(group, records)| {
                 let header = Some(write.header(collection, group));
                 let request_id = write.request_id.clone();
-                call_leader(
+                send_to_leader(
                     cluster,
                     group,
                     deadline,
@@ -202,7 +201,7 @@ pub(crate) async fn images(
             written => Ok(written),
         }
     };
-    repeat_if_moved(&context, 0, send).await??;
+    retry_if_moved(&context, 0, send).await??;
     Ok(pb::RestoreImagesResponse {
         restored_count: request.images.len() as u32,
     })

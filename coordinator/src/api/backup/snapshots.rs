@@ -12,9 +12,8 @@ use prost::Message;
 
 use crate::access::Scope;
 use crate::cluster_map::cache::unknown_collection;
-use crate::cluster_map::{ClusterMap, Collection};
+use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
-use crate::router::call_leader;
 use crate::validate;
 
 /// Names a snapshot on a replica, because coordinators keep no state.
@@ -83,7 +82,12 @@ async fn try_begin(
     }
     // From before the snapshots: a field that is ready by these metadata is complete in them.
     // They have the subscriptions of all tenants, so a client reads them once at a time.
-    let turn = context.coordinator.transfers.acquire(context.client.0, 1).await;
+    let turn = context
+        .coordinator
+        .limiters
+        .transfers
+        .acquire(context.client.0, 1)
+        .await;
     let metadata = context
         .cluster()
         .read_metadata(uid, context.deadline)
@@ -93,7 +97,7 @@ async fn try_begin(
     context.reserve(&metadata)?;
     drop(turn);
     let map = ClusterMap::from_metadata(metadata).map_err(|problem| ApiError::new(Reason::Internal, problem))?;
-    let collection = map.pinned_collection(uid).ok_or_else(gone)?;
+    let collection = map.collection_by_uid(uid).ok_or_else(gone)?;
     let groups = before
         .groups
         .keys()
@@ -105,9 +109,9 @@ async fn try_begin(
         return Err(moving());
     }
     if !after
-        .pinned_collection(uid)
+        .collection_by_uid(uid)
         .ok_or_else(gone)?
-        .has_fields_of(&collection.header(METADATA_GROUP))
+        .has_same_fields(&collection.header(METADATA_GROUP))
     {
         return Err(ApiError::new(
             Reason::FieldNotFound,
@@ -155,7 +159,7 @@ async fn begin_group_backup(
     let request = node::BeginGroupBackupRequest {
         header: Some(collection.header(group)),
     };
-    let begun = call_leader(context.cluster(), group, context.deadline, request).await?;
+    let begun = send_to_leader(context.cluster(), group, context.deadline, request).await?;
     let node::BeginGroupBackupResponse {
         node_id,
         backup_id,
@@ -179,7 +183,7 @@ async fn begin_group_backup(
 
 /// A snapshot stays with its collection, whatever happens to an alias.
 pub(crate) fn scope_of_read(request: &pb::ReadBackupRequest) -> Scope<'_> {
-    Scope::of(
+    Scope::new(
         &request.collection,
         SnapshotToken::read(&request.backup_token).map_or(0, |token| token.collection_uid),
     )
@@ -216,7 +220,7 @@ pub(crate) async fn read(
         after_doc,
     };
     let page = client
-        .call(context.deadline, map.for_attempt(&request))
+        .call(context.deadline, map.prepare_request(&request))
         .await
         .map_err(|failed| failed.error)?;
     let next_page_token = if page.last_doc == 0 {

@@ -1,7 +1,9 @@
-//! Gives a repeated change the whole answer of its first try. That is looked up before anything is read or checked, because the
-//! request may not be valid any more. The metadata group keeps the answers; those to writes of images are in the shard groups.
+//! Gives a repeated change the whole answer of its first try. That is looked up before anything is read or checked,
+//! because the request may not be valid any more. The metadata group keeps the answers; those to writes of images are
+//! in the shard groups.
 //!
-//! A try that ends between its effect and its answer leaves none. Then the handler runs again, and its command has no second effect.
+//! A try that ends between its effect and its answer leaves none. Then the handler runs again, and its command has no
+//! second effect.
 
 use std::time::Duration;
 
@@ -15,8 +17,8 @@ use prost::{Message, Name};
 
 use super::propose::propose;
 use super::request_id::identity;
+use crate::cluster_map::send_to_leader;
 use crate::context::Context;
-use crate::router::call_leader;
 
 /// Longest wait for an answer to be kept. It covers an election.
 const KEEP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -78,21 +80,21 @@ async fn recall(context: &Context, request: &RequestIdentity) -> Result<Option<B
         ..Default::default()
     };
     Ok(
-        call_leader(context.cluster(), METADATA_GROUP, context.deadline, only_answer)
+        send_to_leader(context.cluster(), METADATA_GROUP, context.deadline, only_answer)
             .await?
-            .answer,
+            .response,
     )
 }
 
-/// Returns `answer`, unless a concurrent try was quicker. It cannot fail, because the request has had its effect.
-async fn keep(context: &Context, request: &RequestIdentity, answer: Bytes) -> Bytes {
+/// Returns `response`, unless a concurrent try was quicker. It cannot fail, because the request has had its effect.
+async fn keep(context: &Context, request: &RequestIdentity, response: Bytes) -> Bytes {
     let context = &context.with_deadline(context.deadline.within(KEEP_TIMEOUT.min(context.deadline.left() / 2)));
     let kept = SavedResponse {
         request: Some(request.clone()),
-        response: answer.clone(),
+        response: response.clone(),
     };
     match propose(context, None, Command::SaveResponse(kept)).await {
-        Ok(Err(MetadataRejection::StaleEpoch)) => recall(context, request).await.ok().flatten().unwrap_or(answer),
-        _ => answer,
+        Ok(Err(MetadataRejection::StaleEpoch)) => recall(context, request).await.ok().flatten().unwrap_or(response),
+        _ => response,
     }
 }

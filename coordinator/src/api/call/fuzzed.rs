@@ -11,11 +11,11 @@ use tokio::runtime::{Builder, Runtime};
 use tonic::Request;
 
 use crate::AccessArgs;
-use crate::access::{Access, Admitted, Caller, ClientId, RequestMemory};
+use crate::access::{Access, AdmittedRequest, Caller, ClientId, RequestMemory};
 use crate::cluster_map::{ClusterCache, Collection};
 use crate::config::Limits;
 use crate::context::{Context, Coordinator};
-use crate::node_client::Nodes;
+use crate::node_client::NodePool;
 
 pub(crate) type Checked = Result<(), ApiError>;
 
@@ -67,7 +67,7 @@ where
 
 /// A coordinator that knows no shard node, so that handlers end after their checks.
 pub(crate) fn coordinator() -> Arc<Coordinator> {
-    let cluster = ClusterCache::new(vec![], Nodes::new(Dialer::default(), None));
+    let cluster = ClusterCache::new(vec![], NodePool::new(Dialer::default(), None));
     let access = Access::new(&AccessArgs::default()).unwrap_or_else(|error| panic!("{error}"));
     let (_, shutdown) = omma_common::shutdown::channel();
     Arc::new(Coordinator::new(cluster, Limits::default(), access, shutdown))
@@ -76,11 +76,11 @@ pub(crate) fn coordinator() -> Arc<Coordinator> {
 fn context() -> Result<Context, ApiError> {
     static COORDINATOR: LazyLock<Arc<Coordinator>> = LazyLock::new(coordinator);
     let client = ClientId(0);
-    let clients = &COORDINATOR.clients;
+    let clients = &COORDINATOR.limiters;
     let memory = RequestMemory::new(clients, client);
     let permit = Arc::new(clients.requests.guard(client.0));
     let mut request = Request::new(());
-    request.extensions_mut().insert(Admitted {
+    request.extensions_mut().insert(AdmittedRequest {
         caller: Arc::new(Caller::unrestricted()),
         client,
         memory,

@@ -1,4 +1,5 @@
-//! What calls have in common: their table, what they go through before and after their handlers, and how writes are identified.
+//! What calls have in common: their table, what they go through before and after their handlers, and how writes are
+//! identified.
 
 mod first_answer;
 #[cfg(any(test, fuzzing))]

@@ -9,8 +9,8 @@ use omma_proto::v1 as pb;
 
 use super::model_files;
 use super::rejections::{other_rejection, refused};
+use crate::cluster_map::send_to_leader;
 use crate::context::Context;
-use crate::router::call_leader;
 
 /// A command that was executed, now or for an earlier call with the same request id.
 #[derive(Debug)]
@@ -34,8 +34,14 @@ pub(crate) async fn propose(
     if projections.is_empty() {
         return send(context, request, command, false).await;
     }
-    // Weights are only stored for a command that will be accepted, which another one of the same client could still change.
-    let _turn = context.coordinator.transfers.acquire(context.client.0, 1).await;
+    // Weights are only stored for a command that will be accepted, which another one of the same client could still
+    // change.
+    let _turn = context
+        .coordinator
+        .limiters
+        .transfers
+        .acquire(context.client.0, 1)
+        .await;
     match send(context, request, command.clone(), true).await? {
         Ok(Done {
             first_command: None, ..
@@ -69,13 +75,13 @@ async fn send(
         client: context.client.0,
         dry_run,
     };
-    let answer = call_leader(context.cluster(), METADATA_GROUP, context.deadline, request).await?;
+    let response = send_to_leader(context.cluster(), METADATA_GROUP, context.deadline, request).await?;
     let node::MetadataOutcome {
         outcome,
         first_command,
         job_id,
         ..
-    } = answer.outcome.unwrap_or_default();
+    } = response.outcome.unwrap_or_default();
     match outcome {
         Some(Outcome::Done(collection)) => Ok(Ok(Done {
             collection,
@@ -127,10 +133,10 @@ pub(crate) async fn change(
     name: &str,
     command: Command,
 ) -> Result<Done, ApiError> {
-    let answer = propose(context, Some(identity), command).await?;
+    let response = propose(context, Some(identity), command).await?;
     refresh_map(context).await;
     let is_alias = context.cluster().map().await?.aliases.contains_key(name);
-    answer.map_err(|rejection| {
+    response.map_err(|rejection| {
         refused(
             if is_alias {
                 MetadataRejection::IsAlias

@@ -1,5 +1,5 @@
-//! What the table of calls is made of. A row finds its name, its service and its comment in the protocol, by the type of
-//! its handler's request.
+//! What the table of calls is made of. A row finds its name, its service and its comment in the protocol, by the type
+//! of its handler's request.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -208,8 +208,8 @@ impl Table {
 }
 
 impl<Req: ApiMessage, Res: ApiMessage> NewRow<'_, Req, Res> {
-    /// Marks a call that admins make in great numbers, to watch the cluster or to upload a file. The audit log treats it as
-    /// a read.
+    /// Marks a call that admins make in great numbers, to watch the cluster or to upload a file. The audit log treats
+    /// it as a read.
     pub(crate) fn polled(self) -> Self {
         self.table
             .rows

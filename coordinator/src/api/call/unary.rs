@@ -13,7 +13,7 @@ use prost::Message;
 use tonic::{Request, Response};
 
 use super::{Api, RpcResult};
-use crate::access::{AuditEvent, CANCELLED, CallTime, RejectionCost, RequestMemory, Scope, Work};
+use crate::access::{AuditEvent, CANCELLED, RejectionCost, RequestMemory, RequestTimeout, Scope, Work};
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::metrics::count_request;
@@ -29,8 +29,8 @@ pub(crate) struct Rpc {
     pub(crate) is_read: bool,
 }
 
-/// Serves one call: applies its deadline, checks the caller's right to the message's scope, and writes the logs. It runs
-/// in the server's span.
+/// Serves one call: applies its deadline, checks the caller's right to the message's scope, and writes the logs. It
+/// runs in the server's span.
 pub(crate) async fn serve<Req: Message, Res: Message, Fut>(
     api: Api,
     Rpc { name: rpc, is_read }: Rpc,
@@ -44,7 +44,7 @@ where
     let context = Context::new(&api.0, &request)?;
     let begun = Instant::now();
     let address = request.extensions().get::<ConnectInfo>().map(|info| info.address);
-    let time = CallTime::of(&request);
+    let time = RequestTimeout::from_request(&request);
     let message = request.into_inner();
     let scope = scope(&message);
     let bytes = message.encoded_len();
@@ -59,33 +59,33 @@ where
         collection: &collection,
         outcome: CANCELLED,
     };
-    let answer = match context.authorise(&scope) {
+    let response = match context.authorize(&scope) {
         Ok(()) => {
             let work = if is_read { Work::Read } else { Work::Write };
             let call = api
                 .0
-                .clients
+                .limiters
                 .turns
                 .run(context.client.0, work, || handler(context.clone(), message));
             context.deadline.run(rpc, call).await.flatten()
         }
         Err(denied) => Err(denied),
     };
-    let answer = answer
-        .and_then(|answer| check_size(answer, is_read.then_some(&context.memory)))
+    let response = response
+        .and_then(|response| check_size(response, is_read.then_some(&context.memory)))
         .map_err(|error| time.explain(error));
-    log(rpc, begun.elapsed(), answer.as_ref().err());
-    event.outcome = answer.as_ref().err().map_or("OK", |e| e.reason.name());
+    log(rpc, begun.elapsed(), response.as_ref().err());
+    event.outcome = response.as_ref().err().map_or("OK", |e| e.reason.name());
     count_request(context.caller.tenant.as_deref(), event.outcome);
     drop(event);
-    if let Err(error) = &answer {
-        context.delay_rejection(RejectionCost::of(error, bytes)).await;
+    if let Err(error) = &response {
+        context.delay_rejection(RejectionCost::from_error(error, bytes)).await;
     }
-    Ok(Response::new(answer?))
+    Ok(Response::new(response?))
 }
 
-/// Finds the collection of a message for its handler. That runs again if the collection was deleted and created again or has
-/// other vectors, and this coordinator did not know that.
+/// Finds the collection of a message for its handler. That runs again if the collection was deleted and created again
+/// or has other vectors, and this coordinator did not know that.
 pub(crate) async fn in_collection<Req: 'static, Res, Fut>(
     context: Context,
     message: Req,
@@ -102,20 +102,21 @@ where
     let mut collection = context.collection(scope).await?;
     loop {
         match handler(context.clone(), Arc::clone(&collection), Arc::clone(&message)).await {
-            Err(error) => collection = context.changed_collection(scope, &collection, error).await?,
-            answer => return answer,
+            Err(error) => collection = context.reload_collection(scope, &collection, error).await?,
+            response => return response,
         }
     }
 }
 
-/// Refuses an answer that is too large for gRPC: the caller must ask for less. That of a read is charged to its `memory`.
-fn check_size<Res: Message>(answer: Res, memory: Option<&RequestMemory>) -> Result<Res, ApiError> {
-    let bytes = answer.encoded_len();
+/// Refuses an answer that is too large for gRPC: the caller must ask for less. That of a read is charged to its
+/// `memory`.
+fn check_size<Res: Message>(response: Res, memory: Option<&RequestMemory>) -> Result<Res, ApiError> {
+    let bytes = response.encoded_len();
     let limit = MAX_MESSAGE_BYTES;
     if bytes <= limit {
         return memory
-            .map_or(Ok(()), |memory| memory.reserve_answer(bytes))
-            .map(|()| answer);
+            .map_or(Ok(()), |memory| memory.reserve_response(bytes))
+            .map(|()| response);
     }
     let text = format!("the answer has {bytes} bytes, and a message can have {limit}: ask for less at once");
     Err(ApiError::new(Reason::MessageTooLarge, text).with_limit("message bytes", limit))

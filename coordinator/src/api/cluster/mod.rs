@@ -15,13 +15,13 @@ pub(crate) async fn cluster_status(
     _: pb::GetClusterStatusRequest,
 ) -> Result<pb::GetClusterStatusResponse, ApiError> {
     let map = context.cluster().map().await?;
-    let answers = status::ask_nodes(context.cluster(), &map, None).await;
+    let responses = status::ask_nodes(context.cluster(), &map, None).await;
     Ok(pb::GetClusterStatusResponse {
         cluster_id: map.cluster_id.clone(),
         epoch: map.epoch,
-        nodes: status::nodes(&map, &answers),
-        encoder_nodes: status::encoder_nodes(&answers),
-        groups: status::groups(&map, &answers),
+        nodes: status::nodes(&map, &responses),
+        encoder_nodes: status::encoder_nodes(&responses),
+        groups: status::groups(&map, &responses),
         vector_space: map.encoder_space.clone(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         moves_paused: map.moves_paused,

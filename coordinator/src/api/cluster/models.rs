@@ -1,5 +1,5 @@
-//! The cluster's models. A coordinator keeps nothing of them: it passes their files to one shard node, from which the others
-//! get them, and lists a model once the nodes have loaded it.
+//! The cluster's models. A coordinator keeps nothing of them: it passes their files to one shard node, from which the
+//! others get them, and lists a model once the nodes have loaded it.
 
 use std::collections::BTreeSet;
 
@@ -77,8 +77,8 @@ pub(crate) async fn load(context: Context, request: pb::LoadModelRequest) -> Res
     let request = node::PrepareModelRequest {
         model: Some(model.clone()),
     };
-    let answers = join_all(addresses.iter().map(|address| call(&context, address, request.clone()))).await;
-    let (mut progress, space) = tally(answers)?;
+    let responses = join_all(addresses.iter().map(|address| call(&context, address, request.clone()))).await;
+    let (mut progress, space) = tally(responses)?;
     if space.is_none() {
         return Ok(progress);
     }
@@ -123,7 +123,8 @@ pub(crate) async fn delete(
     Err(ApiError::new(reason, text).with("model", name))
 }
 
-/// Deletes the models of fields that are gone, unless others use them. They are the cluster's, so they stay after a tenant's request.
+/// Deletes the models of fields that are gone, unless others use them. They are the cluster's, so they stay after a
+/// tenant's request.
 pub(crate) async fn release(context: &Context, fields: &[pb::Field]) {
     let names: BTreeSet<&String> = fields.iter().map(|field| &field.model).collect();
     for name in names {
@@ -176,18 +177,19 @@ fn too_many() -> ApiError {
     ApiError::new(Reason::QuotaExceeded, text).with_limit("models", MAX_MODELS)
 }
 
-/// Counts the answers of all nodes. Also returns the vector space once all that answer have it, and these are a majority.
+/// Counts the answers of all nodes. Also returns the vector space once all that answer have it, and these are a
+/// majority.
 fn tally(
-    answers: Vec<Result<node::PrepareModelResponse, CallError>>,
+    responses: Vec<Result<node::PrepareModelResponse, CallError>>,
 ) -> Result<(pb::LoadModelResponse, Option<pb::VectorSpace>), ApiError> {
-    let asked = answers.len() as u32;
+    let asked = responses.len() as u32;
     let mut node_count = 0;
     let mut spaces = Vec::new();
-    for answer in answers {
-        match answer {
-            Ok(answer) => {
+    for response in responses {
+        match response {
+            Ok(response) => {
                 node_count += 1;
-                spaces.extend(answer.vector_space);
+                spaces.extend(response.vector_space);
             }
             Err(failure) if is_rejection(&failure) => return Err(failure.error),
             Err(_) => {}
@@ -222,7 +224,7 @@ mod tests {
 
     #[test]
     fn a_model_is_loaded_when_all_that_answer_have_it_and_are_a_majority() {
-        let answer = |id: &&str| match *id {
+        let response = |id: &&str| match *id {
             "down" => Err(ApiError::new(Reason::NodeUnreachable, "").into()),
             "slow" => Err(ApiError::new(Reason::DeadlineExceeded, "").into()),
             "full" => Err(ApiError::new(Reason::DiskFull, "").into()),
@@ -231,7 +233,7 @@ mod tests {
             }),
         };
         let of = |ids: &[&str]| {
-            let (progress, space) = tally(ids.iter().map(answer).collect()).map_err(|error| error.reason)?;
+            let (progress, space) = tally(ids.iter().map(response).collect()).map_err(|error| error.reason)?;
             Ok((progress.loaded_count, progress.node_count, space.is_some()))
         };
         assert_eq!(of(&["a", "a", ""]), Ok((2, 3, false)));

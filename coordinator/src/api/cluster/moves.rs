@@ -15,16 +15,16 @@ use crate::cluster_map::map::slot_count;
 const CAUGHT_UP: u64 = 1_000;
 
 /// The moving replicas, by group.
-pub(crate) fn moves(map: &ClusterMap, answers: &NodeAnswers, now: SystemTime) -> Vec<pb::Move> {
+pub(crate) fn moves(map: &ClusterMap, responses: &NodeAnswers, now: SystemTime) -> Vec<pb::Move> {
     map.groups
         .values()
-        .filter_map(|group| Some(replica_move(answers, group, group.r#move.as_ref()?, now)))
+        .filter_map(|group| Some(replica_move(responses, group, group.r#move.as_ref()?, now)))
         .collect()
 }
 
-fn replica_move(answers: &NodeAnswers, group: &Group, current: &ReplicaMove, now: SystemTime) -> pb::Move {
+fn replica_move(responses: &NodeAnswers, group: &Group, current: &ReplicaMove, now: SystemTime) -> pb::Move {
     let status = |node: &NodeId| {
-        let state = answers
+        let state = responses
             .get(node)?
             .replicas
             .iter()
@@ -59,16 +59,16 @@ fn replica_move(answers: &NodeAnswers, group: &Group, current: &ReplicaMove, now
 }
 
 /// The moving slots, by move.
-pub(crate) fn slot_moves(map: &ClusterMap, answers: &NodeAnswers, now: SystemTime) -> Vec<pb::SlotMove> {
+pub(crate) fn slot_moves(map: &ClusterMap, responses: &NodeAnswers, now: SystemTime) -> Vec<pb::SlotMove> {
     map.slot_moves
         .iter()
-        .map(|moving| slot_move(map, answers, moving, now))
+        .map(|moving| slot_move(map, responses, moving, now))
         .collect()
 }
 
-fn slot_move(map: &ClusterMap, answers: &NodeAnswers, moving: &SlotMove, now: SystemTime) -> pb::SlotMove {
+fn slot_move(map: &ClusterMap, responses: &NodeAnswers, moving: &SlotMove, now: SystemTime) -> pb::SlotMove {
     let states = |group: GroupId| {
-        let replicas = map.replicas(group).iter().filter_map(move |id| answers.get(id));
+        let replicas = map.replicas(group).iter().filter_map(move |id| responses.get(id));
         replicas.flat_map(|a| &a.replicas).filter(move |r| r.group_id == group)
     };
     let seen = |group| {
@@ -160,7 +160,7 @@ mod tests {
         .unwrap()
     }
 
-    fn answer(image_count: u64, received_count: u64, applied_index: u64, exact: bool) -> node::GetNodeStatusResponse {
+    fn response(image_count: u64, received_count: u64, applied_index: u64, exact: bool) -> node::GetNodeStatusResponse {
         let digest = if exact { vec![1] } else { vec![] };
         let committed_index = applied_index;
         let status = pb::ReplicaStatus {
@@ -183,9 +183,9 @@ mod tests {
     }
 
     fn seen(copy: Option<node::GetNodeStatusResponse>) -> pb::Move {
-        let mut answers = NodeAnswers::from([(1, answer(400, 0, 5000, true)), (2, answer(400, 0, 4999, true))]);
-        answers.extend(copy.map(|c| (3, c)));
-        let mut all = moves(&map(), &answers, SystemTime::UNIX_EPOCH + Duration::from_secs(30));
+        let mut responses = NodeAnswers::from([(1, response(400, 0, 5000, true)), (2, response(400, 0, 4999, true))]);
+        responses.extend(copy.map(|c| (3, c)));
+        let mut all = moves(&map(), &responses, SystemTime::UNIX_EPOCH + Duration::from_secs(30));
         assert_eq!(all.len(), 1);
         all.remove(0)
     }
@@ -198,15 +198,18 @@ mod tests {
             (2, 1, 3, pb::MovePhase::Waiting)
         );
         assert_eq!((m.total, m.remaining), (400, None));
-        let m = seen(Some(answer(0, 100, 0, false)));
+        let m = seen(Some(response(0, 100, 0, false)));
         assert_eq!((m.phase(), m.done), (pb::MovePhase::Copying, 100));
         assert_eq!((m.elapsed.unwrap().seconds, m.remaining.unwrap().seconds), (30, 90));
         assert_eq!(
-            seen(Some(answer(400, 0, 100, true))).phase(),
+            seen(Some(response(400, 0, 100, true))).phase(),
             pb::MovePhase::Copying,
             "it lacks entries"
         );
-        assert_eq!(seen(Some(answer(400, 0, 4990, true))).phase(), pb::MovePhase::Switching);
+        assert_eq!(
+            seen(Some(response(400, 0, 4990, true))).phase(),
+            pb::MovePhase::Switching
+        );
     }
 
     #[test]
@@ -223,7 +226,7 @@ mod tests {
             begin_time,
         };
         let at = |group_id, state: SlotState, copied| {
-            let mut said = answer(400, 0, 9, true);
+            let mut said = response(400, 0, 9, true);
             let current = StoredSlotMove {
                 move_id: 4,
                 state: state.into(),
@@ -233,34 +236,34 @@ mod tests {
             (said.replicas[0].group_id, said.replicas[0].slot_move) = (group_id, Some(current));
             said
         };
-        let seen = |map: &ClusterMap, answers| {
-            slot_moves(map, &answers, SystemTime::UNIX_EPOCH + Duration::from_secs(30)).remove(0)
+        let seen = |map: &ClusterMap, responses| {
+            slot_moves(map, &responses, SystemTime::UNIX_EPOCH + Duration::from_secs(30)).remove(0)
         };
         map.slot_moves = vec![moving(false)];
         assert_eq!(seen(&map, NodeAnswers::new()).phase(), pb::SlotMovePhase::Waiting);
-        let answers =
+        let responses =
             |state, copied| NodeAnswers::from([(1, at(2, state, 0)), (2, at(1, SlotState::Arriving, copied))]);
-        let m = seen(&map, answers(SlotState::Leaving, 25));
+        let m = seen(&map, responses(SlotState::Leaving, 25));
         assert_eq!(
             (m.phase(), m.slot_count, m.done, m.total),
             (pb::SlotMovePhase::Copying, 999, 25, 100)
         );
         assert_eq!(m.remaining.unwrap().seconds, 90);
         assert_eq!(
-            seen(&map, answers(SlotState::Frozen, 99)).phase(),
+            seen(&map, responses(SlotState::Frozen, 99)).phase(),
             pb::SlotMovePhase::Switching
         );
         map.slot_moves = vec![moving(true)];
         assert_eq!(
-            seen(&map, answers(SlotState::Gone, 99)).phase(),
+            seen(&map, responses(SlotState::Gone, 99)).phase(),
             pb::SlotMovePhase::Clearing
         );
     }
 
     #[test]
     fn a_move_that_begins_in_the_future_has_no_duration() {
-        let answers = NodeAnswers::new();
-        let m = &moves(&map(), &answers, SystemTime::UNIX_EPOCH - Duration::from_secs(5))[0];
+        let responses = NodeAnswers::new();
+        let m = &moves(&map(), &responses, SystemTime::UNIX_EPOCH - Duration::from_secs(5))[0];
         assert_eq!((m.elapsed, m.remaining, m.total), (None, None, 0));
     }
 }

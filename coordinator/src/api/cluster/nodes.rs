@@ -192,14 +192,14 @@ pub(crate) async fn list_moves(
         }
     };
     let map = context.cluster().fresh_map(context.deadline).await?;
-    let answers = status::ask_nodes(context.cluster(), &map, None).await;
+    let responses = status::ask_nodes(context.cluster(), &map, None).await;
     let now = SystemTime::now();
     let slot_moves = if after.is_none() {
-        moves::slot_moves(&map, &answers, now)
+        moves::slot_moves(&map, &responses, now)
     } else {
         Vec::new()
     };
-    let all = moves::moves(&map, &answers, now);
+    let all = moves::moves(&map, &responses, now);
     let mut left = all.into_iter().filter(|m| after.is_none_or(|after| m.group_id > after));
     let moves: Vec<_> = left.by_ref().take(size).collect();
     let next_page_token = match (left.next(), moves.last()) {

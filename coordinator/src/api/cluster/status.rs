@@ -36,16 +36,16 @@ pub(crate) async fn ask_nodes(cluster: &ClusterCache, map: &ClusterMap, collecti
 }
 
 /// All nodes of the map, including unreachable ones.
-pub(crate) fn nodes(map: &ClusterMap, answers: &NodeAnswers) -> Vec<NodeStatus> {
+pub(crate) fn nodes(map: &ClusterMap, responses: &NodeAnswers) -> Vec<NodeStatus> {
     let node = |(&node_id, node): (&NodeId, &Node)| {
-        let said = answers.get(&node_id).and_then(|a| a.node.clone());
+        let said = responses.get(&node_id).and_then(|a| a.node.clone());
         NodeStatus {
             node_id,
             address: node.address.clone(),
             zone: node.zone.clone(),
             state: node.state,
             replica_count: map.replica_count(node_id),
-            reachable: answers.contains_key(&node_id),
+            reachable: responses.contains_key(&node_id),
             ..said.unwrap_or_default()
         }
     };
@@ -53,8 +53,8 @@ pub(crate) fn nodes(map: &ClusterMap, answers: &NodeAnswers) -> Vec<NodeStatus> 
 }
 
 /// The encoder nodes that any shard node knows, by name.
-pub(crate) fn encoder_nodes(answers: &NodeAnswers) -> Vec<EncoderNodeStatus> {
-    let all = answers.values().flat_map(|answer| &answer.encoder_nodes);
+pub(crate) fn encoder_nodes(responses: &NodeAnswers) -> Vec<EncoderNodeStatus> {
+    let all = responses.values().flat_map(|response| &response.encoder_nodes);
     BTreeMap::from_iter(all.map(|node| ((&node.name, node.node_id), node)))
         .into_values()
         .cloned()
@@ -62,19 +62,19 @@ pub(crate) fn encoder_nodes(answers: &NodeAnswers) -> Vec<EncoderNodeStatus> {
 }
 
 /// The metadata group, then the shard groups.
-pub(crate) fn groups(map: &ClusterMap, answers: &NodeAnswers) -> Vec<GroupStatus> {
+pub(crate) fn groups(map: &ClusterMap, responses: &NodeAnswers) -> Vec<GroupStatus> {
     std::iter::once(METADATA_GROUP)
         .chain(map.groups.keys().copied())
-        .map(|id| group(map, answers, id))
+        .map(|id| group(map, responses, id))
         .collect()
 }
 
-fn group(map: &ClusterMap, answers: &NodeAnswers, group_id: GroupId) -> GroupStatus {
+fn group(map: &ClusterMap, responses: &NodeAnswers, group_id: GroupId) -> GroupStatus {
     let mut term = 0;
     let mut leader_node_id = 0;
     let mut replicas = Vec::new();
     for &node_id in map.replicas(group_id) {
-        let said = answers
+        let said = responses
             .get(&node_id)
             .and_then(|a| a.replicas.iter().find(|r| r.group_id == group_id));
         if let Some(state) = said
@@ -121,7 +121,7 @@ pub(crate) fn agreement(replicas: &[ReplicaStatus]) -> SyncState {
 pub(crate) fn with_content(
     collection: Collection,
     map: &ClusterMap,
-    answers: &NodeAnswers,
+    responses: &NodeAnswers,
     leader: impl Fn(GroupId) -> Option<NodeId>,
 ) -> Result<Collection, ApiError> {
     let mut image_count = 0;
@@ -135,7 +135,7 @@ pub(crate) fn with_content(
     for (&group, _) in map.groups.iter().filter(|(_, group)| !group.slots.is_empty()) {
         // The node that says it leads, then the one in the latest hint, then the most advanced replica.
         let holders = map.replicas(group).iter().filter_map(|id| {
-            let state = answers.get(id)?.replicas.iter().find(|r| r.group_id == group)?;
+            let state = responses.get(id)?.replicas.iter().find(|r| r.group_id == group)?;
             let applied = state.status.as_ref().map_or(0, |s| s.applied_index);
             Some((state.leader_node_id == *id, leader(group) == Some(*id), applied, id))
         });
@@ -143,7 +143,10 @@ pub(crate) fn with_content(
             let text = format!("no replica of shard group {group} could say how many images it has");
             ApiError::new(Reason::GroupUnavailable, text).with("group_id", group)
         })?;
-        let mut counts = answers.get(node).into_iter().flat_map(|answer| &answer.collections);
+        let mut counts = responses
+            .get(node)
+            .into_iter()
+            .flat_map(|response| &response.collections);
         let count = counts.find(|c| c.group_id == group && c.collection_uid == collection.uid);
         let count = count.cloned().unwrap_or_default();
         image_count += count.image_count;
@@ -232,7 +235,7 @@ mod tests {
         .unwrap()
     }
 
-    fn answer(term: u64, leader_node_id: u64, images: u64) -> GetNodeStatusResponse {
+    fn response(term: u64, leader_node_id: u64, images: u64) -> GetNodeStatusResponse {
         let status = Some(replica(false, 5, 1));
         GetNodeStatusResponse {
             node: Some(NodeStatus {
@@ -262,11 +265,11 @@ mod tests {
 
     #[test]
     fn the_newest_term_names_the_leader_and_silent_nodes_are_listed() {
-        let answers = NodeAnswers::from([(1, answer(4, 1, 10)), (2, answer(5, 2, 12))]);
-        let group = &groups(&map(), &answers)[1];
+        let responses = NodeAnswers::from([(1, response(4, 1, 10)), (2, response(5, 2, 12))]);
+        let group = &groups(&map(), &responses)[1];
         assert_eq!((group.term, group.leader_node_id, group.slot_count), (5, 2, 4096));
         assert!(group.replicas.iter().all(|r| r.reachable));
-        let one = NodeAnswers::from([(1, answer(4, 2, 10))]);
+        let one = NodeAnswers::from([(1, response(4, 2, 10))]);
         let nodes = nodes(&map(), &one);
         assert_eq!(
             nodes.iter().map(|n| (n.node_id, n.reachable)).collect::<Vec<_>>(),
@@ -279,30 +282,30 @@ mod tests {
 
     #[test]
     fn the_count_is_that_of_the_leader() {
-        let answers = NodeAnswers::from([(1, answer(4, 2, 10)), (2, answer(4, 2, 12))]);
-        let of = |answers, uid| {
+        let responses = NodeAnswers::from([(1, response(4, 2, 10)), (2, response(4, 2, 12))]);
+        let of = |responses, uid| {
             with_content(
                 Collection {
                     uid,
                     ..Default::default()
                 },
                 &map(),
-                answers,
+                responses,
                 |_| None,
             )
         };
-        let content = |answers, uid| {
+        let content = |responses, uid| {
             let Collection {
                 image_count,
                 thumbnail_bytes,
                 digest,
                 ..
-            } = of(answers, uid).unwrap();
+            } = of(responses, uid).unwrap();
             (image_count.unwrap(), thumbnail_bytes.unwrap(), digest)
         };
-        assert_eq!(content(&answers, 9), (12, 1200, vec![12; 16]));
-        assert_eq!(content(&answers, 8), (0, 0, vec![0; 16]));
-        let follower = NodeAnswers::from([(1, answer(4, 2, 10))]);
+        assert_eq!(content(&responses, 9), (12, 1200, vec![12; 16]));
+        assert_eq!(content(&responses, 8), (0, 0, vec![0; 16]));
+        let follower = NodeAnswers::from([(1, response(4, 2, 10))]);
         assert_eq!(content(&follower, 9), (10, 1000, vec![]), "it may lag behind");
         let nobody = with_content(Collection::default(), &map(), &NodeAnswers::new(), |_| None).unwrap_err();
         assert_eq!(nobody.reason, Reason::GroupUnavailable);

@@ -17,7 +17,7 @@ async fn owner(context: &Context, alias: &str) -> Result<String, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
     let collection = map.aliases.get(alias).cloned().unwrap_or_default();
     for name in [alias, &collection].into_iter().filter(|name| !name.is_empty()) {
-        context.caller.authorise_collection(name, alias)?;
+        context.caller.authorize_collection(name, alias)?;
     }
     Ok(collection)
 }
@@ -76,7 +76,7 @@ pub(crate) async fn get(context: Context, request: pb::GetAliasRequest) -> Resul
         .cloned();
     context
         .caller
-        .authorise_collection(collection.as_ref().unwrap_or(&name), &name)?;
+        .authorize_collection(collection.as_ref().unwrap_or(&name), &name)?;
     let collection = collection.ok_or_else(|| not_found(name.clone()))?;
     Ok(pb::GetAliasResponse {
         alias: Some(pb::Alias { name, collection }),

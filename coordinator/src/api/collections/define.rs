@@ -28,7 +28,12 @@ impl Means {
             .iter()
             .any(|field| !field.source.is_empty() || reads_text(&map, field))
         {
-            let _turn = context.coordinator.transfers.acquire(context.client.0, 1).await;
+            let _turn = context
+                .coordinator
+                .limiters
+                .transfers
+                .acquire(context.client.0, 1)
+                .await;
             sources = context.cluster().read_metadata(0, context.deadline).await?.sources;
         }
         Ok(Self { map, sources })

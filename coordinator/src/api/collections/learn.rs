@@ -53,7 +53,8 @@ pub(crate) async fn learn(
     };
     let turn = context
         .coordinator
-        .learning
+        .limiters
+        .training
         .acquire(context.client.0)
         .await
         .ok_or_else(busy)?;
@@ -62,15 +63,15 @@ pub(crate) async fn learn(
         collection,
         freshness: &freshness,
     };
-    let (classes, mut answer) = Box::pin(labels::read(reader, input, &request)).await?;
+    let (classes, mut response) = Box::pin(labels::read(reader, input, &request)).await?;
     let all_classes = request.all_classes;
     // The computation keeps the turn, even if its caller gives up.
     let learning = tokio::task::spawn_blocking(move || (omma_learn::learn_projection(&classes, all_classes), turn));
     let (learned, _) = learning
         .await
         .map_err(|error| ApiError::new(Reason::Internal, format!("learning has failed: {error}")))?;
-    answer.evaluations = learned.evaluations.iter().map(evaluation).collect();
-    answer.set_method(method(
+    response.evaluations = learned.evaluations.iter().map(evaluation).collect();
+    response.set_method(method(
         learned.selected.as_ref().and_then(|model| model.evaluation.method),
     ));
     if let Some(model) = learned.selected.filter(|_| !request.dry_run) {
@@ -93,21 +94,20 @@ pub(crate) async fn learn(
         };
         let added = Box::pin(fields::add_once(&context, &identity, add)).await?;
         // A repeated request gets the collection as its first attempt has left it, which may have chosen another name.
-        let mut names = Vec::from_iter(
-            added
-                .collection
-                .into_iter()
-                .flat_map(|own| own.fields)
-                .map(|field| field.name),
-        );
-        answer.field = if names.contains(&name) {
+        let mut names: Vec<_> = added
+            .collection
+            .into_iter()
+            .flat_map(|own| own.fields)
+            .map(|field| field.name)
+            .collect();
+        response.field = if names.contains(&name) {
             name
         } else {
             names.pop().unwrap_or(name)
         };
-        answer.job_id = added.job_id;
+        response.job_id = added.job_id;
     }
-    Ok(answer)
+    Ok(response)
 }
 
 fn input<'a>(collection: &'a Collection, name: &str) -> Result<FieldView<'a>, ApiError> {

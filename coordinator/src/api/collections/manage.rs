@@ -18,11 +18,10 @@ use crate::api::call::propose::{Done, change, propose, refresh_map};
 use crate::api::call::rejections::{not_created, refused};
 use crate::api::call::request_id::identity;
 use crate::api::cluster::{models, status};
-use crate::cluster_map::Collection;
 use crate::cluster_map::cache::unknown_collection;
+use crate::cluster_map::{Collection, send_to_leader};
 use crate::context::Context;
 use crate::reads::pages;
-use crate::router::call_leader;
 use crate::validate;
 
 pub(crate) async fn create(
@@ -92,7 +91,7 @@ pub(crate) async fn get(
         .ok_or_else(|| unknown_collection(&request.collection))?;
     context
         .caller
-        .authorise_collection(&collection.entry.name, &request.collection)?;
+        .authorize_collection(&collection.entry.name, &request.collection)?;
     let nodes = status::ask_nodes(context.cluster(), &map, Some(collection.entry.uid)).await;
     let leader = |group| context.cluster().leaders.borrow().of(group).node_id;
     let collection = status::with_content(collection.entry.clone(), &map, &nodes, leader)?;
@@ -255,10 +254,10 @@ async fn drop_everywhere(context: &Context, collection: &Collection) -> Result<(
             let request = node::DropCollectionRequest {
                 header: Some(collection.header(group)),
             };
-            match call_leader(cluster, group, deadline, request).await {
+            match send_to_leader(cluster, group, deadline, request).await {
                 // Dropped by an earlier call.
                 Err(error) if error.reason == Reason::CollectionNotFound => Ok(()),
-                answer => answer.map(drop),
+                response => response.map(drop),
             }
         }))
         .await?;

@@ -15,11 +15,11 @@ use omma_proto::v1::{self as pb, Decision};
 use super::member::{self, Member};
 use super::stand_ins;
 use crate::api::call::request_id::WriteId;
-use crate::cluster_map::{ClusterMap, Collection};
+use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::reads::get;
-use crate::router::moves::{by_group, repeat_if_moved};
-use crate::router::{GroupReader, call_leader, outcome_unknown};
+use crate::router::moves::{by_group, retry_if_moved};
+use crate::router::{GroupReader, outcome_unknown};
 use crate::scatter::freshness::Freshness;
 use crate::validate;
 
@@ -40,7 +40,7 @@ pub(crate) async fn decide(
         collection,
         freshness: &Freshness::linearizable(),
     };
-    let named = get::images(reader, &Vec::from_iter(changes.keys().cloned()), &[DUPLICATES]).await?;
+    let named = get::images(reader, &changes.keys().cloned().collect::<Vec<_>>(), &[DUPLICATES]).await?;
     let hiding_in = check(&changes, named)?;
     let mut all = changes
         .iter()
@@ -67,7 +67,8 @@ pub(crate) async fn decide(
         .await?
         .map_err(nobody)?;
     }
-    // What follows for other images is no part of the request: a retry would find it done, and so differ from the first try.
+    // What follows for other images is no part of the request: a retry would find it done, and so differ from the first
+    // try.
     let (asked, following): (Vec<_>, Vec<_>) = all.into_values().partition(|change| changes.contains_key(&change.id));
     let first = store(reader, &WriteId::new(context, &request.collection, "")?, &following).await?;
     let mut session = Session::default();
@@ -102,7 +103,7 @@ async fn store(
                     };
                     Ok::<_, ApiError>((
                         group,
-                        call_leader(context.cluster(), group, context.deadline, request)
+                        send_to_leader(context.cluster(), group, context.deadline, request)
                             .await?
                             .applied_index,
                     ))
@@ -110,7 +111,7 @@ async fn store(
         Ok([try_join_all(writes).await?, vec![(METADATA_GROUP, map.epoch)]].concat())
     };
     // The rejection of one group says nothing about what others have stored.
-    repeat_if_moved(context, 0, send).await.map_err(outcome_unknown)
+    retry_if_moved(context, 0, send).await.map_err(outcome_unknown)
 }
 
 fn changes(request: &pb::DecideDuplicatesRequest) -> Result<Changes, ApiError> {
@@ -181,7 +182,8 @@ fn separation(ids: &[String]) -> String {
     blake3::hash(sorted.join("\n").as_bytes()).to_hex()[..16].to_owned()
 }
 
-/// Refuses changes that would have no effect on the stored `images`. Returns the ids of the groups in which images are to be hidden.
+/// Refuses changes that would have no effect on the stored `images`. Returns the ids of the groups in which images are
+/// to be hidden.
 fn check(changes: &Changes, images: Vec<GroupImage>) -> Result<BTreeSet<String>, ApiError> {
     let stored: HashMap<_, _> = images
         .into_iter()

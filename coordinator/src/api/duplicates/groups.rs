@@ -68,7 +68,7 @@ pub(crate) async fn list(
         mut next_page_token,
         ..
     } = list::page(&context, collection, &wanted, |_| vec![DUPLICATES]).await?;
-    let representatives = Vec::from_iter(images.into_iter().map(Member::of));
+    let representatives: Vec<_> = images.into_iter().map(Member::of).collect();
     let reader = GroupReader {
         context: &context,
         collection: &collection,
@@ -94,7 +94,8 @@ pub(crate) async fn list(
         else {
             continue;
         };
-        // Images may have been deleted, or have left, since the job. While a representative is renamed, its group has two.
+        // Images may have been deleted, or have left, since the job. While a representative is renamed, its group has
+        // two.
         let expiry_attribute = collection.entry.expiry_attribute.clone();
         let judge = move |members: &[Member]| group(members, &expiry_attribute);
         let found = member::with_members(&context, images.clone(), judge).await?;

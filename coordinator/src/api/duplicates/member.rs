@@ -85,8 +85,8 @@ impl Member {
     }
 }
 
-/// The images of these groups in the order of their ids, with what these further `fields` say. Decoded, they may take many times their
-/// bytes, so [`with_members`] does that for one group at a time.
+/// The images of these groups in the order of their ids, with what these further `fields` say. Decoded, they may take
+/// many times their bytes, so [`with_members`] does that for one group at a time.
 pub(super) async fn of_groups(
     reader: GroupReader<'_>,
     ids: &BTreeSet<String>,
@@ -127,6 +127,6 @@ pub(super) async fn with_members<T: Send + 'static>(
     work: impl FnOnce(&[Member]) -> T + Send + 'static,
 ) -> Result<T, ApiError> {
     context
-        .compute(move || work(&Vec::from_iter(group.into_iter().map(Member::of))))
+        .compute(move || work(&group.into_iter().map(Member::of).collect::<Vec<_>>()))
         .await
 }

@@ -1,4 +1,5 @@
-//! Duplicates: starts their job, lists `groups`, stores `decisions`, and finds those `of_pictures`. Shard nodes compare the pictures.
+//! Duplicates: starts their job, lists `groups`, stores `decisions`, and finds those `of_pictures`. Shard nodes compare
+//! the pictures.
 
 mod decisions;
 mod groups;

@@ -11,12 +11,12 @@ use omma_proto::v1 as pb;
 
 use super::page_size;
 use crate::access::Scope;
-use crate::cluster_map::{ClusterMap, Collection};
+use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::reads::get;
 use crate::reads::list::{self, Page};
-use crate::router::moves::repeat_if_moved;
-use crate::router::{GroupReader, call_leader};
+use crate::router::GroupReader;
+use crate::router::moves::retry_if_moved;
 use crate::scatter::freshness::Freshness;
 use crate::validate;
 
@@ -72,8 +72,8 @@ pub(crate) async fn compare_collections(
 ) -> Result<pb::CompareCollectionsResponse, ApiError> {
     validate::collection_name("reference", &request.reference)?;
     let (reference_uid, page_token) = read_token(&request)?;
-    let scope = Scope::of(&request.reference, reference_uid);
-    context.authorise(&scope)?;
+    let scope = Scope::new(&request.reference, reference_uid);
+    context.authorize(&scope)?;
     // Nothing repeats the call if the reference has changed.
     context.cluster().fresh_map(context.deadline).await?;
     let reference = context.collection(scope).await?;
@@ -111,7 +111,8 @@ pub(crate) async fn compare_collections(
     })
 }
 
-/// A token is the name that the request gives the reference, that collection's uid, and the token `of_list`, which pins the other one.
+/// A token is the name that the request gives the reference, that collection's uid, and the token `of_list`, which pins
+/// the other one.
 fn write_token(request: &pb::CompareCollectionsRequest, reference: &Collection, of_list: &str) -> String {
     if of_list.is_empty() {
         String::new()
@@ -177,7 +178,7 @@ async fn find(
             client: context.client.0,
             ..wanted.clone()
         };
-        call_leader(context.cluster(), group, context.deadline, request)
+        send_to_leader(context.cluster(), group, context.deadline, request)
     };
-    Ok(repeat_if_moved(context, 0, send).await?.found)
+    Ok(retry_if_moved(context, 0, send).await?.found)
 }

@@ -9,8 +9,8 @@ use omma_proto::v1::Decision;
 
 use super::member::Member;
 
-/// Completes the `changes` of the images of one `group`, and adds those of its other images that follow from them: each hidden image
-/// refers to one that is shown. Fails with the id of an image that is to be hidden, if none is left.
+/// Completes the `changes` of the images of one `group`, and adds those of its other images that follow from them: each
+/// hidden image refers to one that is shown. Fails with the id of an image that is to be hidden, if none is left.
 pub(super) fn assign(group: &[Member], changes: &mut BTreeMap<String, DuplicateChange>) -> Result<(), String> {
     let decide = |id: &String, decision: Decision| DuplicateChange {
         id: id.clone(),
@@ -55,7 +55,8 @@ fn own_picture(member: &Member) -> Option<i64> {
     Some(member.state.membership.as_ref()?.picture)
 }
 
-/// Lower for a better kept copy of the `hidden` image: one whose file exists, one with its bytes, one that is kept, the representative, the closest copy.
+/// Lower for a better kept copy of the `hidden` image: one whose file exists, one with its bytes, one that is kept, the
+/// representative, the closest copy.
 fn rank(shown: &Member, hidden: &Member) -> impl Ord + use<> {
     let kind = shown
         .state
@@ -108,7 +109,7 @@ mod tests {
                 ..Default::default()
             }
         };
-        let group = Vec::from_iter((1..).zip(stand_ins).map(member));
+        let group: Vec<_> = (1..).zip(stand_ins).map(member).collect();
         let change = |(id, decision): &(i64, Decision)| {
             (
                 id.to_string(),

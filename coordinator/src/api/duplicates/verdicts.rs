@@ -1,7 +1,8 @@
-//! Decides for each image of a group whether it is kept, is redundant (`SPARE`), or needs a review (`LOOK`). Does no I/O.
+//! Decides for each image of a group whether it is kept, is redundant (`SPARE`), or needs a review (`LOOK`). Does no
+//! I/O.
 //!
-//! Users delete what is called redundant. So the images are visited from the best to the worst, and an image is redundant only
-//! beside an earlier one that stays, that was compared with it directly, and that has everything it has.
+//! Users delete what is called redundant. So the images are visited from the best to the worst, and an image is
+//! redundant only beside an earlier one that stays, that was compared with it directly, and that has everything it has.
 
 mod file_name;
 mod pair;
@@ -98,7 +99,8 @@ impl<'a> Candidate<'a> {
         self.decision != Decision::Hidden && !self.file().flag(MISSING)
     }
 
-    /// Returns a key that is lower for an image that should rather stay. `is_inferior` says that another copy is clearly better.
+    /// Returns a key that is lower for an image that should rather stay. `is_inferior` says that another copy is
+    /// clearly better.
     fn sort_key(&self, is_inferior: bool) -> impl Ord + use<'a> {
         let id = self.member.id.as_str();
         let relation = self.membership.relation.as_ref();
@@ -251,7 +253,8 @@ pub(super) fn verdicts<'g, 'a>(group: &'g [Candidate<'a>]) -> Vec<(&'g Candidate
     results
 }
 
-/// Judges one image. `replacements` are its unaltered copies that stay, and `best_staying` is the best copy of any kind that stays.
+/// Judges one image. `replacements` are its unaltered copies that stay, and `best_staying` is the best copy of any kind
+/// that stays.
 fn verdict(
     candidate: &Candidate<'_>,
     replacements: &[Ranked<'_, '_>],

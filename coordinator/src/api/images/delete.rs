@@ -12,10 +12,10 @@ use omma_proto::v1 as pb;
 
 use crate::access::may_have_taken_effect;
 use crate::api::call::request_id::WriteId;
-use crate::cluster_map::{ClusterMap, Collection};
+use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::router::moves::{Round, by_group, follow_moves};
-use crate::router::{call_leader, outcome_unknown, slots_moved};
+use crate::router::{outcome_unknown, slots_moved};
 use crate::validate;
 
 pub(crate) async fn delete_images(
@@ -52,7 +52,7 @@ pub(crate) async fn delete_images(
                     };
                     (
                         (group, ids),
-                        call_leader(context.cluster(), group, context.deadline, request).await,
+                        send_to_leader(context.cluster(), group, context.deadline, request).await,
                     )
                 }),
         )
@@ -61,31 +61,41 @@ pub(crate) async fn delete_images(
     let mut session = Session::default();
     let mut maybe_applied = false;
     let mut collection_uid = collection.entry.uid;
-    follow_moves(context, 0, pending, send, |Round { answers, epoch, again }| {
-        session.require(METADATA_GROUP, epoch);
-        // The rejection of one group says nothing about what others have deleted or may still delete.
-        let unknown = |error: &ApiError| may_have_taken_effect(error.reason);
-        maybe_applied |= answers
-            .iter()
-            .any(|(_, answer)| answer.as_ref().err().is_none_or(unknown));
-        let mut pending = Vec::new();
-        for ((group, ids), answer) in answers {
-            match answer {
-                Ok(answer) => {
-                    deleted_count += answer.deleted_count;
-                    // A retry after a switch of the alias: the caller must go on where its first attempt deleted.
-                    if answer.collection_uid != collection.entry.uid {
-                        collection_uid = answer.collection_uid;
+    follow_moves(
+        context,
+        0,
+        pending,
+        send,
+        |Round {
+             responses,
+             epoch,
+             again,
+         }| {
+            session.require(METADATA_GROUP, epoch);
+            // The rejection of one group says nothing about what others have deleted or may still delete.
+            let unknown = |error: &ApiError| may_have_taken_effect(error.reason);
+            maybe_applied |= responses
+                .iter()
+                .any(|(_, response)| response.as_ref().err().is_none_or(unknown));
+            let mut pending = Vec::new();
+            for ((group, ids), response) in responses {
+                match response {
+                    Ok(response) => {
+                        deleted_count += response.deleted_count;
+                        // A retry after a switch of the alias: the caller must go on where its first attempt deleted.
+                        if response.collection_uid != collection.entry.uid {
+                            collection_uid = response.collection_uid;
+                        }
+                        session.require(group, response.applied_index);
                     }
-                    session.require(group, answer.applied_index);
+                    Err(error) if again && slots_moved(&error) => pending.extend(ids),
+                    Err(error) if maybe_applied && !unknown(&error) => return Break(Err(outcome_unknown(error))),
+                    Err(error) => return Break(Err(error)),
                 }
-                Err(error) if again && slots_moved(&error) => pending.extend(ids),
-                Err(error) if maybe_applied && !unknown(&error) => return Break(Err(outcome_unknown(error))),
-                Err(error) => return Break(Err(error)),
             }
-        }
-        if again { Continue(pending) } else { Break(Ok(())) }
-    })
+            if again { Continue(pending) } else { Break(Ok(())) }
+        },
+    )
     .await?;
     Ok(pb::DeleteImagesResponse {
         deleted_count,

@@ -31,7 +31,7 @@ use tracing::Instrument;
 
 use self::destination::Destination;
 use self::image::{Written, answered, maybe_stored, missing_collection, write_image};
-use crate::access::{AuditEvent, CANCELLED, CallTime, RejectionCost, Role};
+use crate::access::{AuditEvent, CANCELLED, RejectionCost, RequestTimeout, Role};
 use crate::api::Api;
 use crate::api::call::RpcResult;
 use crate::context::Context;
@@ -68,7 +68,7 @@ struct Ingest {
     audited: BTreeSet<Arc<str>>,
     /// Collections that may have a stored image, and why that is unknown.
     maybe_stored: BTreeMap<Arc<str>, &'static str>,
-    time: CallTime,
+    time: RequestTimeout,
     connection: Option<ConnectInfo>,
     writes: JoinSet<Result<Written, ApiError>>,
     /// The image that each task writes.
@@ -112,7 +112,7 @@ pub(crate) fn open(api: &Api, request: Request<Streaming<pb::IngestImagesRequest
     let now = Instant::now();
     let ingest = Ingest {
         context: Context::new(&api.0, &request)?,
-        time: CallTime::of(&request),
+        time: RequestTimeout::from_request(&request),
         connection: request.extensions().get().cloned(),
         headers: request.metadata().clone().into_headers(),
         inbound: request.into_inner(),
@@ -134,7 +134,7 @@ pub(crate) fn open(api: &Api, request: Request<Streaming<pb::IngestImagesRequest
         begun: now,
         answered: 0,
     };
-    let (to, answers) = mpsc::channel(1);
+    let (to, responses) = mpsc::channel(1);
     let span = ingest.span.clone();
     let serve = async move {
         tokio::select! {
@@ -147,10 +147,10 @@ pub(crate) fn open(api: &Api, request: Request<Streaming<pb::IngestImagesRequest
         let ended = ended.unwrap_or_else(|_| Err(ApiError::new(Reason::Internal, "the stream failed unexpectedly")));
         ended.err().map(|error| Err(error.to_status()))
     });
-    let answers = ReceiverStream::new(answers)
+    let responses = ReceiverStream::new(responses)
         .map(Ok)
         .chain(ended.into_stream().filter_map(ready));
-    Ok(Response::new(answers.boxed()))
+    Ok(Response::new(responses.boxed()))
 }
 
 /// How many images are written at once, after an answer that took this time: as many as are answered soon. A model may
@@ -170,7 +170,7 @@ impl Ingest {
         let idle_timeout = Duration::from_secs(self.context.coordinator.limits.idle_stream_seconds);
         while let Ok(permit) = tokio::time::timeout(idle_timeout, to.reserve()).await {
             match (permit, self.next(idle_timeout).await?) {
-                (Ok(permit), Some(answer)) => permit.send(answer),
+                (Ok(permit), Some(response)) => permit.send(response),
                 _ => return Ok(()),
             }
         }
@@ -193,7 +193,7 @@ impl Ingest {
                 && self
                     .context
                     .coordinator
-                    .clients
+                    .limiters
                     .memory
                     .has_room(client, MAX_MESSAGE_BYTES)
     }
@@ -213,7 +213,7 @@ impl Ingest {
                 Some(done) = self.writes.join_next_with_id() => {
                     self.answered += 1;
                     self.last_activity = Instant::now();
-                    return Ok(Some(self.answer(done)));
+                    return Ok(Some(self.response(done)));
                 }
                 () = self.context.coordinator.shutdown.clone().begun(), if is_open => {
                     self.end = Some(Err(ApiError::new(Reason::ShuttingDown, "this coordinator is shutting down")));
@@ -253,10 +253,10 @@ impl Ingest {
             // Set before the checks, so that the audit log has the denied collection.
             self.collection = self.context.audited_name(other.scope()).into();
             self.destination = Arc::new(other);
-            self.context.authorise(&self.destination.scope())?;
+            self.context.authorize(&self.destination.scope())?;
             validate::collection_name("collection", &self.destination.name)?;
         }
-        let context = self.context.with_deadline(self.time.deadline_of_message());
+        let context = self.context.with_deadline(self.time.message_deadline());
         let bytes = image::memory_bytes(&message);
         let pending = PendingImage {
             sequence: message.sequence,
@@ -268,7 +268,7 @@ impl Ingest {
             // error.
             _memory: context
                 .coordinator
-                .clients
+                .limiters
                 .memory
                 .take(context.client.0, bytes + BYTES_OF_WRITE),
         };
@@ -317,10 +317,10 @@ impl Ingest {
         let caller = access.caller(&self.headers)?;
         caller.check_role(Role::Write)?;
         self.context.caller = caller;
-        self.context.authorise(&self.destination.scope())
+        self.context.authorize(&self.destination.scope())
     }
 
-    fn answer(&mut self, done: Result<(Id, Result<Written, ApiError>), JoinError>) -> pb::IngestImagesResponse {
+    fn response(&mut self, done: Result<(Id, Result<Written, ApiError>), JoinError>) -> pb::IngestImagesResponse {
         let (task, put) = done.unwrap_or_else(|error| {
             let text = format!("the write of this image failed unexpectedly: {error}");
             (error.id(), Err(ApiError::new(Reason::Internal, text)))
@@ -344,11 +344,11 @@ impl Ingest {
         {
             self.newest_writes.remove(&id);
         }
-        let answer = answered(sequence, id, put.map_err(|error| self.time.explain(error)));
-        let error = answer.result.as_ref().and_then(|result| result.error.as_ref());
+        let response = answered(sequence, id, put.map_err(|error| self.time.explain(error)));
+        let error = response.result.as_ref().and_then(|result| result.error.as_ref());
         let wait = self
             .context
-            .rejection_delay(error.and_then(|error| RejectionCost::of_code(error.code.into(), bytes)));
+            .rejection_delay(error.and_then(|error| RejectionCost::from_code(error.code.into(), bytes)));
         self.paused_until = self.paused_until.max(Instant::now() + wait);
         // A stored image proves that the collection exists.
         if error.is_none() && self.audited.insert(collection.clone()) {
@@ -363,7 +363,7 @@ impl Ingest {
         {
             self.end = Some(Err(error));
         }
-        answer
+        response
     }
 }
 

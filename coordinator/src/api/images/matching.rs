@@ -1,4 +1,5 @@
-//! Deletes or updates images by filter. Each request starts a job and waits briefly, which is long enough for most jobs.
+//! Deletes or updates images by filter. Each request starts a job and waits briefly, which is long enough for most
+//! jobs.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -180,8 +181,8 @@ fn requires_attribute(job_filter: &pb::Filter, name: &str) -> bool {
     }
 }
 
-/// Rejects a negated condition that matches only because an attribute name is probably misspelled, or a value has the wrong
-/// type. An attribute that the job `is_setting` need not exist yet.
+/// Rejects a negated condition that matches only because an attribute name is probably misspelled, or a value has the
+/// wrong type. An attribute that the job `is_setting` need not exist yet.
 async fn check_negated(
     reader: GroupReader<'_>,
     job_filter: &pb::Filter,

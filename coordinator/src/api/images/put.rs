@@ -18,11 +18,11 @@ use prost::Message;
 
 use crate::access::Role;
 use crate::api::call::request_id::WriteId;
-use crate::cluster_map::{ClusterMap, Collection};
+use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::error::with_field_path;
 use crate::router::moves::{Round, follow_moves};
-use crate::router::{call_leader, outcome_unknown, slots_moved};
+use crate::router::{outcome_unknown, slots_moved};
 use crate::validate;
 
 /// Most images of one internal call.
@@ -51,7 +51,7 @@ pub(crate) async fn upsert_images(
     }
     let errors = put.results.iter().map(|result| result.error.as_ref());
     context
-        .delay_refused_parts(images.iter().map(Message::encoded_len).zip(errors))
+        .delay_rejected_items(images.iter().map(Message::encoded_len).zip(errors))
         .await;
     Ok(put)
 }
@@ -96,7 +96,7 @@ pub(super) async fn scatter<W: OfImage>(
     let deadline = context.deadline;
     let send = |map: Arc<ClusterMap>, pending: Vec<usize>| async move {
         let chunks = chunks(&map, images, &pending);
-        let answers = join_all(chunks.iter().map(|chunk| {
+        let responses = join_all(chunks.iter().map(|chunk| {
             let request = node::UpsertImagesRequest {
                 header: Some(write.header(collection, chunk.group)),
                 intents: chunk
@@ -114,10 +114,10 @@ pub(super) async fn scatter<W: OfImage>(
                         .collect(),
                 )
             };
-            call_leader(cluster, chunk.group, deadline, request)
+            send_to_leader(cluster, chunk.group, deadline, request)
         }))
         .await;
-        chunks.into_iter().zip(answers).collect::<Vec<_>>()
+        chunks.into_iter().zip(responses).collect::<Vec<_>>()
     };
     let mut ended = Vec::new();
     let mut maybe_applied = false;
@@ -126,17 +126,21 @@ pub(super) async fn scatter<W: OfImage>(
         0,
         (0..images.len()).collect(),
         send,
-        |Round { answers, epoch, again }| {
+        |Round {
+             responses,
+             epoch,
+             again,
+         }| {
             let mut pending = Vec::new();
-            for (chunk, answer) in answers {
-                match answer {
+            for (chunk, response) in responses {
+                match response {
                     Err(error) if again && slots_moved(&error) => {
                         maybe_applied |= error.reason == Reason::OutcomeUnknown;
                         pending.extend(chunk.positions);
                     }
-                    answer => ended.push((
+                    response => ended.push((
                         chunk,
-                        answer.map_err(|e| if maybe_applied { outcome_unknown(e) } else { e }),
+                        response.map_err(|e| if maybe_applied { outcome_unknown(e) } else { e }),
                     )),
                 }
             }
@@ -203,7 +207,7 @@ fn part_id(request_id: &str, part: usize) -> String {
 /// Merges the answers in the order of the request. `epoch` is that of the latest map.
 fn merge_upsert(
     images: &[impl OfImage],
-    answers: Vec<(GroupBatch, Result<node::UpsertImagesResponse, ApiError>)>,
+    responses: Vec<(GroupBatch, Result<node::UpsertImagesResponse, ApiError>)>,
     epoch: u64,
 ) -> Result<pb::UpsertImagesResponse, ApiError> {
     let mut results: Vec<_> = images
@@ -217,19 +221,19 @@ fn merge_upsert(
     session.require(METADATA_GROUP, epoch);
     let mut any = false;
     let mut failure = None;
-    for (GroupBatch { group, positions, .. }, answer) in answers {
-        let answer = answer.and_then(|answer| match (positions.len(), answer.results.len()) {
-            (sent, got) if sent == got => Ok(answer),
+    for (GroupBatch { group, positions, .. }, response) in responses {
+        let response = response.and_then(|response| match (positions.len(), response.results.len()) {
+            (sent, got) if sent == got => Ok(response),
             (sent, got) => {
                 let text = format!("shard group {group} gave {got} answers to {sent} images");
                 Err(ApiError::new(Reason::Internal, text))
             }
         });
-        match answer {
-            Ok(answer) => {
+        match response {
+            Ok(response) => {
                 any = true;
-                session.require(group, answer.applied_index);
-                for (position, result) in positions.into_iter().zip(answer.results) {
+                session.require(group, response.applied_index);
+                for (position, result) in positions.into_iter().zip(response.results) {
                     results[position] = WriteResult {
                         id: std::mem::take(&mut results[position].id),
                         ..result

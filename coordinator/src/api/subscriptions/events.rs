@@ -110,9 +110,11 @@ async fn read(
         count: count as u32,
         client: context.client.0,
     };
-    let answers = manage::ask_all_groups(context, ask).await?;
-    answers.iter().try_for_each(|(_, answer)| context.reserve(answer))?;
-    Ok(page::merge(&start, after, answers, count))
+    let responses = manage::ask_all_groups(context, ask).await?;
+    responses
+        .iter()
+        .try_for_each(|(_, response)| context.reserve(response))?;
+    Ok(page::merge(&start, after, responses, count))
 }
 
 /// The cursor from which the groups are read.
@@ -239,7 +241,7 @@ impl Follower {
             let page = match self
                 .context
                 .coordinator
-                .clients
+                .limiters
                 .turns
                 .run(self.context.client.0, Work::Read, read)
                 .await
@@ -252,7 +254,9 @@ impl Follower {
                 page => page?,
             };
             // The stream's buffer stays as large as its largest page.
-            self.context.memory.reserve_answer(prost::Message::encoded_len(&page))?;
+            self.context
+                .memory
+                .reserve_response(prost::Message::encoded_len(&page))?;
             self.request.cursor.clone_from(&page.cursor);
             if page.missed || !page.events.is_empty() {
                 // Further pages may be waiting.

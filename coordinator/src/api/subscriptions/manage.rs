@@ -20,12 +20,12 @@ use prost::Message;
 use crate::api::call::propose::{propose, refresh_map};
 use crate::api::call::rejections::refused;
 use crate::api::call::request_id::identity;
-use crate::cluster_map::{ClusterMap, Collection};
+use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::node_client::NodeRequest;
 use crate::reads::pages;
-use crate::router::moves::repeat_if_moved;
-use crate::router::{GroupReader, call_leader};
+use crate::router::GroupReader;
+use crate::router::moves::retry_if_moved;
 use crate::scatter::freshness::Freshness;
 use crate::search::{self, Threshold};
 use crate::validate::{self, filter};
@@ -246,10 +246,12 @@ fn query(request: &pb::CreateSubscriptionRequest) -> Result<pb::Query, ApiError>
             "needs a picture, text, image_id or embedding to compare with",
         ));
     }
-    let fields = Vec::from_iter((!field.is_empty()).then_some(pb::WeightedField {
-        name: field,
-        weight: None,
-    }));
+    let fields: Vec<_> = (!field.is_empty())
+        .then_some(pb::WeightedField {
+            name: field,
+            weight: None,
+        })
+        .collect();
     let min_relevance = min_relevance.or(min_score.is_none().then_some(ALIKE));
     Ok(pb::Query {
         target,
@@ -296,11 +298,11 @@ pub(crate) async fn list(
             .sum(),
     )?;
     let page = move || {
-        let entries = Vec::from_iter(
-            map.subscriptions(uid)
-                .filter(|entry| entry.id.to_be_bytes()[..] > after[..]),
-        );
-        let mut subscriptions = Vec::from_iter(entries.iter().copied().map(shown));
+        let entries: Vec<_> = map
+            .subscriptions(uid)
+            .filter(|entry| entry.id.to_be_bytes()[..] > after[..])
+            .collect();
+        let mut subscriptions: Vec<_> = entries.iter().copied().map(shown).collect();
         let is_cut = pages::cut(&mut subscriptions, MAX_PAGE_BYTES);
         let token = is_cut.then(|| pages::write_token(&entries[subscriptions.len() - 1].id.to_be_bytes()));
         pb::ListSubscriptionsResponse {
@@ -367,16 +369,17 @@ pub(crate) async fn ask_all_groups<R: NodeRequest>(
     request: impl Fn(GroupId) -> R,
 ) -> Result<Vec<(GroupId, R::Response)>, ApiError> {
     let ask = |group: GroupId| {
-        let answer = call_leader(context.cluster(), group, context.deadline, request(group));
-        async move { Ok((group, answer.await?)) }
+        let response = send_to_leader(context.cluster(), group, context.deadline, request(group));
+        async move { Ok((group, response.await?)) }
     };
-    repeat_if_moved(context, 0, |map: Arc<ClusterMap>| {
+    retry_if_moved(context, 0, |map: Arc<ClusterMap>| {
         try_join_all(map.groups.keys().copied().map(ask).collect::<Vec<_>>())
     })
     .await
 }
 
-/// Tells all groups of the schema, and of the subscriptions up to this id. From then on they compare each put with these.
+/// Tells all groups of the schema, and of the subscriptions up to this id. From then on they compare each put with
+/// these.
 pub(crate) async fn announce(context: &Context, collection: &Collection, subscription_id: u64) -> Result<(), ApiError> {
     let request = |group| node::AnnounceRequest {
         header: Some(collection.header(group)),

@@ -1,5 +1,3 @@
-//! Which metadata the cache accepts.
-
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use omma_common::tls::Dialer;
@@ -8,7 +6,7 @@ use super::*;
 use omma_proto::internal::v1 as node;
 
 #[tokio::test]
-async fn callers_share_a_run_that_began_after_they_asked() {
+async fn concurrent_callers_share_a_run() {
     let flight = Arc::new(SingleFlight::default());
     let runs = Arc::new(AtomicU64::new(0));
     let tasks: Vec<_> = (0..10)
@@ -38,7 +36,7 @@ async fn a_failed_run_is_not_reused() {
     assert_eq!(flight.run(async { Ok::<_, i32>(()) }).await, Ok(()));
 }
 
-fn answer(version: u64, cluster: &str) -> GetMetadataResponse {
+fn response(version: u64, cluster: &str) -> GetMetadataResponse {
     let metadata = node::Metadata {
         version,
         cluster_id: cluster.into(),
@@ -62,21 +60,21 @@ fn answer(version: u64, cluster: &str) -> GetMetadataResponse {
 }
 
 #[tokio::test]
-async fn maps_only_grow_newer_and_never_change_cluster() {
-    let cache = ClusterCache::new(vec![], Nodes::new(Dialer::default(), None));
-    for (version, cluster, want) in [(0, "", 0), (5, "a", 5), (4, "a", 5), (9, "b", 5), (6, "a", 6)] {
-        cache.apply_metadata(answer(version, cluster));
+async fn older_maps_and_maps_of_other_clusters_are_ignored() {
+    let cache = ClusterCache::new(vec![], NodePool::new(Dialer::default(), None));
+    for (version, cluster, expected) in [(0, "", 0), (5, "a", 5), (4, "a", 5), (9, "b", 5), (6, "a", 6)] {
+        cache.apply_metadata(response(version, cluster));
         assert_eq!(
             cache.known_map().map_or(0, |map| map.version),
-            want,
+            expected,
             "{version} {cluster}"
         );
     }
 }
 
 #[tokio::test]
-async fn another_cluster_takes_the_place_of_one_that_is_gone() {
-    let cache = ClusterCache::new(vec![], Nodes::new(Dialer::default(), None));
+async fn a_new_cluster_replaces_an_unreachable_one() {
+    let cache = ClusterCache::new(vec![], NodePool::new(Dialer::default(), None));
     let hint = node::LeaderHint {
         group_id: 1,
         leader_node_id: 1,
@@ -84,15 +82,15 @@ async fn another_cluster_takes_the_place_of_one_that_is_gone() {
     };
     assert!(cache.apply_metadata(GetMetadataResponse {
         leaders: vec![hint],
-        ..answer(5, "a")
+        ..response(5, "a")
     }));
-    assert!(!cache.apply_metadata(answer(2, "b")));
-    *cache.last_contact.lock() = Instant::now().checked_sub(DISCONNECTED_AFTER * 2);
+    assert!(!cache.apply_metadata(response(2, "b")));
+    *cache.last_contact.lock() = Instant::now().checked_sub(DISCONNECT_TIMEOUT * 2);
     assert!(
-        !cache.apply_metadata(answer(9, "")),
-        "one that is none yet takes nobody's place"
+        !cache.apply_metadata(response(9, "")),
+        "a cluster that has not formed yet must not replace the cached one"
     );
-    assert!(cache.apply_metadata(answer(2, "b")));
+    assert!(cache.apply_metadata(response(2, "b")));
     assert_eq!(cache.metadata_request(false).known_cluster_id, "b");
     assert_eq!(cache.leaders.borrow().of(1).term, 0, "terms restart");
 }
@@ -100,22 +98,26 @@ async fn another_cluster_takes_the_place_of_one_that_is_gone() {
 #[test]
 fn a_coordinator_without_shard_nodes_is_not_ready() {
     let ago = |millis| Some(Duration::from_millis(millis));
-    for (known, heard, useful) in [
+    for (has_map, map_age, is_ready) in [
         (false, None, false),
         (false, ago(1), false),
         (true, ago(1), true),
         (true, ago(10_000), true),
     ] {
-        assert_eq!(disconnected_reason(known, heard).is_none(), useful, "{known} {heard:?}");
+        assert_eq!(
+            disconnected_reason(has_map, map_age).is_none(),
+            is_ready,
+            "{has_map} {map_age:?}"
+        );
     }
     assert_eq!(
         disconnected_reason(true, ago(12_345)).as_deref(),
-        Some("no shard node has answered for 12 s")
+        Some("no shard node has responded for 12 s")
     );
 }
 
 #[tokio::test]
 async fn without_a_map_the_cluster_is_forming() {
-    let cache = ClusterCache::new(vec!["127.0.0.1:1".into()], Nodes::new(Dialer::default(), None));
+    let cache = ClusterCache::new(vec!["127.0.0.1:1".into()], NodePool::new(Dialer::default(), None));
     assert_eq!(cache.map().await.unwrap_err().reason, Reason::ClusterForming);
 }

@@ -50,11 +50,11 @@ proptest! {
         let (mut merge, mut rounds) = (Merge::new(query.clone()), 0);
         while !merge.is_complete() {
             let sent = merge.next_query();
-            let answer = |group| {
+            let response = |group| {
                 let images = all.iter().skip(group).step_by(groups).cloned().collect();
                 GroupHits { hits: best(images, &sent, Collapser::try_admit_partial), own_hits: Vec::new() }
             };
-            merge.add((0..groups).map(answer).collect());
+            merge.add((0..groups).map(response).collect());
             rounds += 1;
         }
         let most_rounds = if max_hits.is_some() { limit } else { 1 };

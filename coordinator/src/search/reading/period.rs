@@ -82,7 +82,7 @@ fn date(words: &[String]) -> Option<(usize, Days)> {
 /// "2019", "2019-07", "2019-07-14" or "2019-2021".
 fn in_numbers(word: &str) -> Option<Days> {
     let two_digits = |part: &str| part.parse().ok().filter(|_| part.len() == 2);
-    match Vec::from_iter(word.split(['-', '–']))[..] {
+    match word.split(['-', '–']).collect::<Vec<_>>()[..] {
         [one] => days(year(one)?, None, None),
         [one, other] if year(other).is_some() => {
             let ([first, _], [_, last]) = (days(year(one)?, None, None)?, days(year(other)?, None, None)?);
@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     fn filter(text: &str) -> Option<String> {
-        let words = Vec::from_iter(text.split(' ').map(str::to_owned));
+        let words: Vec<_> = text.split(' ').map(str::to_owned).collect();
         Period::among(&words).map(|period| period.filter.replace("taken ", "").replace(" and", ""))
     }
 

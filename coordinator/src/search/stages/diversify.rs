@@ -46,10 +46,10 @@ impl Stage for Diversify {
         let ids = ranking.ids(self.depth(self.k));
         let mut known = get::embeddings(reader, field, &ids).await?;
         // A hit may lack this field, or be gone by now. It is then like no other.
-        let embeddings = Vec::from_iter(
-            ids.iter()
-                .map(|id| known.remove(id).unwrap_or_else(|| vec![0.0; field.dimension()])),
-        );
+        let embeddings: Vec<_> = ids
+            .iter()
+            .map(|id| known.remove(id).unwrap_or_else(|| vec![0.0; field.dimension()]))
+            .collect();
         let worth = |hit: &GroupHit| {
             if ranking.verified.contains(&hit.id) {
                 1.0
@@ -57,7 +57,7 @@ impl Stage for Diversify {
                 hit.score
             }
         };
-        let worths = Vec::from_iter(ranking.hits.iter().take(ids.len()).map(worth));
+        let worths: Vec<_> = ranking.hits.iter().take(ids.len()).map(worth).collect();
         let k = self.k;
         let diversity = self.diversity;
         let chosen = reader

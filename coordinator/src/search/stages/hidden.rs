@@ -1,13 +1,15 @@
 //! Drops the hits that are hidden duplicates.
 //!
-//! A hit that is marked as hidden is dropped only if the same search can find its kept copy. That copy must pass the filter, have an
-//! embedding to compare, and match every query word that a marked copy matches. See [`omma_common::duplicates::hidden`].
+//! A hit that is marked as hidden is dropped only if the same search can find its kept copy. That copy must pass the
+//! filter, have an embedding to compare, and match every query word that a marked copy matches. See
+//! [`omma_common::duplicates::hidden`].
 //!
 //! | retrieval | what happens to marked hits |
 //! |---|---|
 //! | first | Their kept copies are looked up. A search without marked hits ends here, after one round. |
 //! | second | If too few hits remain, more are retrieved, and checked in the same way. |
-//! | third | If that is still not enough, all kept copies are looked up, and the shard groups exclude every hidden image. |
+//! | third | If that is still not enough, all kept copies are looked up, and the shard groups exclude every hidden
+//! image. |
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -25,8 +27,8 @@ use crate::search::plan::{Ranking, Retrieval, Stage, StageContext, StageOutcome}
 
 /// The retrieval in which the shard groups exclude all hidden images themselves.
 const EXACT_ATTEMPT: usize = 3;
-/// The second retrieval fetches this many extra hits for each dropped one, plus [`MIN_EXTRA_HITS`]. That usually suffices if up to
-/// half of a collection is hidden.
+/// The second retrieval fetches this many extra hits for each dropped one, plus [`MIN_EXTRA_HITS`]. That usually
+/// suffices if up to half of a collection is hidden.
 const EXTRA_HITS_PER_DROPPED: usize = 2;
 const MIN_EXTRA_HITS: usize = 8;
 
@@ -136,10 +138,12 @@ fn has_key(attribute: &str, keys: &BTreeSet<i64>) -> Filter {
     is_in(attribute, keys.iter().copied().map(integer))
 }
 
-/// Whether the best `wanted` visible images may differ from the visible hits. `is_hidden` has one entry per hit, best first.
+/// Whether the best `wanted` visible images may differ from the visible hits. `is_hidden` has one entry per hit, best
+/// first.
 fn needs_more_hits(is_hidden: &[bool], wanted: usize, reached_limit: bool, is_grouped: bool) -> bool {
     if is_grouped {
-        // A hidden hit occupies a place in its group, and may have displaced a visible image, such as its own kept copy.
+        // A hidden hit occupies a place in its group, and may have displaced a visible image, such as its own kept
+        // copy.
         return is_hidden.iter().take(wanted).any(|is_hidden| *is_hidden);
     }
     let visible_count = is_hidden.iter().filter(|is_hidden| !**is_hidden).count();

@@ -28,20 +28,18 @@ impl Stage for HubsLast {
         let ids = ranking.ids(Self::NEIGHBORHOOD);
         let known = get::embeddings(reader, field, &ids).await?;
         // The others were deleted meanwhile.
-        let mut best = Vec::from_iter(
-            ranking
-                .hits
-                .drain(..ids.len())
-                .filter(|hit| known.contains_key(&hit.id)),
-        );
+        let mut best: Vec<_> = ranking
+            .hits
+            .drain(..ids.len())
+            .filter(|hit| known.contains_key(&hit.id))
+            .collect();
         let reordered = reader.context.compute(move || {
             let (scores, embeddings): (Vec<_>, Vec<_>) =
                 best.iter().map(|hit| (hit.score, &known[&hit.id][..])).unzip();
-            Vec::from_iter(
-                omma_learn::demote_hubs(&scores, &embeddings)
-                    .into_iter()
-                    .map(|at| std::mem::take(&mut best[at])),
-            )
+            omma_learn::demote_hubs(&scores, &embeddings)
+                .into_iter()
+                .map(|at| std::mem::take(&mut best[at]))
+                .collect::<Vec<_>>()
         });
         ranking.hits.splice(..0, reordered.await?);
         Ok(StageOutcome::Done)

@@ -1,7 +1,7 @@
 //! Looks for a query's picture in the thumbnails of its best hits.
 //!
-//! A small thing changes even the embedding of its region only a little, so its scene is often near the top, but not first.
-//! Its pixels tell for certain, and also where exactly it is.
+//! A small thing changes even the embedding of its region only a little, so its scene is often near the top, but not
+//! first. Its pixels tell for certain, and also where exactly it is.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Instant;
@@ -24,8 +24,8 @@ use crate::search::retrievers::add_knn;
 const CANDIDATES: usize = 24;
 /// Most of them that are chosen by their best regions. As these are discounted, they may be far down among the hits.
 const BY_REGION: usize = 20;
-/// An image is looked at if a region of it scores at most this much less than the best whole picture. So a query that is a whole
-/// picture itself is mostly spared the time.
+/// An image is looked at if a region of it scores at most this much less than the best whole picture. So a query that
+/// is a whole picture itself is mostly spared the time.
 const LEEWAY: f32 = 0.03;
 /// A hit with a higher score is the query itself, and says nothing about what else there is.
 const ITSELF: f32 = 0.99;
@@ -45,7 +45,8 @@ pub(in crate::search) struct Verify {
 }
 
 impl Verify {
-    /// `None` unless the query is one picture, and has a box or is compared with regions. Adds what it needs to `query`.
+    /// `None` unless the query is one picture, and has a box or is compared with regions. Adds what it needs to
+    /// `query`.
     pub(in crate::search) fn new(
         query: &mut GroupQuery,
         encoded: &[Encoded],
@@ -132,7 +133,10 @@ impl Verify {
             thumbnails,
             client: reader.context.client.0,
         };
-        let found = any_node::ask(reader.context, "verify the hits", request, |_, answer| Ok(answer.boxes)).await?;
+        let found = any_node::ask(reader.context, "verify the hits", request, |_, response| {
+            Ok(response.boxes)
+        })
+        .await?;
         Ok((0..)
             .zip(ids)
             .filter_map(|(position, id)| Some((id, *found.get(&position)?)))

@@ -120,7 +120,7 @@ fn a_text_is_one_part_and_a_parameter_is_one_value() {
     let found = read("f", Some(&given)).unwrap().unwrap();
     assert_eq!(found, parse(&meant).unwrap());
     assert_eq!(
-        (Vec::from_iter(attributes(&found, false)).join(" "), listed(&found)),
+        (attributes(&found, false).collect::<Vec<_>>().join(" "), listed(&found)),
         ("a id n shop".to_owned(), 3)
     );
     for (part, problem) in [

@@ -68,11 +68,11 @@ pub(super) async fn read(
         .collect();
     let classes = ids
         .iter()
-        .map(|ids| Vec::from_iter(ids.iter().filter_map(|id| embeddings.remove(id))));
+        .map(|ids| ids.iter().filter_map(|id| embeddings.remove(id)).collect::<Vec<_>>());
     let (classes, singles): (Vec<_>, Vec<_>) = classes
         .filter(|class| !class.is_empty())
         .partition(|class| class.len() > 1);
-    let answer = pb::LearnProjectionResponse {
+    let response = pb::LearnProjectionResponse {
         input: input.name.clone(),
         image_count: classes.iter().map(Vec::len).sum::<usize>() as u32,
         class_count: classes.len() as u32,
@@ -81,7 +81,7 @@ pub(super) async fn read(
         unknown_ids: unknown.into_iter().take(MAX_NAMED).cloned().collect(),
         ..Default::default()
     };
-    too_few(&answer).map_or(Ok((classes, answer)), |problem| Err(ApiError::field(field, problem)))
+    too_few(&response).map_or(Ok((classes, response)), |problem| Err(ApiError::field(field, problem)))
 }
 
 /// Why there is too little to learn from, if that is so.
@@ -142,7 +142,8 @@ async fn of_attribute(reader: GroupReader<'_>, attribute: &str) -> Result<Labels
     Some(labels).filter(|labels| !labels.is_empty()).ok_or_else(none)
 }
 
-/// Up to `most` ids, by class. Their order is that of their hashes: names tell too much, such as which photos were taken in a row.
+/// Up to `most` ids, by class. Their order is that of their hashes: names tell too much, such as which photos were
+/// taken in a row.
 fn sample(labels: &Labels, most: usize) -> Vec<Vec<String>> {
     let mut classes = BTreeMap::<&str, Vec<String>>::new();
     labels
@@ -153,8 +154,8 @@ fn sample(labels: &Labels, most: usize) -> Vec<Vec<String>> {
     let mut room = most;
     let mut classes: Vec<Vec<String>> = classes.into_values().collect();
     classes.iter_mut().for_each(|ids| ids.sort_by_cached_key(hash));
-    // Shuffles the classes by the hash of their greatest id: their least hash would put large classes first. Classes of one
-    // image come last, so that they take no room from others.
+    // Shuffles the classes by the hash of their greatest id: their least hash would put large classes first. Classes of
+    // one image come last, so that they take no room from others.
     classes.sort_by_cached_key(|ids| (ids.len() == 1, ids.iter().max().map(hash)));
     for ids in &mut classes {
         ids.truncate((ids.len() * most / labels.len()).max(MIN_OF_CLASS).min(room));
@@ -172,9 +173,7 @@ mod tests {
         let class = |i: usize| ["a", "b", "c"][usize::from(i >= 900) + usize::from(i >= 996)];
         let labels: Labels = (0..1000).map(|i| (i.to_string(), class(i).to_owned())).collect();
         let sizes = |most| {
-            Vec::from_iter(std::collections::BTreeSet::from_iter(
-                sample(&labels, most).iter().map(Vec::len),
-            ))
+            std::collections::BTreeSet::from_iter(sample(&labels, most).iter().map(Vec::len)).collect::<Vec<_>>()
         };
         assert_eq!(sizes(5000), [4, 96, 900]);
         assert!(

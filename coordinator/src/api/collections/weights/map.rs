@@ -38,7 +38,8 @@ pub(super) async fn of(
     let turn = reader
         .context
         .coordinator
-        .learning
+        .limiters
+        .training
         .acquire(reader.context.client.0)
         .await
         .ok_or_else(busy)?;

@@ -1,7 +1,7 @@
 //! Finds out what the name of a file says about its image.
 //!
-//! Only words that cameras and programs are known to generate are ignored. Any other word counts as chosen by a person, so a gap in
-//! these lists sends a copy to review instead of losing its name.
+//! Only words that cameras and programs are known to generate are ignored. Any other word counts as chosen by a person,
+//! so a gap in these lists sends a copy to review instead of losing its name.
 
 use std::collections::BTreeSet;
 

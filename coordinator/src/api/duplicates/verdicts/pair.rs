@@ -59,7 +59,8 @@ pub(super) fn compare(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateIm
 
 /// Whether one of the two may be somebody's edit of the other.
 ///
-/// Not all editors are known, so a copy that still has its capture time counts as edited if it names any other software.
+/// Not all editors are known, so a copy that still has its capture time counts as edited if it names any other
+/// software.
 fn may_be_edited(copy: &Candidate<'_>, kept: &Candidate<'_>) -> bool {
     let software = copy.file().text("software");
     let has_other_software =

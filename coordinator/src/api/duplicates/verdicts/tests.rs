@@ -14,7 +14,8 @@ const EXPIRY_ATTRIBUTE: &str = "expires";
 
 /// Returns an image with these `changes` to its file attributes.
 ///
-/// The id `a` is the representative. Content 1 is 1,200 pixels wide, and each further content id is a smaller copy of it.
+/// The id `a` is the representative. Content 1 is 1,200 pixels wide, and each further content id is a smaller copy of
+/// it.
 fn member(id: &str, content_id: i64, changes: Value) -> Member {
     let side = 1200 / content_id;
     let mut file = json!({

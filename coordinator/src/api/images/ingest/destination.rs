@@ -53,7 +53,7 @@ impl Destination {
     }
 
     pub(super) fn scope(&self) -> Scope<'_> {
-        Scope::of(&self.name, self.uid.load(Ordering::SeqCst))
+        Scope::new(&self.name, self.uid.load(Ordering::SeqCst))
     }
 
     /// The collection, if the caller has the right to it. Of concurrent first calls, the quickest decides.
@@ -87,8 +87,8 @@ impl Destination {
         Ok(())
     }
 
-    /// As [`Context::changed_collection`], as long as the stream has written nothing.
-    pub(super) async fn changed_collection(
+    /// As [`Context::reload_collection`], as long as the stream has written nothing.
+    pub(super) async fn reload_collection(
         &self,
         context: &Context,
         old: &Collection,
@@ -101,7 +101,7 @@ impl Destination {
             return Err(error);
         }
         let new = context
-            .changed_collection(Scope::CollectionOrAlias(&self.name), old, error)
+            .reload_collection(Scope::CollectionOrAlias(&self.name), old, error)
             .await?;
         self.replace(context, old.entry.uid, new).await
     }

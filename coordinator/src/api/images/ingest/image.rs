@@ -78,14 +78,14 @@ pub(super) async fn write_image(
             .ok_or_else(|| ApiError::field("image", "must be set"))?;
         let _turn = context
             .coordinator
-            .clients
+            .limiters
             .admit_fields(context.client, false, weight(image))
             .await;
         let mut collection = destination.collection(context).await?;
         let mut put = loop {
             match put_into(context, &collection, image.clone(), &write).await {
                 Ok(put) => break put,
-                Err(error) => collection = destination.changed_collection(context, &collection, error).await?,
+                Err(error) => collection = destination.reload_collection(context, &collection, error).await?,
             }
         };
         destination.confirm();
@@ -97,7 +97,8 @@ pub(super) async fn write_image(
     deadline.run("the write of an image", put).await.and_then(|put| put)
 }
 
-/// What the write of one image costs, in fields of a request. So a client has at most 256 under way, in all its streams.
+/// What the write of one image costs, in fields of a request. So a client has at most 256 under way, in all its
+/// streams.
 fn weight(image: &pb::NewImage) -> usize {
     const OF_CALL: usize = 512;
     const OF_VALUE: usize = 8;
@@ -198,9 +199,9 @@ mod tests {
     #[test]
     fn an_error_becomes_the_result_of_its_image() {
         let error = |error: ApiError| {
-            let answer = answered(7, "a".into(), Err(error));
-            let result = answer.result.unwrap();
-            assert_eq!((answer.sequence, result.id.as_str()), (7, "a"));
+            let response = answered(7, "a".into(), Err(error));
+            let result = response.result.unwrap();
+            assert_eq!((response.sequence, result.id.as_str()), (7, "a"));
             result.error.unwrap()
         };
         let odd = error(ApiError::field("image.id", "is odd"));

@@ -1,4 +1,5 @@
-//! A put that does not fit its collection may be the retry of one that did, before a field was dropped or an alias was switched.
+//! A put that does not fit its collection may be the retry of one that did, before a field was dropped or an alias was
+//! switched.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,10 +12,9 @@ use omma_proto::v1::{self as pb, NewImage, WriteResult};
 
 use super::{GroupBatch, chunks, merge_upsert, part_id};
 use crate::api::call::request_id::WriteId;
-use crate::cluster_map::{ClusterMap, Collection};
+use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
-use crate::router::call_leader;
-use crate::router::moves::repeat_if_moved;
+use crate::router::moves::retry_if_moved;
 use crate::validate;
 
 /// Longest wait for the shard groups. It covers an election; most such requests are simply wrong.
@@ -43,20 +43,19 @@ pub(crate) async fn unless_repeated(
             request_id: part_id(&write.request_id, chunk.part),
             client: context.client.0,
         };
-        call_leader(context.cluster(), chunk.group, context.deadline, request)
+        send_to_leader(context.cluster(), chunk.group, context.deadline, request)
             .await
-            .map(|answer| (chunk, answer))
+            .map(|response| (chunk, response))
     };
     let ask_all = |map: Arc<ClusterMap>| async move {
-        let calls = Vec::from_iter(
-            chunks(&map, images, &Vec::from_iter(0..images.len()))
-                .into_iter()
-                .map(ask),
-        );
+        let calls: Vec<_> = chunks(&map, images, &0..images.len().collect::<Vec<_>>())
+            .into_iter()
+            .map(ask)
+            .collect();
         Ok((map.epoch, try_join_all(calls).await?))
     };
-    let (epoch, answers) = Box::pin(repeat_if_moved(context, 0, ask_all)).await.unwrap_or_default();
-    if answers.iter().all(|(_, answer)| answer.results.is_empty()) {
+    let (epoch, responses) = Box::pin(retry_if_moved(context, 0, ask_all)).await.unwrap_or_default();
+    if responses.iter().all(|(_, response)| response.results.is_empty()) {
         return Err(rejection);
     }
     // Its fields have paths in the whole request, and not in one image.
@@ -81,5 +80,5 @@ pub(crate) async fn unless_repeated(
             }),
         )
     };
-    merge_upsert(images, answers.into_iter().map(complete).collect(), epoch)
+    merge_upsert(images, responses.into_iter().map(complete).collect(), epoch)
 }

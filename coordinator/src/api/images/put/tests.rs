@@ -89,13 +89,13 @@ fn part_ids_differ_and_repeat() {
 #[test]
 fn answers_of_groups_are_merged_in_the_order_of_the_request() {
     let images: Vec<_> = (0..3).map(|i| image(i, 1)).collect();
-    let merged = |answers: [Result<node::UpsertImagesResponse, ApiError>; 2]| {
+    let merged = |responses: [Result<node::UpsertImagesResponse, ApiError>; 2]| {
         let chunks = [(1, vec![0, 2]), (2, vec![1])].map(|(group, positions)| GroupBatch {
             group,
             part: 0,
             positions,
         });
-        merge_upsert(&images, chunks.into_iter().zip(answers).collect(), 4)
+        merge_upsert(&images, chunks.into_iter().zip(responses).collect(), 4)
     };
     let done = |effects: &[WriteEffect], index| {
         let results = effects
@@ -123,7 +123,7 @@ fn answers_of_groups_are_merged_in_the_order_of_the_request() {
     let session = Session::from_tokens(&[put.session_token.unwrap()]).unwrap();
     assert_eq!([0, 1, 2].map(|group| session.required(group)), [4, 8, 0]);
 
-    for (answers, reason) in [
+    for (responses, reason) in [
         ([down(), down()], Reason::GroupUnavailable),
         ([down(), failed(Reason::OutcomeUnknown)], Reason::OutcomeUnknown),
         ([failed(Reason::OutcomeUnknown), down()], Reason::OutcomeUnknown),
@@ -133,6 +133,6 @@ fn answers_of_groups_are_merged_in_the_order_of_the_request() {
         ),
         ([done(&[WriteEffect::Created], 8), down()], Reason::Internal),
     ] {
-        assert_eq!(merged(answers).unwrap_err().reason, reason);
+        assert_eq!(merged(responses).unwrap_err().reason, reason);
     }
 }

@@ -1,5 +1,5 @@
-//! Gives events the attributes of their images. Storing them in each event would multiply them by the number of subscriptions, and
-//! would keep them after their image is deleted.
+//! Gives events the attributes of their images. Storing them in each event would multiply them by the number of
+//! subscriptions, and would keep them after their image is deleted.
 
 use std::collections::HashMap;
 
@@ -34,7 +34,7 @@ pub(super) async fn add(
     let bare = std::mem::take(&mut page.events);
     let mut bytes = 0;
     for events in bare.chunks(AT_ONCE) {
-        let ids = Vec::from_iter(events.iter().map(|event| event.image_id.clone()));
+        let ids: Vec<_> = events.iter().map(|event| event.image_id.clone()).collect();
         let images = get::images(reader, &ids, &[ATTRIBUTES]).await?;
         let images: HashMap<_, _> = images.into_iter().map(|image| (image.id, image.values)).collect();
         for event in events {

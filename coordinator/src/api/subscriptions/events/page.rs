@@ -1,6 +1,7 @@
 //! Merges the groups' events into a page, and moves the cursor. Pure.
 //!
-//! A cursor has a position in the log of each origin. While one group takes over the events of another, both have some of them.
+//! A cursor has a position in the log of each origin. While one group takes over the events of another, both have some
+//! of them.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -51,16 +52,16 @@ fn write_cursor(cursor: &EventCursor) -> String {
 pub(super) fn merge(
     start: &Start,
     mut cursor: EventCursor,
-    answers: Vec<(GroupId, ListGroupEventsResponse)>,
+    responses: Vec<(GroupId, ListGroupEventsResponse)>,
     count: usize,
 ) -> (pb::ListEventsResponse, EventCursor) {
     let mut logs = BTreeMap::<GroupId, BTreeMap<u64, StoredEvent>>::new();
     let mut missed = false;
-    let last_keys: BTreeMap<GroupId, u64> = answers
+    let last_keys: BTreeMap<GroupId, u64> = responses
         .iter()
-        .map(|(group, answer)| (*group, answer.last_key))
+        .map(|(group, response)| (*group, response.last_key))
         .collect();
-    for event in answers.into_iter().flat_map(|(_, answer)| answer.events) {
+    for event in responses.into_iter().flat_map(|(_, response)| response.events) {
         let place = event.place.unwrap_or_default();
         let known = cursor.keys.entry(place.origin).or_default();
         if place.key != 0 {
@@ -126,8 +127,9 @@ mod tests {
 
     use super::*;
 
-    /// A group's answer. Each log is an origin, its forgotten key, and the keys of its events, which are their times, too.
-    fn answer(group: GroupId, logs: &[(GroupId, u64, &[u64])]) -> (GroupId, ListGroupEventsResponse) {
+    /// A group's answer. Each log is an origin, its forgotten key, and the keys of its events, which are their times,
+    /// too.
+    fn response(group: GroupId, logs: &[(GroupId, u64, &[u64])]) -> (GroupId, ListGroupEventsResponse) {
         let event = |origin, key: u64, forgotten_key| StoredEvent {
             place: Some(EventPlace {
                 subscription_id: 1,
@@ -140,11 +142,10 @@ mod tests {
             ..Default::default()
         };
         let log = |&(origin, forgotten, keys): &(GroupId, u64, &[u64])| {
-            Vec::from_iter(
-                [event(origin, 0, forgotten)]
-                    .into_iter()
-                    .chain(keys.iter().map(|key| event(origin, *key, 0))),
-            )
+            [event(origin, 0, forgotten)]
+                .into_iter()
+                .chain(keys.iter().map(|key| event(origin, *key, 0)))
+                .collect::<Vec<_>>()
         };
         (
             group,
@@ -157,16 +158,16 @@ mod tests {
 
     fn read(start: Start, count: usize) -> (String, bool, Start) {
         // Group 2 is taking over from group 3, and has all of the retired group 4.
-        let answers = vec![
-            answer(2, &[(2, 2, &[4, 8]), (3, 0, &[3]), (4, 0, &[7])]),
-            answer(3, &[(3, 0, &[3, 5])]),
+        let responses = vec![
+            response(2, &[(2, 2, &[4, 8]), (3, 0, &[3]), (4, 0, &[7])]),
+            response(3, &[(3, 0, &[3, 5])]),
         ];
         let cursor = if let Start::After(cursor) = &start {
             cursor.clone()
         } else {
             EventCursor::default()
         };
-        let (page, next) = merge(&start, cursor, answers, count);
+        let (page, next) = merge(&start, cursor, responses, count);
         assert_eq!(read_cursor(&page.cursor).unwrap().as_ref(), Some(&next));
         assert!(page.events.last().is_none_or(|last| last.cursor == page.cursor));
         (
@@ -182,10 +183,10 @@ mod tests {
 
     #[test]
     fn a_page_of_a_very_large_cluster_fits_into_an_answer() {
-        let answers = (1..=400)
-            .map(|group| answer(group, &[(group, 1 << 60, &[1 << 61, 1 << 62])]))
+        let responses = (1..=400)
+            .map(|group| response(group, &[(group, 1 << 60, &[1 << 61, 1 << 62])]))
             .collect();
-        let (page, _) = merge(&Start::Oldest, EventCursor::default(), answers, 1000);
+        let (page, _) = merge(&Start::Oldest, EventCursor::default(), responses, 1000);
         assert!(page.events.len() > 100 && page.encoded_len() < 4 << 20);
         assert_eq!(page.cursor, page.events.last().unwrap().cursor);
     }

@@ -1,0 +1,123 @@
+//! The timeout of a request: the client's `grpc-timeout`, capped at `--max-request-seconds`.
+
+use std::time::Duration;
+
+use omma_common::deadline::{Deadline, TIMEOUT_HEADER, parse_timeout};
+use omma_common::error::{ApiError, Reason};
+use omma_common::limits::DEFAULT_DEADLINE_SECONDS;
+use tonic::codegen::http::HeaderMap;
+
+/// The timeout of an admitted request, stored in its extensions. It runs from the first byte, as it does for the
+/// client.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RequestTimeout {
+    started: tokio::time::Instant,
+    client_timeout: Option<Duration>,
+    max_timeout: Duration,
+}
+
+impl RequestTimeout {
+    pub(crate) fn new(headers: &HeaderMap, max_timeout: Duration) -> Self {
+        let client_timeout = headers
+            .get(TIMEOUT_HEADER)
+            .and_then(|value| parse_timeout(value.to_str().ok()?));
+        Self {
+            started: tokio::time::Instant::now(),
+            client_timeout,
+            max_timeout,
+        }
+    }
+
+    /// Returns the timeout of `request`, or the default if the request has not passed the admission layer.
+    pub(crate) fn from_request<T>(request: &tonic::Request<T>) -> Self {
+        request
+            .extensions()
+            .get()
+            .copied()
+            .unwrap_or_else(|| Self::new(&HeaderMap::new(), Duration::MAX))
+    }
+
+    /// Returns the total time that the request may take.
+    pub(super) fn duration(self) -> Duration {
+        self.client_timeout
+            .unwrap_or(Duration::from_secs(DEFAULT_DEADLINE_SECONDS))
+            .min(self.max_timeout)
+    }
+
+    /// Returns a deadline slightly before the timeout, so that a detailed error arrives before gRPC cancels the
+    /// request.
+    pub(crate) fn deadline(self) -> Deadline {
+        let margin = (self.duration() / 20).min(Duration::from_millis(100));
+        Deadline::after(self.duration().saturating_sub(self.started.elapsed() + margin))
+    }
+
+    /// Returns the deadline for a stream message that arrives now. The server's limits apply to each message, whereas
+    /// the client's timeout applies to the whole stream.
+    pub(crate) fn message_deadline(self) -> Deadline {
+        let client_timeout = self
+            .client_timeout
+            .map(|client_timeout| client_timeout.saturating_sub(self.started.elapsed()));
+        Self {
+            started: tokio::time::Instant::now(),
+            client_timeout,
+            ..self
+        }
+        .deadline()
+    }
+
+    /// Adds the server's limit to a `DEADLINE_EXCEEDED` error, unless it was the client's timeout that expired.
+    pub(crate) fn explain(self, error: ApiError) -> ApiError {
+        if error.reason != Reason::DeadlineExceeded || self.client_timeout == Some(self.duration()) {
+            return error;
+        }
+
+        let seconds = self.duration().as_secs();
+        let (name, limit) = if self.duration() == self.max_timeout {
+            (
+                "max-request-seconds",
+                format!("the server allows {seconds} s (--max-request-seconds)"),
+            )
+        } else {
+            (
+                "default deadline seconds",
+                format!("a request times out after {seconds} s unless it sets a deadline (grpc-timeout)"),
+            )
+        };
+        ApiError {
+            message: format!("{}; {limit}", error.message),
+            ..error
+        }
+        .with_limit(name, seconds)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_mention_the_server_limit_that_shortened_the_deadline() {
+        for (client_timeout, seconds, expected_suffix) in [
+            (Some("200S"), [180, 180], "late"),
+            (Some("1H"), [580, 600], "600 s (--max-request-seconds)"),
+            (None, [10, 30], "30 s unless it sets a deadline (grpc-timeout)"),
+        ] {
+            let headers = HeaderMap::from_iter(
+                client_timeout.map(|value| (TIMEOUT_HEADER.parse().unwrap(), value.parse().unwrap())),
+            );
+            let mut timeout = RequestTimeout::new(&headers, Duration::from_secs(600));
+            timeout.started -= Duration::from_secs(20);
+            assert_eq!(
+                [timeout.deadline(), timeout.message_deadline()]
+                    .map(|deadline| deadline.left().as_secs().next_multiple_of(10)),
+                seconds
+            );
+            assert!(
+                timeout
+                    .explain(ApiError::new(Reason::DeadlineExceeded, "late"))
+                    .message
+                    .ends_with(expected_suffix)
+            );
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! Limits how many requests of one client compete for the CPU at the same time.
+//!
+//! Async workers run their tasks in order, both here and on the shard nodes. Without this limit, every step of a
+//! request would queue behind all requests of a client that floods the server.
+
+use std::time::Duration;
+
+use omma_common::fair::ClientSemaphores;
+use parking_lot::Mutex;
+use tokio::time::{Instant, timeout_at};
+
+/// A request releases its permit after this time, because it is probably waiting for the encoder or an election.
+const TIME_SLICE: Duration = Duration::from_millis(25);
+/// If the time slice's timer fires at least this late, the workers are saturated, and the request keeps its permit.
+const SATURATION_LAG: Duration = Duration::from_millis(5);
+
+/// A client needs no permits once it has been the only client for this long.
+const SOLE_CLIENT_PERIOD: Duration = Duration::from_hours(1);
+
+/// The kind of work. Each kind has separate permits, so that reads do not wait for writes.
+// RENAME: WorkKind
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Work {
+    Read,
+    Write,
+    Parsing,
+}
+
+#[derive(Debug)]
+pub(crate) struct FairScheduler {
+    /// Indexed by the kind of work.
+    semaphores: [ClientSemaphores; 3],
+    activity: Mutex<Activity>,
+}
+
+#[derive(Debug, Default)]
+struct Activity {
+    last_client: Option<u64>,
+    /// When two consecutive requests last came from different clients.
+    last_client_change: Option<Instant>,
+}
+
+impl FairScheduler {
+    pub(super) fn new(permits_per_client: u32) -> Self {
+        Self {
+            semaphores: [permits_per_client; 3].map(ClientSemaphores::new),
+            activity: Mutex::default(),
+        }
+    }
+
+    /// Records a request from `client`, and returns whether no other client has been active recently.
+    fn is_sole_client(&self, client: u64) -> bool {
+        let mut activity = self.activity.lock();
+        let previous_client = activity.last_client.replace(client);
+        if previous_client.is_some_and(|previous| previous != client) {
+            activity.last_client_change = Some(Instant::now());
+        }
+        activity
+            .last_client_change
+            .is_none_or(|time| time.elapsed() > SOLE_CLIENT_PERIOD)
+    }
+
+    /// Runs `task` as soon as `client` has a free permit. The caller must apply a timeout.
+    pub(crate) async fn run<F: Future>(&self, client: u64, work: Work, task: impl FnOnce() -> F) -> F::Output {
+        if self.is_sole_client(client) {
+            return task().await;
+        }
+
+        let permit = self.semaphores[work as usize].acquire(client, 1).await;
+        // Yield while holding the permit. Otherwise, tasks that never await anything would never contend for permits.
+        tokio::task::yield_now().await;
+        let mut task = std::pin::pin!(task());
+        loop {
+            let end = Instant::now() + TIME_SLICE;
+            match timeout_at(end, &mut task).await {
+                Ok(output) => return output,
+                Err(_) if end.elapsed() < SATURATION_LAG => break,
+                Err(_) => {}
+            }
+        }
+        drop(permit);
+        task.await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::future::{join_all, pending, ready};
+    use futures::poll;
+
+    use super::*;
+
+    fn scheduler_with_two_clients() -> FairScheduler {
+        let scheduler = FairScheduler::new(2);
+        assert!(
+            scheduler.is_sole_client(1)
+                && scheduler.is_sole_client(1)
+                && !scheduler.is_sole_client(2)
+                && !scheduler.is_sole_client(2)
+        );
+        scheduler
+    }
+
+    #[tokio::test]
+    async fn tasks_only_wait_for_the_same_client_while_workers_are_saturated() {
+        let scheduler = scheduler_with_two_clients();
+        let quick_task = |client, work| Box::pin(scheduler.run(client, work, || ready(())));
+        let mut stuck_tasks = join_all((0..2).map(|_| scheduler.run(1, Work::Read, pending::<()>)));
+        let mut queued_task = quick_task(1, Work::Read);
+        for _ in 0..3 {
+            assert!(poll!(&mut stuck_tasks).is_pending() && poll!(&mut queued_task).is_pending());
+            tokio::join!(quick_task(2, Work::Read), quick_task(1, Work::Write));
+            tokio::time::sleep(TIME_SLICE + 2 * SATURATION_LAG).await;
+        }
+        tokio::select! {
+            () = queued_task => {}
+            _ = stuck_tasks => unreachable!(),
+        }
+    }
+
+    #[tokio::test]
+    async fn tasks_that_never_await_are_limited_too() {
+        let scheduler = scheduler_with_two_clients();
+        let order = &std::cell::RefCell::new(Vec::new());
+        let task = |client| {
+            scheduler.run(
+                client,
+                Work::Read,
+                move || async move { order.borrow_mut().push(client) },
+            )
+        };
+        join_all([1; 20].into_iter().chain([2]).map(task)).await;
+        assert!(order.borrow()[..10].contains(&2), "{order:?}");
+    }
+}

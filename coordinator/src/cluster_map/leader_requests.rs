@@ -1,0 +1,189 @@
+//! Sends requests to the leader of a Raft group, and updates the cached leader from their errors.
+//!
+//! After a failure, a request follows one leader hint immediately. It then refreshes the cluster map and backs off,
+//! until its deadline.
+
+use std::sync::Arc;
+
+use omma_common::deadline::Deadline;
+use omma_common::error::{ApiError, Reason};
+use omma_common::ids::{GroupId, NodeId};
+use omma_common::retry::Backoff;
+
+use super::leaders::{Leader, Leaders, next_node};
+use super::{ClusterCache, ClusterMap};
+use crate::error::{CallError, RetryAction, SLOTS_MOVED_KEY, group_removed, is_transient};
+use crate::node_client::{NodeClient, NodeRequest, RequestKind};
+
+/// The state that a request keeps between attempts.
+#[derive(Debug, Default)]
+struct Attempts {
+    /// The nodes to skip in this round.
+    failed_nodes: Vec<NodeId>,
+    /// Whether a leader hint has been followed in this round.
+    followed_hint: bool,
+    /// Whether any attempt may have been applied.
+    maybe_applied: bool,
+    last_error: Option<CallError>,
+}
+
+/// How to proceed after a failed attempt.
+#[derive(Debug, PartialEq, Eq)]
+enum Step {
+    /// Retry immediately at the node that a leader hint points to.
+    RetryNow,
+    /// Refresh the cluster map, back off, and retry.
+    RetryLater,
+    /// Return the error.
+    Fail,
+}
+
+impl Attempts {
+    /// Records a failed attempt at `node`, updates the cached leader, and returns the next step.
+    fn record_failure(&mut self, node: NodeId, error: CallError, cluster: &ClusterCache, group: GroupId) -> Step {
+        let step = match &error.retry {
+            RetryAction::Stop | RetryAction::Moved => Step::Fail,
+            RetryAction::Leader(Some(leader)) if leader.node_id != node && !self.followed_hint => {
+                self.followed_hint = true;
+                self.failed_nodes.retain(|id| *id != leader.node_id);
+                cluster
+                    .leaders
+                    .send_modify(|leaders| leaders.set_leader_hint(group, leader));
+                Step::RetryNow
+            }
+            RetryAction::Leader(_) | RetryAction::OtherReplica | RetryAction::Unknown => {
+                cluster
+                    .leaders
+                    .send_modify(|leaders| leaders.invalidate_leader(group, node));
+                Step::RetryLater
+            }
+        };
+
+        self.maybe_applied |= error.retry == RetryAction::Unknown;
+        self.failed_nodes.push(node);
+        self.last_error = Some(error);
+        step
+    }
+
+    /// Starts a new round, in which all nodes are eligible again. The node that failed last is skipped, unless it is
+    /// the only replica.
+    fn begin_round(&mut self, replicas: &[NodeId]) {
+        self.followed_hint = false;
+        let last_node = self
+            .failed_nodes
+            .pop()
+            .filter(|node| replicas.iter().any(|id| id != node));
+        self.failed_nodes = last_node.into_iter().collect();
+    }
+
+    /// Returns the error to report after the last attempt.
+    fn into_error(self, group: GroupId, kind: RequestKind) -> ApiError {
+        let maybe_written = self.maybe_applied && kind == RequestKind::Write;
+        let mut slots_moved = false;
+        let mut cause = "no replica is known".to_owned();
+        if let Some(CallError { retry, error }) = self.last_error {
+            let is_final = matches!(retry, RetryAction::Moved | RetryAction::Stop);
+            if is_final && !(maybe_written && is_transient(&error)) {
+                return error;
+            }
+            slots_moved = error.reason == Reason::SlotsMoved;
+            cause = error.message;
+        }
+
+        let (reason, outcome) = if maybe_written {
+            (Reason::OutcomeUnknown, "may or may not have taken effect")
+        } else {
+            (Reason::GroupUnavailable, "could not be served")
+        };
+        let message = format!("the request to shard group {group} {outcome}: {cause}");
+        let error = ApiError::new(reason, message).with("group_id", group);
+        if slots_moved {
+            error.with(SLOTS_MOVED_KEY, true)
+        } else {
+            error
+        }
+    }
+}
+
+/// Sends `request` to the leader of `group`. Retries until it succeeds, fails permanently, finds that slots have moved,
+/// or runs out of time.
+///
+/// Attempts with an unknown outcome are retried too, so a write must have a request ID.
+pub(crate) async fn send_to_leader<R: NodeRequest>(
+    cluster: &ClusterCache,
+    group: GroupId,
+    deadline: Deadline,
+    request: R,
+) -> Result<R::Response, ApiError> {
+    let mut attempts = Attempts::default();
+    let mut backoff = Backoff::in_cluster();
+    loop {
+        let map = cluster.map().await?;
+        let replicas = map.replicas(group);
+        if replicas.is_empty() {
+            attempts.last_error = Some(group_removed(group).into());
+            return Err(attempts.into_error(group, R::KIND));
+        }
+
+        let leader = cluster.leaders.borrow().of(group);
+        let mut step = Step::RetryLater;
+        if let Some(node) = next_node(leader.node_id, replicas, &attempts.failed_nodes) {
+            let result = match client_for_node(cluster, &map, node, &leader) {
+                // An unresponsive leader delays the request only until a new one is elected.
+                Ok(client) => tokio::select! {
+                    biased;
+                    result = client.call(deadline, map.prepare_request(&request)) => result,
+                    error = wait_for_new_leader(cluster, group, node, leader.term) => Err(error.into()),
+                },
+                Err(error) => Err(error.into()),
+            };
+            match result {
+                Ok(response) => return Ok(response),
+                Err(error) => step = attempts.record_failure(node, error, cluster, group),
+            }
+        }
+
+        if step == Step::RetryLater && cluster.wait_for_new_map(&mut backoff, deadline).await {
+            attempts.begin_round(replicas);
+        } else if step != Step::RetryNow {
+            return Err(attempts.into_error(group, R::KIND));
+        }
+    }
+}
+
+/// Returns the client for `node`. A leader hint may provide an address that is not in the cluster map yet.
+pub(crate) fn client_for_node(
+    cluster: &ClusterCache,
+    map: &ClusterMap,
+    node: NodeId,
+    leader: &Leader,
+) -> Result<Arc<NodeClient>, ApiError> {
+    let hinted_address = leader.address.as_deref().filter(|_| leader.node_id == Some(node));
+    let unknown_address = || {
+        ApiError::new(
+            Reason::NodeUnreachable,
+            format!("the address of node {node} is not known"),
+        )
+    };
+    cluster
+        .nodes
+        .get(map.address(node).or(hinted_address).ok_or_else(unknown_address)?)
+}
+
+/// Waits until a node other than `node` leads `group` in a term after `term`, and returns the error for the abandoned
+/// request.
+pub(crate) async fn wait_for_new_leader(cluster: &ClusterCache, group: GroupId, node: NodeId, term: u64) -> ApiError {
+    let is_replaced = |leaders: &Leaders| {
+        let leader = leaders.of(group);
+        leader.term > term && leader.node_id.is_some_and(|id| id != node)
+    };
+    // This cannot fail, because `cluster` has the sender.
+    drop(cluster.leaders.subscribe().wait_for(is_replaced).await);
+    ApiError::new(
+        Reason::OutcomeUnknown,
+        format!("node {node} did not respond before another leader was elected"),
+    )
+}
+
+#[cfg(test)]
+mod tests;

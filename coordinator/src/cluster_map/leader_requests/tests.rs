@@ -1,0 +1,115 @@
+use omma_common::tls::Dialer;
+
+use super::*;
+use crate::error::LeaderAddress;
+use crate::node_client::NodePool;
+
+fn cluster() -> ClusterCache {
+    ClusterCache::new(vec![], NodePool::new(Dialer::default(), None))
+}
+
+fn error(retry: RetryAction, reason: Reason) -> CallError {
+    CallError {
+        retry,
+        error: ApiError::new(reason, "x"),
+    }
+}
+
+fn hint(node_id: NodeId) -> CallError {
+    error(
+        RetryAction::Leader(Some(LeaderAddress {
+            node_id,
+            address: Some("n:1".into()),
+        })),
+        Reason::NotLeader,
+    )
+}
+
+#[tokio::test]
+async fn only_one_leader_hint_is_followed_per_round() {
+    let cluster = cluster();
+    let mut attempts = Attempts::default();
+    assert_eq!(attempts.record_failure(1, hint(2), &cluster, 1), Step::RetryNow);
+    assert_eq!(cluster.leaders.borrow().of(1).node_id, Some(2));
+    assert_eq!(attempts.record_failure(2, hint(1), &cluster, 1), Step::RetryLater);
+    assert_eq!(cluster.leaders.borrow().of(1).node_id, None);
+    attempts.begin_round(&[1, 2]);
+    assert_eq!(attempts.failed_nodes, [2]);
+    assert_eq!(attempts.record_failure(1, hint(2), &cluster, 1), Step::RetryNow);
+    assert_eq!(attempts.failed_nodes, [1], "a hint makes a failed node eligible again");
+}
+
+#[tokio::test]
+async fn a_node_that_points_to_itself_is_not_followed() {
+    let cluster = cluster();
+    assert_eq!(
+        Attempts::default().record_failure(1, hint(1), &cluster, 1),
+        Step::RetryLater
+    );
+}
+
+#[tokio::test]
+async fn an_unknown_outcome_is_not_forgotten() {
+    let cluster = cluster();
+    let mut attempts = Attempts::default();
+    assert_eq!(
+        attempts.record_failure(1, error(RetryAction::Unknown, Reason::NodeUnreachable), &cluster, 1),
+        Step::RetryLater
+    );
+    assert_eq!(
+        attempts.record_failure(2, error(RetryAction::OtherReplica, Reason::UnknownGroup), &cluster, 1),
+        Step::RetryLater
+    );
+    assert_eq!(
+        attempts.into_error(1, RequestKind::Write).reason,
+        Reason::OutcomeUnknown
+    );
+
+    let mut attempts = Attempts::default();
+    attempts.record_failure(1, error(RetryAction::Unknown, Reason::NodeUnreachable), &cluster, 1);
+    assert_eq!(
+        attempts.into_error(1, RequestKind::Read).reason,
+        Reason::GroupUnavailable
+    );
+
+    let mut attempts = Attempts::default();
+    attempts.record_failure(1, error(RetryAction::Unknown, Reason::NodeUnreachable), &cluster, 1);
+    assert_eq!(
+        attempts.record_failure(2, error(RetryAction::Stop, Reason::InvalidImage), &cluster, 1),
+        Step::Fail
+    );
+    assert_eq!(attempts.into_error(1, RequestKind::Write).reason, Reason::InvalidImage);
+
+    let mut attempts = Attempts::default();
+    assert_eq!(
+        attempts.record_failure(1, error(RetryAction::Moved, Reason::SlotsMoved), &cluster, 1),
+        Step::Fail
+    );
+    assert_eq!(attempts.into_error(1, RequestKind::Write).reason, Reason::SlotsMoved);
+    let mut attempts = Attempts::default();
+    attempts.record_failure(1, error(RetryAction::Unknown, Reason::NodeUnreachable), &cluster, 1);
+    attempts.record_failure(2, error(RetryAction::Moved, Reason::SlotsMoved), &cluster, 1);
+    let final_error = attempts.into_error(1, RequestKind::Write);
+    assert_eq!(final_error.reason, Reason::OutcomeUnknown);
+    assert!(final_error.metadata.iter().any(|(key, _)| *key == SLOTS_MOVED_KEY));
+
+    for reason in [
+        Reason::Overloaded,
+        Reason::IndexBehind,
+        Reason::DeadlineExceeded,
+        Reason::Internal,
+    ] {
+        for (kind, expected) in [
+            (RequestKind::Write, Reason::OutcomeUnknown),
+            (RequestKind::Read, reason),
+        ] {
+            let mut attempts = Attempts::default();
+            attempts.record_failure(1, error(RetryAction::Unknown, Reason::NodeUnreachable), &cluster, 1);
+            assert_eq!(
+                attempts.record_failure(2, error(RetryAction::Stop, reason), &cluster, 1),
+                Step::Fail
+            );
+            assert_eq!(attempts.into_error(1, kind).reason, expected, "{reason:?}");
+        }
+    }
+}

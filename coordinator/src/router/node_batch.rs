@@ -1,0 +1,115 @@
+//! Searches all shard groups of a node with one request. This is only an optimization: if it fails, each group is
+//! queried separately, with the usual retries.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Instant;
+
+use futures::future::select_all;
+use omma_common::ids::GroupId;
+use omma_proto::internal::v1::{Group, RequestedGroup, SearchGroupRequest, SearchGroupResponse, SearchGroupsRequest};
+
+use super::GroupReader;
+use crate::cluster_map::ClusterMap;
+use crate::cluster_map::leader_requests::{client_for_node, wait_for_new_leader};
+use crate::cluster_map::leaders::Leader;
+use crate::node_client::NodeClient;
+
+/// A node and the shard groups to query on it. The node is `None` for groups without a known leader or replica.
+type NodeBatch<'a, T> = (Option<Arc<NodeClient>>, Vec<(&'a Group, T)>);
+
+/// Partitions shard groups by their preferred node. Each group carries a payload of type `T`.
+pub(super) fn group_by_node<'a, T>(
+    reader: GroupReader<'_>,
+    map: &ClusterMap,
+    groups: impl Iterator<Item = (&'a Group, T)>,
+) -> Vec<NodeBatch<'a, T>> {
+    let cluster = reader.context.cluster();
+    let mut batches = Vec::<NodeBatch<T>>::new();
+    for (group, payload) in groups {
+        let node = if reader.freshness.needs_leader() {
+            let leader = cluster.leaders.borrow().of(group.group_id);
+            leader
+                .node_id
+                .and_then(|node| client_for_node(cluster, map, node, &leader).ok())
+        } else {
+            cluster.preferred_replicas(map, group.group_id).into_iter().next()
+        };
+        match batches
+            .iter_mut()
+            .find(|(batch_node, _)| batch_node.as_ref().map(Arc::as_ptr) == node.as_ref().map(Arc::as_ptr))
+        {
+            Some((_, batch)) => batch.push((group, payload)),
+            None => batches.push((node, vec![(group, payload)])),
+        }
+    }
+    batches
+}
+
+/// Searches `groups` on `node`, which may omit some of them from its response. Returns `None` if the request fails or
+/// is too slow.
+pub(super) async fn search(
+    reader: GroupReader<'_>,
+    map: &ClusterMap,
+    node: &NodeClient,
+    groups: &[&Group],
+    request: &SearchGroupRequest,
+) -> Option<BTreeMap<GroupId, SearchGroupResponse>> {
+    let GroupReader {
+        context,
+        collection,
+        freshness,
+    } = reader;
+    let to_requested_group = |group: &&Group| RequestedGroup {
+        group_id: group.group_id,
+        slots_index: group.slots_index,
+        slots: group.slots.clone(),
+        min_applied_index: freshness.min_applied_index(group.group_id),
+    };
+    let request = map.prepare_request(&SearchGroupsRequest {
+        header: Some(collection.header(groups.first()?.group_id)),
+        queries: request.queries.clone(),
+        consistency: freshness.consistency as i32,
+        field_ids: request.field_ids.clone(),
+        client: context.client.0,
+        groups: groups.iter().map(to_requested_group).collect(),
+    });
+
+    let started = Instant::now();
+    let hedge = &context.coordinator.search_hedge;
+    let has_other_replicas = groups.iter().any(|group| group.replicas.len() > 1);
+    let response = tokio::select! {
+        biased;
+        response = node.call(context.deadline, request) => Some(response.ok()?),
+        () = wait_for_fallback(reader, groups, 2 * hedge.now()), if has_other_replicas => None,
+    };
+    if !freshness.needs_leader() {
+        hedge.learn(started.elapsed());
+    }
+
+    let response = response?;
+    context.reserve(&response).ok()?;
+    Some(response.responses.into_iter().collect())
+}
+
+/// Waits until it is worth giving up on an unresponsive node: for `delay`, and for a new leader if the read needs one.
+async fn wait_for_fallback(reader: GroupReader<'_>, groups: &[&Group], delay: std::time::Duration) {
+    let cluster = reader.context.cluster();
+    let leaders: Vec<_> = groups
+        .iter()
+        .map(|group| (group.group_id, cluster.leaders.borrow().of(group.group_id)))
+        .collect();
+    // Most requests complete within the delay, and never have to watch the leaders.
+    tokio::time::sleep(delay).await;
+    let wait_for_election = |(group, leader): (GroupId, Leader)| {
+        Box::pin(wait_for_new_leader(
+            cluster,
+            group,
+            leader.node_id.unwrap_or_default(),
+            leader.term,
+        ))
+    };
+    if reader.freshness.needs_leader() {
+        select_all(leaders.into_iter().map(wait_for_election)).await;
+    }
+}
