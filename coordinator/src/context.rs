@@ -213,7 +213,7 @@ impl Context {
 
 fn find_collection<'a>(map: &'a ClusterMap, scope: Scope<'_>) -> Option<&'a Arc<Collection>> {
     match scope {
-        Scope::Pinned(_, uid) => map.collection_by_uid(uid),
+        Scope::Pinned(_, uid) => map.pinned_collection(uid),
         _ => map.collection(scope.collection()),
     }
 }

@@ -42,7 +42,7 @@ pub(crate) static CALLS: LazyLock<Table> = LazyLock::new(|| {
 
 fn of_images(t: &mut Table) {
     t.in_collection(Read, search::search_one, |m| {
-        Scope::new(&m.collection, PageToken::collection_of(&m.page_token))
+        Scope::new(&m.collection, PageToken::parse_collection_uid(&m.page_token))
     })
     .route(POST, "/v1/collections/{collection}/search", http::search::by_body())
     .route(
@@ -226,7 +226,7 @@ fn of_duplicates(t: &mut Table) {
 
 fn of_learning(t: &mut Table) {
     t.in_collection(Read, search::recommend, |m| {
-        Scope::new(&m.collection, PageToken::collection_of(&m.page_token))
+        Scope::new(&m.collection, PageToken::parse_collection_uid(&m.page_token))
     })
     .plain(POST, "/v1/collections/{collection}/recommend");
     t.change(Admin, learn::learn, |m| Collection(&m.collection))

@@ -138,11 +138,11 @@ mod tests {
         });
         seed!(ListCollectionsRequest {
             page_size: 5,
-            page_token: pages::write_token(b"c")
+            page_token: pages::encode_token(b"c")
         });
         seed!(ListMovesRequest {
             page_size: 5,
-            page_token: pages::write_token(b"3")
+            page_token: pages::encode_token(b"3")
         });
         seed!(GetImageRequest {
             collection: collection.clone(),

@@ -58,7 +58,7 @@ pub(super) async fn list_skipped(
     request: pb::ListSkippedImagesRequest,
 ) -> Result<pb::ListSkippedImagesResponse, ApiError> {
     let count = pages::size(request.page_size)? as u32;
-    let after = pages::read_token(&request.page_token)?.into();
+    let after = pages::decode_token(&request.page_token)?.into();
     let map = context.cluster().fresh_map(context.deadline).await?;
     let job = find(&context, &map.jobs, request.job_id)?;
     let field_id = match job.work {
@@ -111,7 +111,7 @@ pub(super) async fn list_skipped(
             reason: reason.into(),
         }
     };
-    let next_page_token = next.map(|next| pages::write_token(&next)).unwrap_or_default();
+    let next_page_token = next.map(|next| pages::encode_token(&next)).unwrap_or_default();
     Ok(pb::ListSkippedImagesResponse {
         images: images.into_iter().map(skipped).collect(),
         next_page_token,

@@ -14,7 +14,7 @@ use crate::context::Context;
 use crate::metrics::{FAN_OUT_SECONDS, MERGE_SECONDS};
 use crate::router::GroupReader;
 use crate::scatter::freshness::Freshness;
-use crate::search::{self, ENCODED_AT_ONCE, Options, PageToken, Plan};
+use crate::search::{self, MAX_CONCURRENT_ENCODINGS, Options, PageToken, Plan};
 use crate::validate::{self, filter};
 
 /// Most values and bytes of all filters of a batch, with their parameters filled in. Each group gets them in one
@@ -152,14 +152,14 @@ async fn plan_all(reader: GroupReader<'_>, queries: &[pb::Query]) -> Result<Vec<
             .await
             .map_err(ApiError::unfinished_if_late)
     };
-    let mut pending =
-        futures::stream::iter(queries.iter().enumerate().map(plan).collect::<Vec<_>>()).buffered(ENCODED_AT_ONCE);
+    let mut pending = futures::stream::iter(queries.iter().enumerate().map(plan).collect::<Vec<_>>())
+        .buffered(MAX_CONCURRENT_ENCODINGS);
     let mut planned = Vec::new();
     let mut values = 0;
     let mut bytes = 0;
     while let Some(plan) = pending.next().await {
         if let Some(own) = plan.as_ref().ok().and_then(|plan| plan.query.filter.as_ref()) {
-            (values, bytes) = (values + filter::listed(own), bytes + own.encoded_len());
+            (values, bytes) = (values + filter::list_value_count(own), bytes + own.encoded_len());
         }
         validate::at_most(
             "queries",

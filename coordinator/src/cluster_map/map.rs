@@ -23,20 +23,20 @@ pub(crate) struct ClusterMap {
     pub(crate) nodes: BTreeMap<NodeId, Node>,
     pub(crate) groups: BTreeMap<GroupId, Group>,
     pub(crate) collections: BTreeMap<String, Arc<Collection>>,
-/// Maps each alias to a collection name. Aliases and collections share one namespace.
+    /// Maps each alias to a collection name. Aliases and collections share one namespace.
     pub(crate) aliases: BTreeMap<String, String>,
     pub(crate) encoder_space: Option<VectorSpace>,
-/// Sorted by collection UID and ID. Embeddings are only included if the map was read for a backup.
+    /// Sorted by collection UID and ID. Embeddings are only included if the map was read for a backup.
     subscriptions: Vec<SubscriptionEntry>,
     /// Ordered by name.
     pub(crate) models: Vec<Model>,
-/// Ordered by ID.
+    /// Ordered by ID.
     pub(crate) jobs: Vec<JobEntry>,
     pub(crate) moves_paused: bool,
     pub(crate) slot_moves: Vec<SlotMove>,
-/// The ID of the latest slot move.
+    /// The ID of the latest slot move.
     pub(crate) last_move_id: u64,
-/// The desired number of shard groups.
+    /// The desired number of shard groups.
     pub(crate) target_groups: u32,
     collections_by_uid: BTreeMap<u64, Arc<Collection>>,
     slots: Box<[GroupId]>,
@@ -44,14 +44,15 @@ pub(crate) struct ClusterMap {
 }
 
 impl ClusterMap {
-/// Returns a copy of `request` for one attempt, with this map's epoch and schema and the current time in its header.
+    /// Returns a copy of `request` for one attempt, with this map's epoch and schema and the current time in its
+    /// header.
     pub(crate) fn prepare_request<R: NodeRequest>(&self, request: &R) -> R {
         let mut request = request.clone();
         if let Some(header) = request.header() {
             header.epoch = self.epoch;
 
-// Use the current fields. Otherwise, a group that has just received slots could store images without a field that was
-// already backfilled.
+            // Use the current fields. Otherwise, a group that has just received slots could store images without a
+            // field that was already backfilled.
             let current = self
                 .collections_by_uid
                 .get(&header.collection_uid)
@@ -79,20 +80,26 @@ impl ClusterMap {
         request
     }
 
-/// Builds a map from the cluster metadata.
-///
-/// # Errors
-/// Fails if a slot does not have exactly one owner, or if a group has no replicas or one on an unknown node.
+    /// Builds a map from the cluster metadata.
+    ///
+    /// # Errors
+    /// Fails if a slot does not have exactly one owner, or if a group has no replicas or one on an unknown node.
     pub(crate) fn from_metadata(metadata: Metadata) -> Result<Self, String> {
         let mut nodes: BTreeMap<_, _> = metadata.nodes.into_iter().map(|node| (node.node_id, node)).collect();
-for node in nodes.values_mut() {
-if node.state() == NodeState::Unspecified { node.set_state(NodeState::Active); }
-}
+        for node in nodes.values_mut() {
+            if node.state() == NodeState::Unspecified {
+                node.set_state(NodeState::Active);
+            }
+        }
 
-// The metadata group owns no slots, so its ID marks the unassigned ones.
+        // The metadata group owns no slots, so its ID marks the unassigned ones.
         let mut slots = vec![METADATA_GROUP; SLOTS as usize].into_boxed_slice();
         let mut groups = BTreeMap::new();
-        for group in metadata.groups.into_iter().filter(|group| group.group_id != METADATA_GROUP) {
+        for group in metadata
+            .groups
+            .into_iter()
+            .filter(|group| group.group_id != METADATA_GROUP)
+        {
             let id = group.group_id;
             if group.replicas.is_empty() {
                 return Err(format!("group {id} has no replicas"));
@@ -104,7 +111,7 @@ if node.state() == NodeState::Unspecified { node.set_state(NodeState::Active); }
                 match slots.get_mut(slot as usize) {
                     Some(owner) if *owner == METADATA_GROUP => *owner = id,
                     Some(owner) => return Err(format!("slot {slot} belongs to the groups {owner} and {id}")),
-None => return Err(format!("group {id} owns slot {slot}, but there are only {SLOTS}")),
+                    None => return Err(format!("group {id} owns slot {slot}, but there are only {SLOTS}")),
                 }
             }
             groups.insert(id, group);
@@ -113,12 +120,17 @@ None => return Err(format!("group {id} owns slot {slot}, but there are only {SLO
             return Err(format!("slot {slot} belongs to no group"));
         }
 
-let mut collections = BTreeMap::new();
-for record in metadata.collections {
-let Some(entry) = record.collection else { continue };
-let collection = Collection { entry, deleting: record.deleting, last_field_id: record.last_field_id, cluster_id: metadata.cluster_id.clone() };
-collections.insert(collection.entry.name.clone(), Arc::new(collection));
-}
+        let mut collections = BTreeMap::new();
+        for record in metadata.collections {
+            let Some(entry) = record.collection else { continue };
+            let collection = Collection {
+                entry,
+                deleting: record.deleting,
+                last_field_id: record.last_field_id,
+                cluster_id: metadata.cluster_id.clone(),
+            };
+            collections.insert(collection.entry.name.clone(), Arc::new(collection));
+        }
 
         Ok(Self {
             version: metadata.version,
@@ -152,14 +164,14 @@ collections.insert(collection.entry.name.clone(), Arc::new(collection));
         })
     }
 
-/// Returns the model that the shard nodes were started with.
+    /// Returns the model that the shard nodes were started with.
     pub(crate) fn default_model(&self) -> Option<&Model> {
         self.models
             .iter()
             .find(|model| model.vector_space == self.encoder_space)
     }
 
-/// Returns the subscriptions of a collection, oldest first.
+    /// Returns the subscriptions of a collection, oldest first.
     pub(crate) fn subscriptions(&self, uid: u64) -> impl Iterator<Item = &SubscriptionEntry> {
         let first = self.subscriptions.partition_point(|entry| entry.collection_uid < uid);
         self.subscriptions[first..]
@@ -177,17 +189,19 @@ collections.insert(collection.entry.name.clone(), Arc::new(collection));
     ) -> bool {
         let position = self
             .subscriptions
-            .binary_search_by_key(&(collection_uid, subscription_id), |entry| (entry.collection_uid, entry.id));
-        position.is_ok() && self.collection_by_uid(collection_uid).is_some()
+            .binary_search_by_key(&(collection_uid, subscription_id), |entry| {
+                (entry.collection_uid, entry.id)
+            });
+        position.is_ok() && self.pinned_collection(collection_uid).is_some()
     }
 
-/// Returns the shard group that owns an image ID.
+    /// Returns the shard group that owns an image ID.
     pub(crate) fn group_of(&self, image_id: &str) -> GroupId {
         self.slots[slot_of(image_id) as usize]
     }
 
-/// Returns the nodes that hold replicas of `group`, which is empty for a removed group. Every node holds a replica of
-/// the metadata group.
+    /// Returns the nodes that hold replicas of `group`, which is empty for a removed group. Every node holds a replica
+    /// of the metadata group.
     pub(crate) fn replicas(&self, group: GroupId) -> &[NodeId] {
         match group {
             METADATA_GROUP => &self.all_nodes,
@@ -195,22 +209,30 @@ collections.insert(collection.entry.name.clone(), Arc::new(collection));
         }
     }
 
-/// Returns the number of shard group replicas that are on `node` or are moving to it.
+    /// Returns the number of shard group replicas that are on `node` or are moving to it.
     pub(crate) fn replica_count(&self, node: NodeId) -> u32 {
-        let is_incoming = |group: &Group| group.range#move.as_ref().is_some_and(|replica_move| replica_move.to_node_id == node);
+        let is_incoming = |group: &Group| {
+            group
+                .r#move
+                .as_ref()
+                .is_some_and(|replica_move| replica_move.to_node_id == node)
+        };
         self.groups
             .values()
             .filter(|group| group.replicas.contains(&node) || is_incoming(group))
             .count() as u32
     }
 
-/// Finds a node by its decimal ID or its address.
-// RENAME: find_node
+    /// Finds a node by its decimal ID or its address.
+    // RENAME: find_node
     pub(crate) fn find(&self, node: &str) -> Option<NodeId> {
         let by_id = node.parse().ok().filter(|id| self.nodes.contains_key(id));
         by_id.or_else(|| {
             let has_address = |candidate: &Node| candidate.address == node && candidate.state() != NodeState::Replaced;
-            self.nodes.iter().find(|(_, candidate)| has_address(candidate)).map(|(id, _)| *id)
+            self.nodes
+                .iter()
+                .find(|(_, candidate)| has_address(candidate))
+                .map(|(id, _)| *id)
         })
     }
 
@@ -218,19 +240,24 @@ collections.insert(collection.entry.name.clone(), Arc::new(collection));
         self.nodes.get(&node).map(|node| node.address.as_str())
     }
 
-/// Resolves an alias to its collection name. Other names are returned unchanged.
+    /// Resolves an alias to its collection name. Other names are returned unchanged.
     pub(crate) fn resolve<'a>(&'a self, name: &'a str) -> &'a str {
         self.aliases.get(name).map_or(name, String::as_str)
     }
 
-/// Looks up a collection by name or alias, ignoring collections that are being deleted.
+    /// Looks up a collection by name or alias, ignoring collections that are being deleted.
     pub(crate) fn collection(&self, name: &str) -> Option<&Arc<Collection>> {
-        self.collections.get(self.resolve(name)).filter(|collection| !collection.deleting)
+        self.collections
+            .get(self.resolve(name))
+            .filter(|collection| !collection.deleting)
     }
 
-/// Looks up a collection by UID, ignoring collections that are being deleted.
-    pub(crate) fn collection_by_uid(&self, uid: u64) -> Option<&Arc<Collection>> {
-        self.collections_by_uid.get(&uid).filter(|collection| !collection.deleting)
+    /// Looks up a collection by UID, ignoring collections that are being deleted.
+    // RENAME: collection_by_uid
+    pub(crate) fn pinned_collection(&self, uid: u64) -> Option<&Arc<Collection>> {
+        self.collections_by_uid
+            .get(&uid)
+            .filter(|collection| !collection.deleting)
     }
 }
 
@@ -246,7 +273,7 @@ mod tests {
 
     use super::*;
 
-/// Returns metadata for three nodes, with the slots split into groups at `split_points`.
+    /// Returns metadata for three nodes, with the slots split into groups at `split_points`.
     fn metadata(split_points: &[u32]) -> Metadata {
         let mut boundaries: Vec<u32> = split_points.to_vec();
         boundaries.extend([0, u32::from(SLOTS)]);
@@ -306,14 +333,20 @@ mod tests {
             ),
             (
                 error_after(|metadata| metadata.groups[1].slots[0].last = 4096),
-"group 2 owns slot 4096, but there are only 4096",
+                "group 2 owns slot 4096, but there are only 4096",
             ),
             (
                 error_after(|metadata| metadata.groups[1].replicas[2] = 9),
                 "group 2 has a replica on node 9, which is not known",
             ),
-            (error_after(|metadata| metadata.groups[1].replicas.clear()), "group 2 has no replicas"),
-            (error_after(|metadata| metadata.groups.clear()), "slot 0 belongs to no group"),
+            (
+                error_after(|metadata| metadata.groups[1].replicas.clear()),
+                "group 2 has no replicas",
+            ),
+            (
+                error_after(|metadata| metadata.groups.clear()),
+                "slot 0 belongs to no group",
+            ),
         ] {
             assert_eq!(problem, expected);
         }
@@ -349,7 +382,10 @@ mod tests {
         }];
         let map = ClusterMap::from_metadata(metadata).unwrap();
         assert!(map.collection("a").is_some());
-        assert_eq!(map.collection("x").map(|collection| collection.entry.name.as_str()), Some("a"));
+        assert_eq!(
+            map.collection("x").map(|collection| collection.entry.name.as_str()),
+            Some("a")
+        );
         assert!(map.collection("b").is_none() && map.collection("y").is_none());
         assert!(map.collections.contains_key("b"));
     }

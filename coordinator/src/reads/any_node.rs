@@ -1,4 +1,4 @@
-//! Calls that any shard node can answer, such as the encoding of a query.
+//! Sends requests that any shard node can serve, such as encoding a query.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -14,12 +14,13 @@ use crate::error::RetryAction;
 use crate::node_client::NodeRequest;
 use crate::scatter::retry_budget::MAX_RETRY_TIME;
 
-/// If a node serves no such call for this time, another one is asked as well: the first may be frozen. One that serves
-/// others only has a queue, and asking all nodes would then make each do the work of all.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(1);
+/// If a node completes none of these requests for this long, it may be frozen, and the next node is tried as well. A
+/// node that makes progress is merely busy, and hedging would only multiply the load.
+const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Sends `request` to the least busy node, and to another one if that fails or is silent, or if `check` refuses its
-/// answer, which it gets with the node's address. `task` is what the node does, for a message.
+/// Sends `request` to the least busy node. Tries another node if the first one fails or stalls, or if `check` rejects
+/// its response. `check` also receives the node's address. `task` describes the request in error messages.
+// RENAME: send
 pub(crate) async fn ask<R: NodeRequest, T>(
     context: &Context,
     task: &str,
@@ -28,54 +29,65 @@ pub(crate) async fn ask<R: NodeRequest, T>(
 ) -> Result<T, ApiError> {
     let cluster = context.cluster();
     let nodes = cluster.preferred_replicas(&*cluster.map().await?, METADATA_GROUP);
-    let mut last = ApiError::new(
+    let mut last_error = ApiError::new(
         Reason::NodeUnreachable,
         format!("no shard node is known that could {task}"),
     );
-    let mut untried = nodes.iter();
-    let mut tries = FuturesUnordered::new();
+    let mut untried_nodes = nodes.iter();
+    let mut attempts = FuturesUnordered::new();
     let mut backoff = Backoff::in_cluster();
-    let mut until = None;
+    let mut retry_deadline = None;
+
     loop {
-        // At the end of a connection's lifetime, all calls fail until its client has noticed that.
-        if untried.len() == 0 && tries.is_empty() && last.reason == Reason::NodeUnreachable {
-            let until = *until.get_or_insert_with(|| context.deadline.within(MAX_RETRY_TIME));
-            if backoff.sleep(until).await {
-                untried = nodes.iter();
+        // When a connection reaches its maximum age, all requests fail until it has been reestablished.
+        if untried_nodes.len() == 0 && attempts.is_empty() && last_error.reason == Reason::NodeUnreachable {
+            let retry_deadline = *retry_deadline.get_or_insert_with(|| context.deadline.within(MAX_RETRY_TIME));
+            if backoff.sleep(retry_deadline).await {
+                untried_nodes = nodes.iter();
             }
         }
-        match untried.next() {
-            Some(node) => tries.push(node.call(context.deadline, request.clone()).map_ok(move |response| {
+        match untried_nodes.next() {
+            Some(node) => attempts.push(node.call(context.deadline, request.clone()).map_ok(move |response| {
                 node.tasks_done.fetch_add(1, Ordering::Relaxed);
                 (node, response)
             })),
-            None if tries.is_empty() => return Err(last),
+            None if attempts.is_empty() => return Err(last_error),
             None => {}
         }
-        let response = match untried.len() {
-            // Each try ends by the deadline.
-            0 => tries.next().await,
-            left => loop {
-                let progress = || nodes[nodes.len() - left - 1].tasks_done.load(Ordering::Relaxed);
-                let before = progress();
-                match tokio::time::timeout(SILENCE_TIMEOUT, tries.next()).await {
-                    Err(_) if progress() != before => {}
-                    response => break response.unwrap_or_default(),
+
+        let outcome = match untried_nodes.len() {
+            // No timeout is needed, because every attempt has the request's deadline.
+            0 => attempts.next().await,
+            untried_count => loop {
+                let progress = || {
+                    nodes[nodes.len() - untried_count - 1]
+                        .tasks_done
+                        .load(Ordering::Relaxed)
+                };
+                let previous_progress = progress();
+                match tokio::time::timeout(STALL_TIMEOUT, attempts.next()).await {
+                    Err(_) if progress() != previous_progress => {}
+                    result => break result.unwrap_or_default(),
                 }
             },
         };
-        match response.map(|response| response.map(|(node, response)| check(&node.address, response))) {
-            Some(Ok(Ok(checked))) => return Ok(checked),
-            Some(Ok(Err(refused))) => last = refused,
-            Some(Err(e)) if e.next == RetryAction::Stop && !concerns_the_node(e.error.reason) => return Err(e.error),
-            Some(Err(e)) => last = e.error,
+
+        match outcome {
+            Some(Ok((node, response))) => match check(&node.address, response) {
+                Ok(output) => return Ok(output),
+                Err(error) => last_error = error,
+            },
+            Some(Err(failure)) if failure.retry == RetryAction::Stop && !is_node_specific(failure.error.reason) => {
+                return Err(failure.error);
+            }
+            Some(Err(failure)) => last_error = failure.error,
             None => {}
         }
     }
 }
 
-/// Whether the error concerns the node, and not the request.
-fn concerns_the_node(reason: Reason) -> bool {
+/// Returns whether an error is caused by the node rather than the request, so that another node may succeed.
+fn is_node_specific(reason: Reason) -> bool {
     matches!(
         reason,
         Reason::Overloaded | Reason::NoEncoder | Reason::VectorSpaceMismatch | Reason::Internal

@@ -33,18 +33,23 @@ pub(crate) async fn count_by(
     period: pb::Period,
     max_values: usize,
 ) -> Result<pb::CountImagesResponse, ApiError> {
-    let mut counted = count_stored(reader, filter, attributes, period, max_values).await?;
-    // Not all images with the mark are hidden.
-    for marked in counted
+    let mut response = count_stored(reader, filter, attributes, period, max_values).await?;
+
+    // An image that is marked as hidden is only hidden while its kept copy exists, so these are counted again.
+    for hidden_counts in response
         .attributes
         .iter_mut()
         .filter(|counts| counts.attribute == HIDDEN)
     {
         let hidden = all_of(filter.cloned().into_iter().chain([exists(HIDDEN)]));
-        let exact = count_stored(reader, Some(&hidden), &[HIDDEN.to_owned()], period, max_values).await?;
-        marked.values = exact.attributes.into_iter().flat_map(|counts| counts.values).collect();
+        let recount = count_stored(reader, Some(&hidden), &[HIDDEN.to_owned()], period, max_values).await?;
+        hidden_counts.values = recount
+            .attributes
+            .into_iter()
+            .flat_map(|counts| counts.values)
+            .collect();
     }
-    Ok(counted)
+    Ok(response)
 }
 
 async fn count_stored(
@@ -69,8 +74,8 @@ async fn count_stored(
     }
     let fields = fields_used_by(reader.collection.schema(), request.filter.as_ref(), attributes);
     let merge_attribute = |(i, name): (usize, &String)| {
-        let parts = counts.iter().filter_map(|count| count.attributes.get(i));
-        merge_values(name, parts, max_values)
+        let group_counts = counts.iter().filter_map(|count| count.attributes.get(i));
+        merge_values(name, group_counts, max_values)
     };
     Ok(pb::CountImagesResponse {
         image_count: counts.iter().map(|count| count.image_count).sum(),
@@ -91,23 +96,24 @@ pub(crate) async fn missing_counts(
     Ok(count(reader, filter, &[], 0).await?.missing_counts)
 }
 
+/// Sums the value counts of one attribute over all groups, and keeps the `max_values` most frequent values.
 fn merge_values<'a>(
     name: &str,
-    parts: impl Iterator<Item = &'a pb::AttributeCounts>,
-    most: usize,
+    group_counts: impl Iterator<Item = &'a pb::AttributeCounts>,
+    max_values: usize,
 ) -> pb::AttributeCounts {
     let mut counts = BTreeMap::<Vec<u8>, pb::ValueCount>::new();
     let mut truncated = false;
-    for part in parts {
-        truncated |= part.truncated;
-        for value in &part.values {
-            let name = value.value.as_ref().map(value_key).unwrap_or_default();
-            let sum = counts.entry(name).or_insert_with(|| pb::ValueCount {
+    for group in group_counts {
+        truncated |= group.truncated;
+        for value in &group.values {
+            let key = value.value.as_ref().map(value_key).unwrap_or_default();
+            let sum = counts.entry(key).or_insert_with(|| pb::ValueCount {
                 image_count: 0,
                 ..value.clone()
             });
             sum.image_count += value.image_count;
-            // 5 and 5.0 are one value. Which of them a group reports first must not matter.
+            // 5 and 5.0 are the same value. Prefer the integer, so that the order of the groups does not matter.
             if matches!(
                 value.value,
                 Some(pb::AttributeValue {
@@ -118,10 +124,11 @@ fn merge_values<'a>(
             }
         }
     }
+
     let mut values: Vec<_> = counts.into_values().collect();
-    truncated |= values.len() > most;
+    truncated |= values.len() > max_values;
     values.sort_by_cached_key(|value| (Reverse(value.image_count), value.value.as_ref().map(tie_break)));
-    values.truncate(most);
+    values.truncate(max_values);
     values.sort_by_cached_key(|value| (Reverse(value.image_count), value.value.as_ref().map(value_key)));
     pb::AttributeCounts {
         attribute: name.to_owned(),
@@ -136,24 +143,24 @@ mod tests {
 
     #[test]
     fn counts_of_groups_are_added() {
-        let value = |n| {
+        let value = |number| {
             Some(pb::AttributeValue {
-                kind: Some(pb::attribute_value::Kind::IntegerValue(n)),
+                kind: Some(pb::attribute_value::Kind::IntegerValue(number)),
             })
         };
-        let part = |counts: &[(i64, u64)]| pb::AttributeCounts {
+        let group = |counts: &[(i64, u64)]| pb::AttributeCounts {
             values: counts
                 .iter()
-                .map(|(n, c)| pb::ValueCount {
-                    value: value(*n),
-                    image_count: *c,
+                .map(|(number, count)| pb::ValueCount {
+                    value: value(*number),
+                    image_count: *count,
                 })
                 .collect(),
             ..Default::default()
         };
-        let parts = [part(&[(1, 5), (2, 4)]), part(&[(2, 3), (3, 1)])];
-        let merged = merge_values("a", parts.iter(), 2);
-        let counts: Vec<_> = merged.values.iter().map(|v| v.image_count).collect();
+        let group_counts = [group(&[(1, 5), (2, 4)]), group(&[(2, 3), (3, 1)])];
+        let merged = merge_values("a", group_counts.iter(), 2);
+        let counts: Vec<_> = merged.values.iter().map(|value| value.image_count).collect();
         assert_eq!(
             (merged.attribute.as_str(), counts, merged.truncated),
             ("a", vec![7, 5], true)
@@ -168,11 +175,11 @@ mod tests {
             }],
             ..Default::default()
         };
-        let merged = merge_values("a", [float, part(&[(2, 3)])].iter(), 2);
+        let merged = merge_values("a", [float, group(&[(2, 3)])].iter(), 2);
         assert_eq!(
-            merged.values.iter().map(|v| v.image_count).collect::<Vec<_>>(),
+            merged.values.iter().map(|value| value.image_count).collect::<Vec<_>>(),
             [4],
-            "2 is 2.0"
+            "2 and 2.0 must be counted together"
         );
         assert_eq!(merged.values[0].value, value(2));
     }

@@ -1,4 +1,4 @@
-//! Reads stored images by id.
+//! Reads stored images by ID.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,11 +14,12 @@ use crate::router::GroupReader;
 use crate::router::moves::{by_group, retry_if_moved};
 use crate::scatter::retry_budget::RetryBudget;
 
-/// How many images to read at once for an answer that may be full soon: with thumbnails or embeddings, and without.
-pub(crate) const LARGE_AT_ONCE: usize = 100;
-pub(crate) const SMALL_AT_ONCE: usize = 334;
+/// The number of images to read at a time while filling a response, if they include thumbnails or embeddings.
+pub(crate) const LARGE_IMAGE_BATCH_SIZE: usize = 100;
+/// The number of images to read at a time while filling a response, if they only include attributes.
+pub(crate) const SMALL_IMAGE_BATCH_SIZE: usize = 334;
 
-/// A stored image with its values of these fields.
+/// Reads one image with the values of `field_ids`. Fails if it does not exist.
 pub(crate) async fn image(reader: GroupReader<'_>, id: &str, field_ids: &[FieldId]) -> Result<GroupImage, ApiError> {
     images(reader, &[id.to_owned()], field_ids)
         .await?
@@ -30,22 +31,23 @@ pub(crate) fn not_found(id: &str) -> ApiError {
     ApiError::new(Reason::ImageNotFound, format!("there is no image {id:?}"))
 }
 
-/// The embeddings of those of the images that exist and have `field`, by id.
+/// Returns the embeddings of `field` by image ID. Images that do not exist or lack the field are omitted.
 pub(crate) async fn embeddings(
     reader: GroupReader<'_>,
     field: FieldView<'_>,
     ids: &[String],
 ) -> Result<HashMap<String, Vec<f32>>, ApiError> {
-    /// With the views of long pictures, they must fit into one message.
-    const AT_ONCE: usize = 250;
-    let mut found = HashMap::new();
-    for ids in ids.chunks(AT_ONCE) {
+    /// A batch must fit into one message, even if its images are panoramas with several embeddings each.
+    const BATCH_SIZE: usize = 250;
+
+    let mut embeddings = HashMap::new();
+    for batch in ids.chunks(BATCH_SIZE) {
         let images = images(
             GroupReader {
                 context: &reader.context.for_step(),
                 ..reader
             },
-            ids,
+            batch,
             &[field.id],
         )
         .await?;
@@ -53,16 +55,17 @@ pub(crate) async fn embeddings(
             .context
             .memory
             .reserve(images.len() * field.dimension() * size_of::<f32>())?;
-        found.extend(
-            images
-                .into_iter()
-                .filter_map(|image| Some((image.id, values::whole_embedding(&image.values, field.id)?))),
-        );
+
+        for image in images {
+            if let Some(embedding) = values::whole_embedding(&image.values, field.id) {
+                embeddings.insert(image.id, embedding);
+            }
+        }
     }
-    Ok(found)
+    Ok(embeddings)
 }
 
-/// Returns the images that exist, in the order of the ids. An id that occurs twice is answered twice.
+/// Returns the images that exist, in the order of `ids`. An ID that occurs twice is returned twice.
 pub(crate) async fn images(
     reader: GroupReader<'_>,
     ids: &[String],
@@ -91,7 +94,11 @@ pub(crate) async fn images(
         )
     };
     let responses = retry_if_moved(context, freshness.min_epoch(), send).await?;
-    let found = responses.into_iter().flat_map(|response| response.images);
-    let found: HashMap<String, GroupImage> = found.map(|image| (image.id.clone(), image)).collect();
-    Ok(ids.iter().filter_map(|id| found.get(id).cloned()).collect())
+
+    let images_by_id: HashMap<String, GroupImage> = responses
+        .into_iter()
+        .flat_map(|response| response.images)
+        .map(|image| (image.id.clone(), image))
+        .collect();
+    Ok(ids.iter().filter_map(|id| images_by_id.get(id).cloned()).collect())
 }

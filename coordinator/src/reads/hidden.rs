@@ -30,17 +30,17 @@ pub(crate) async fn resolve(
         return Ok(Some(filter));
     }
 
-    for found in hidden_conditions(&mut filter) {
+    for occurrence in hidden_conditions(&mut filter) {
         let mut request = GetKeptCopiesRequest::default();
-        if found.is_negated {
+        if occurrence.is_negated {
             request.clone_from(requirements);
-            let conditions: Vec<Filter> = request.filter.take().into_iter().chain(found.scope).collect();
+            let conditions: Vec<Filter> = request.filter.take().into_iter().chain(occurrence.scope).collect();
             request.filter = (!conditions.is_empty()).then(|| all_of(conditions));
         }
 
         let orphans = Box::pin(find_orphans(reader, &request)).await?;
         reader.context.memory.reserve(orphans.filter_bytes())?;
-        orphans.restrict(found.condition);
+        orphans.restrict(occurrence.condition);
     }
     Ok(Some(filter))
 }

@@ -25,8 +25,8 @@ use crate::context::Context;
 use crate::router::GroupReader;
 use crate::validate::{self, filter};
 
-/// Most bytes by which a value grows on its way to the caller, who gets the name of its field instead of the id.
-const NAME_BYTES: usize = 96;
+/// The maximum number of bytes by which a value grows in the public response, where a name replaces its field ID.
+const MAX_FIELD_NAME_OVERHEAD: usize = 96;
 
 /// A page of images.
 pub(crate) struct Page {
@@ -39,58 +39,40 @@ pub(crate) struct Page {
     pub(crate) missing_counts: BTreeMap<String, u64>,
 }
 
-/// Checks a request, and reads its page. The images have the values of the `fields` of the page's collection.
+/// Validates a request, and reads one page. `select_fields` chooses the fields to read from the collection's schema.
+// RENAME: read_page
 pub(crate) async fn page(
     context: &Context,
     collection: Arc<Collection>,
     request: &pb::ListImagesRequest,
-    fields: impl Fn(Schema) -> Vec<FieldId>,
+    select_fields: impl Fn(Schema) -> Vec<FieldId>,
 ) -> Result<Page, ApiError> {
     let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
     let filter = filter::read("filter", request.filter.as_ref())?;
     if !request.id_prefix.is_empty() {
         validate::image_id("id_prefix", &request.id_prefix)?;
     }
-    match &request.order {
-        Some(order)
-            if order.shuffled
-                && *order
-                    != (pb::ImageOrder {
-                        shuffled: true,
-                        ..Default::default()
-                    }) =>
-        {
-            return Err(ApiError::field(
-                "order.shuffled",
-                "cannot be combined with another order",
-            ));
-        }
-        Some(order) if order.shuffled => {}
-        Some(order) if order.by_create_time && !order.attribute.is_empty() => {
-            return Err(ApiError::field(
-                "order.attribute",
-                "cannot be combined with by_create_time",
-            ));
-        }
-        Some(order) if !order.by_create_time => validate::attribute_name("order.attribute", &order.attribute)?,
-        _ => {}
+    if let Some(order) = &request.order {
+        validate_order(order)?;
     }
-    let token = pages::read_token(&request.page_token)?;
-    let list = hash_of_list(request);
-    // A token is the hash, the collection's uid, and the last sort key.
-    let (collection, after) = match token.strip_prefix(&list).and_then(<[u8]>::split_first_chunk) {
+
+    // A token consists of the request hash, the collection's UID and the last sort key.
+    let token = pages::decode_token(&request.page_token)?;
+    let hash = request_hash(request);
+    let (collection, after) = match token.strip_prefix(&hash).and_then(<[u8]>::split_first_chunk) {
         None if token.is_empty() => (collection, Bytes::new()),
         None => {
             let problem = "is not from an earlier page with the same collection, filter, prefix and order";
             return Err(ApiError::field("page_token", problem));
         }
         Some((uid, after)) => {
-            let first = context
+            let pinned_collection = context
                 .collection(Scope::Pinned(&request.collection, u64::from_be_bytes(*uid)))
                 .await?;
-            (first, Bytes::copy_from_slice(after))
+            (pinned_collection, Bytes::copy_from_slice(after))
         }
     };
+
     let count = pages::size(request.page_size)?;
     let reader = GroupReader {
         context,
@@ -101,16 +83,16 @@ pub(crate) async fn page(
         filter: (!request.id_prefix.is_empty()).then(|| begins_with(words::ID, &request.id_prefix)),
         ..Default::default()
     };
-    let wanted = node::ListGroupRequest {
+    let group_request = node::ListGroupRequest {
         filter: hidden::resolve(reader, filter, &kept_copy_requirements).await?,
         id_prefix: request.id_prefix.clone(),
         order: request.order.clone(),
         count: count as u32,
         after,
-        field_ids: fields(collection.schema()),
+        field_ids: select_fields(collection.schema()),
         ..Default::default()
     };
-    let group_pages = reader.all_or_fail(&wanted).await?;
+    let group_pages = reader.all_or_fail(&group_request).await?;
 
     let mut missing = MissingCounts::default();
     for page in &group_pages {
@@ -119,7 +101,7 @@ pub(crate) async fn page(
     let sort_attribute = request.order.as_ref().map(|order| &order.attribute);
     let missing_counts = missing.by_name(&fields_used_by(
         collection.schema(),
-        wanted.filter.as_ref(),
+        group_request.filter.as_ref(),
         sort_attribute,
     ));
 
@@ -127,11 +109,11 @@ pub(crate) async fn page(
     let next_page_token = next
         .map(|next| token_after(request, &collection, &next))
         .unwrap_or_default();
-    let unmet = wanted
+    let unmatched_filter = group_request
         .filter
         .as_ref()
         .filter(|_| images.is_empty() && next_page_token.is_empty());
-    let hints = unknown_attributes::hints(reader, unmet.as_slice()).await;
+    let hints = unknown_attributes::hints(reader, unmatched_filter.as_slice()).await;
     Ok(Page {
         collection,
         images,
@@ -141,17 +123,40 @@ pub(crate) async fn page(
     })
 }
 
-/// The token of the page that begins after a sort key. In a list by ids, that is an id.
-pub(crate) fn token_after(request: &pb::ListImagesRequest, collection: &Collection, key: &[u8]) -> String {
-    pages::write_token(&[&hash_of_list(request), &collection.entry.uid.to_be_bytes()[..], key].concat())
+fn validate_order(order: &pb::ImageOrder) -> Result<(), ApiError> {
+    let only_shuffled = pb::ImageOrder {
+        shuffled: true,
+        ..Default::default()
+    };
+    if order.shuffled && *order != only_shuffled {
+        return Err(ApiError::field(
+            "order.shuffled",
+            "cannot be combined with another order",
+        ));
+    }
+    if order.by_create_time && !order.attribute.is_empty() {
+        return Err(ApiError::field(
+            "order.attribute",
+            "cannot be combined with by_create_time",
+        ));
+    }
+    if !order.shuffled && !order.by_create_time {
+        validate::attribute_name("order.attribute", &order.attribute)?;
+    }
+    Ok(())
 }
 
-/// Gives `take` the images that satisfy a filter, page by page in the order of their ids, for as long as it continues.
+/// Returns the token of the page that starts after the sort key `key`. In the default order, that key is an image ID.
+pub(crate) fn token_after(request: &pb::ListImagesRequest, collection: &Collection, key: &[u8]) -> String {
+    pages::encode_token(&[&request_hash(request), &collection.entry.uid.to_be_bytes()[..], key].concat())
+}
+
+/// Passes the images that match `filter` to `visit`, one page at a time in ID order, until it breaks.
 pub(crate) async fn scan(
     reader: GroupReader<'_>,
     filter: Filter,
     field_ids: Vec<FieldId>,
-    mut take: impl FnMut(Vec<GroupImage>) -> Result<ControlFlow<()>, ApiError>,
+    mut visit: impl FnMut(Vec<GroupImage>) -> Result<ControlFlow<()>, ApiError>,
 ) -> Result<(), ApiError> {
     let count = pages::size(i32::MAX)? as u32;
     let mut request = node::ListGroupRequest {
@@ -169,14 +174,14 @@ pub(crate) async fn scan(
             &request,
         )
         .await?;
-        match (take(images)?, next) {
+        match (visit(images)?, next) {
             (ControlFlow::Continue(()), Some(after)) => request.after = after,
             _ => return Ok(()),
         }
     }
 }
 
-/// A page, and the sort key after which the next one begins.
+/// Reads one page from all groups. Returns its images, and the sort key to continue after if there are more.
 pub(crate) async fn read(
     reader: GroupReader<'_>,
     request: &node::ListGroupRequest,
@@ -185,8 +190,8 @@ pub(crate) async fn read(
     Ok(merge_pages(pages, request.count as usize))
 }
 
-/// A short hash of the collection's name, filter, prefix and order: a page token is valid only for the same list.
-fn hash_of_list(request: &pb::ListImagesRequest) -> [u8; 4] {
+/// Hashes the collection name, filter, prefix and order, which must stay the same for all pages.
+fn request_hash(request: &pb::ListImagesRequest) -> [u8; 4] {
     let pb::ListImagesRequest {
         collection,
         filter,
@@ -194,52 +199,56 @@ fn hash_of_list(request: &pb::ListImagesRequest) -> [u8; 4] {
         order,
         ..
     } = request.clone();
-    let list = pb::ListImagesRequest {
+    let invariant_part = pb::ListImagesRequest {
         collection,
         filter,
         id_prefix,
         order,
         ..Default::default()
     };
-    let mut short = [0; 4];
-    short.copy_from_slice(&blake3::hash(&list.encode_to_vec()).as_bytes()[..4]);
-    short
+    let mut hash = [0; 4];
+    hash.copy_from_slice(&blake3::hash(&invariant_part.encode_to_vec()).as_bytes()[..4]);
+    hash
 }
 
-/// Merges the pages of all groups. The result ends where the first incomplete page of a group ends: after that place,
-/// the group may have images that it has not returned yet.
+/// Merges the pages of all groups. The result stops at the earliest end of a page whose group has more images, because
+/// the order is only known up to there.
 fn merge_pages(pages: Vec<node::ListGroupResponse>, count: usize) -> (Vec<GroupImage>, Option<Bytes>) {
-    let ends = pages
+    let last_entries = pages
         .iter()
         .filter(|page| page.more)
         .filter_map(|page| page.images.last());
-    let end = ends.map(|image| image.sort_key.clone()).min();
-    let mut all: Vec<_> = pages.into_iter().flat_map(|page| page.images).collect();
-    all.sort_by(|a, b| a.sort_key.cmp(&b.sort_key));
+    let end = last_entries.map(|image| image.sort_key.clone()).min();
+    let mut entries: Vec<_> = pages.into_iter().flat_map(|page| page.images).collect();
+    entries.sort_by(|a, b| a.sort_key.cmp(&b.sort_key));
+
     let mut images = Vec::new();
-    let mut last = Bytes::new();
+    let mut last_key = Bytes::new();
     let mut bytes = 0;
-    for listed in all {
-        bytes += listed.image.as_ref().map_or(0, bytes_in_answer);
+    for entry in entries {
+        bytes += entry.image.as_ref().map_or(0, response_size);
         let is_full = images.len() == count || (bytes > MAX_PAGE_BYTES && !images.is_empty());
-        if is_full || end.as_ref().is_some_and(|end| listed.sort_key > *end) {
-            return (images, Some(last));
+        if is_full || end.as_ref().is_some_and(|end| entry.sort_key > *end) {
+            return (images, Some(last_key));
         }
-        last = listed.sort_key;
-        images.extend(listed.image);
+        last_key = entry.sort_key;
+        images.extend(entry.image);
     }
-    (images, end.map(|_| last))
+    (images, end.map(|_| last_key))
 }
 
-/// At least the room that a stored image takes on a page.
-fn bytes_in_answer(image: &GroupImage) -> usize {
-    // The numbers of embeddings are stored in 16 bits, and sent in 32.
-    let of_added_fields: usize = image
+/// Returns an upper bound on the size of a stored image in the public response.
+fn response_size(image: &GroupImage) -> usize {
+    // Embeddings are stored as f16 but sent as f32, so the values of added fields are counted twice.
+    let added_field_bytes: usize = image
         .values
         .range(LAST_RESERVED + 1..)
         .map(|(_, value)| value.len())
         .sum();
-    pages::bytes_of(image) + of_added_fields + pages::overhead(&image.values) + NAME_BYTES * image.values.len()
+    pages::encoded_size(image)
+        + added_field_bytes
+        + pages::overhead(&image.values)
+        + MAX_FIELD_NAME_OVERHEAD * image.values.len()
 }
 
 #[cfg(test)]
@@ -250,34 +259,35 @@ mod tests {
 
     proptest! {
         #[test]
-        fn pages_of_groups_make_one_list(
+        fn merged_pages_list_every_image_in_order(
             groups in prop::collection::vec(prop::collection::btree_set(0u16..500, 0..60), 1..5),
-            count in 1usize..20, short in 1usize..20,
+            count in 1usize..20, group_page_size in 1usize..20,
         ) {
             // Each image is in one group only.
             let group_of = |id: u16| usize::from(id) % groups.len();
-            let of = |g: usize| groups[g].iter().copied().filter(move |id| group_of(*id) == g);
-            let mut all: Vec<u16> = (0..groups.len()).flat_map(of).collect();
-            all.sort_unstable();
-            let (mut after, mut listed) = (Bytes::new(), Vec::new());
+            let ids_in = |group: usize| groups[group].iter().copied().filter(move |id| group_of(*id) == group);
+            let mut all_ids: Vec<u16> = (0..groups.len()).flat_map(ids_in).collect();
+            all_ids.sort_unstable();
+            let mut after = Bytes::new();
+            let mut listed_ids = Vec::new();
             loop {
-                let pages = (0..groups.len()).map(|g| {
-                    let behind: Vec<_> = of(g).filter(|id| id.to_be_bytes().as_slice() > &after[..]).collect();
-                    let taken = behind.len().min(count).min(short);
-                    let images = behind[..taken].iter().map(|id| node::ListedImage {
+                let pages = (0..groups.len()).map(|group| {
+                    let remaining: Vec<_> = ids_in(group).filter(|id| id.to_be_bytes().as_slice() > &after[..]).collect();
+                    let page_len = remaining.len().min(count).min(group_page_size);
+                    let images = remaining[..page_len].iter().map(|id| node::ListedImage {
                         image: Some(GroupImage { id: id.to_string(), ..Default::default() }),
                         sort_key: id.to_be_bytes().to_vec().into(),
                     });
-                    node::ListGroupResponse { images: images.collect(), more: taken < behind.len(), ..Default::default() }
+                    node::ListGroupResponse { images: images.collect(), more: page_len < remaining.len(), ..Default::default() }
                 });
                 let (images, next) = merge_pages(pages.collect(), count);
                 prop_assert!(images.len() <= count);
-                listed.extend(images.into_iter().map(|image| image.id.parse::<u16>().unwrap()));
+                listed_ids.extend(images.into_iter().map(|image| image.id.parse::<u16>().unwrap()));
                 let Some(next) = next else { break };
                 prop_assert!(next > after, "a page without progress");
                 after = next;
             }
-            prop_assert_eq!(listed, all);
+            prop_assert_eq!(listed_ids, all_ids);
         }
     }
 }

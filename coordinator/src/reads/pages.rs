@@ -1,4 +1,4 @@
-//! Pages of long lists.
+//! Pagination helpers: page sizes, response size limits and page tokens.
 
 use omma_common::error::ApiError;
 use omma_common::schema::built_in::{ATTRIBUTES, FILE};
@@ -8,77 +8,78 @@ use prost::Message;
 use crate::context::Context;
 use crate::validate;
 
-const DEFAULT_PAGE: usize = 100;
-const MAX_PAGE: usize = 1000;
-/// Prefix of every page token, to recognise other texts.
+const DEFAULT_PAGE_SIZE: usize = 100;
+const MAX_PAGE_SIZE: usize = 1000;
+/// The prefix that distinguishes a page token from other strings.
 const TOKEN_PREFIX: &str = "c1.";
 
-/// The number of entries on a page.
-pub(crate) fn size(asked: i32) -> Result<usize, ApiError> {
-    match asked {
-        0 => Ok(DEFAULT_PAGE),
-        n => usize::try_from(n)
-            .map(|n| n.min(MAX_PAGE))
+/// Validates a requested page size. Zero selects the default, and larger values are capped.
+pub(crate) fn size(requested_size: i32) -> Result<usize, ApiError> {
+    match requested_size {
+        0 => Ok(DEFAULT_PAGE_SIZE),
+        size => usize::try_from(size)
+            .map(|size| size.min(MAX_PAGE_SIZE))
             .map_err(|_| ApiError::field("page_size", "must not be negative")),
     }
 }
 
-/// The bytes that an entry takes in an answer.
-pub(crate) fn bytes_of(entry: &impl Message) -> usize {
+/// Returns the encoded size of `entry` as an element of a repeated field.
+pub(crate) fn encoded_size(entry: &impl Message) -> usize {
     prost::encoding::message::encoded_len(1, entry)
 }
 
-/// The room that the attributes among `values` take on a page besides their bytes. A short text in a list takes twenty
-/// times its bytes once it is decoded, so pages with many of them end earlier.
+/// Returns the extra size to charge against a page for the attributes in `values`. A short string takes about twenty
+/// times its encoded size once decoded, so pages with many strings must end earlier.
 pub(crate) fn overhead(values: &Values) -> usize {
-    /// Each name and each text begins with this byte.
-    const TAG: u8 = 0x0A;
-    const OF_TEXT: usize = 16;
-    let encoded = [ATTRIBUTES, FILE].into_iter().filter_map(|field| values.get(&field));
-    OF_TEXT * encoded.flatten().filter(|byte| **byte == TAG).count()
+    /// The protobuf tag that starts each attribute name and each string. Counting it avoids decoding the values.
+    const STRING_TAG: u8 = 0x0A;
+    const BYTES_PER_STRING: usize = 16;
+    let encoded_values = [ATTRIBUTES, FILE].into_iter().filter_map(|field| values.get(&field));
+    BYTES_PER_STRING * encoded_values.flatten().filter(|byte| **byte == STRING_TAG).count()
 }
 
 /// Reserves the memory for decoding these values, and returns their [`overhead`].
 pub(crate) fn reserve_overhead(context: &Context, values: &Values) -> Result<usize, ApiError> {
     let overhead = overhead(values);
-    context.memory.reserve_part(3 * overhead).map(|()| overhead)
+    context.memory.reserve_part(3 * overhead)?;
+    Ok(overhead)
 }
 
-/// Keeps the first entries that fit into `room` bytes, and at least one. Returns whether there were more.
+/// Truncates `entries` to fit into `max_bytes`, but keeps at least one. Returns whether any were removed.
 #[must_use]
-pub(crate) fn cut(entries: &mut Vec<impl Message>, room: usize) -> bool {
-    let all = entries.len();
+pub(crate) fn truncate_to_fit(entries: &mut Vec<impl Message>, max_bytes: usize) -> bool {
+    let original_len = entries.len();
     let mut bytes = 0;
-    let fitting = entries.iter().take_while(|entry| {
-        bytes += bytes_of(*entry);
-        bytes <= room
+    let fitting_entries = entries.iter().take_while(|entry| {
+        bytes += encoded_size(*entry);
+        bytes <= max_bytes
     });
-    let count = fitting.count().max(1);
+    let count = fitting_entries.count().max(1);
     entries.truncate(count);
-    count < all
+    count < original_len
 }
 
-/// A page token names the last entry of the page. It is hexadecimal, so that nobody mistakes it for a name.
-pub(crate) fn write_token(last: &[u8]) -> String {
-    last.iter()
+/// Encodes the last key of a page as a page token. It is hexadecimal, so that clients treat it as opaque.
+pub(crate) fn encode_token(last_key: &[u8]) -> String {
+    last_key
+        .iter()
         .fold(TOKEN_PREFIX.to_owned(), |token, byte| format!("{token}{byte:02x}"))
 }
 
-/// The entry after which the page begins; empty for the first page.
-pub(crate) fn read_token(token: &str) -> Result<Vec<u8>, ApiError> {
+/// Decodes a page token into the last key of the previous page. The key is empty for the first page.
+pub(crate) fn decode_token(token: &str) -> Result<Vec<u8>, ApiError> {
     validate::token("page_token", token)?;
     if token.is_empty() {
         return Ok(Vec::new());
     }
-    let bytes = token
-        .strip_prefix(TOKEN_PREFIX)
-        .map(str::as_bytes)
-        .unwrap_or_default()
-        .as_chunks::<2>();
-    let digit = |byte: u8| (byte as char).to_digit(16).map(|d| d as u8);
-    let digits = |pair: &[u8; 2]| Some(digit(pair[0])? << 4 | digit(pair[1])?);
-    let last = bytes.0.iter().map(digits).collect::<Option<Vec<u8>>>();
-    last.filter(|last| !last.is_empty() && bytes.1.is_empty())
+
+    let hex = token.strip_prefix(TOKEN_PREFIX).unwrap_or_default();
+    let (pairs, remainder) = hex.as_bytes().as_chunks::<2>();
+    let parse_digit = |byte: u8| (byte as char).to_digit(16).map(|digit| digit as u8);
+    let parse_pair = |pair: &[u8; 2]| Some(parse_digit(pair[0])? << 4 | parse_digit(pair[1])?);
+    let last_key: Option<Vec<u8>> = pairs.iter().map(parse_pair).collect();
+    last_key
+        .filter(|key| !key.is_empty() && remainder.is_empty())
         .ok_or_else(|| ApiError::field("page_token", "is not from an earlier page of this list"))
 }
 
@@ -90,23 +91,23 @@ mod tests {
 
     proptest! {
         #[test]
-        fn page_tokens_round_trip(last in prop::collection::vec(any::<u8>(), 1..64)) {
-            let token = write_token(&last);
-            prop_assert_eq!(read_token(&token).unwrap(), last);
+        fn page_tokens_round_trip(last_key in prop::collection::vec(any::<u8>(), 1..64)) {
+            let token = encode_token(&last_key);
+            prop_assert_eq!(decode_token(&token).unwrap(), last_key);
         }
 
         #[test]
-        fn odd_tokens_are_refused_without_a_panic(token in "\\PC{0,20}") {
-            if let Ok(name) = read_token(&token) {
-                prop_assert!(token.is_empty() || write_token(&name).eq_ignore_ascii_case(&token));
+        fn arbitrary_tokens_do_not_panic(token in "\\PC{0,20}") {
+            if let Ok(name) = decode_token(&token) {
+                prop_assert!(token.is_empty() || encode_token(&name).eq_ignore_ascii_case(&token));
             }
         }
     }
 
     #[test]
     fn damaged_tokens_are_refused() {
-        for bad in ["x", "c1.", "c1.6", "c1.zz", "c2.61", "c1.+1"] {
-            assert!(read_token(bad).is_err(), "{bad}");
+        for token in ["x", "c1.", "c1.6", "c1.zz", "c2.61", "c1.+1"] {
+            assert!(decode_token(token).is_err(), "{token}");
         }
     }
 

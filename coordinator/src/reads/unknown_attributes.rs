@@ -1,5 +1,5 @@
-//! Says why nothing satisfies a filter: it needs an attribute that no image has, which is probably misspelled, or it
-//! has a number in quotes.
+//! Explains why a filter matches no image: it may require a misspelled attribute, or compare one with a value of the
+//! wrong type, such as a number in quotes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,10 +15,10 @@ use crate::router::GroupReader;
 use crate::validate::filter::{attributes, leaves};
 use crate::validate::mistyped::with_other_type;
 
-/// Most attributes that one request looks up.
-const MOST: usize = 16;
-/// The answer is only a hint, so it is not worth a longer wait.
-const PATIENCE: Duration = Duration::from_millis(500);
+/// The maximum number of attributes that are checked for one request.
+const MAX_CHECKED_ATTRIBUTES: usize = 16;
+/// Hints are optional, so they must not delay the response for long.
+const HINT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// See `SearchResponse.unknown_attributes` and `SearchResponse.mistyped_attributes`.
 pub(crate) struct Hints {
@@ -26,59 +26,72 @@ pub(crate) struct Hints {
     pub(crate) mistyped: Vec<String>,
 }
 
-/// Why no image satisfies `filters`, as far as that can be found out soon.
+/// Returns likely reasons why no image matches `filters`. This is best effort, and ignores errors.
 pub(crate) async fn hints(reader: GroupReader<'_>, filters: &[&Filter]) -> Hints {
-    let (unknown, mistyped) = Box::pin(futures::future::join(find(reader, filters), mistyped(reader, filters))).await;
+    let lookups = futures::future::join(find_unknown(reader, filters), find_mistyped(reader, filters));
+    let (unknown, mistyped) = Box::pin(lookups).await;
     Hints { unknown, mistyped }
 }
 
-async fn mistyped(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<String> {
-    let needed = filters
+/// Returns the attributes whose conditions would match some image if their values had a different type.
+async fn find_mistyped(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<String> {
+    let conditions = filters
         .iter()
         .flat_map(|filter| leaves(filter))
         .filter(|(_, is_negated)| !is_negated);
-    let (names, others): (Vec<_>, Vec<_>) = needed.filter_map(|(leaf, _)| with_other_type(leaf)).take(MOST).unzip();
+    let (names, retyped_filters): (Vec<_>, Vec<_>) = conditions
+        .filter_map(|(leaf, _)| with_other_type(leaf))
+        .take(MAX_CHECKED_ATTRIBUTES)
+        .unzip();
     let reader = GroupReader {
-        context: &hurried(reader.context),
+        context: &hint_context(reader.context),
         ..reader
     };
-    let counts = join_all(
-        others
-            .into_iter()
-            .map(|other| image_count(reader, Some(other)))
-            .collect::<Vec<_>>(),
-    )
-    .await;
-    let found = names
+
+    let pending: Vec<_> = retyped_filters
+        .into_iter()
+        .map(|filter| image_count(reader, Some(filter)))
+        .collect();
+    let counts = join_all(pending).await;
+    let mistyped_names: BTreeSet<String> = names
         .into_iter()
         .zip(counts)
-        .filter_map(|(name, count)| (count > Some(0)).then_some(name));
-    BTreeSet::from_iter(found).into_iter().collect()
+        .filter_map(|(name, count)| (count > Some(0)).then_some(name))
+        .collect();
+    mistyped_names.into_iter().collect()
 }
 
-fn hurried(context: &Context) -> Context {
-    context.with_deadline(context.deadline.within(PATIENCE.min(context.deadline.left() / 2)))
+fn hint_context(context: &Context) -> Context {
+    context.with_deadline(context.deadline.within(HINT_TIMEOUT.min(context.deadline.left() / 2)))
 }
 
-/// The attributes that some of `filters` need and that no image has. Empty if that cannot be found out soon, and in an
-/// empty collection, where each attribute is still to come.
-pub(crate) async fn find(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<String> {
-    let needed: BTreeSet<_> = filters.iter().flat_map(|filter| attributes(filter, false)).collect();
+/// Returns the attributes that `filters` require but no image has. Returns nothing if the lookup times out, or if the
+/// collection is empty.
+pub(crate) async fn find_unknown(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<String> {
+    let names: BTreeSet<_> = filters.iter().flat_map(|filter| attributes(filter, false)).collect();
     let is_attribute = |name: &String| name != HIDDEN && reader.collection.schema().with_attribute(name).is_none();
-    let needed: Vec<_> = needed.into_iter().filter(is_attribute).take(MOST).collect();
+    let names: Vec<_> = names
+        .into_iter()
+        .filter(is_attribute)
+        .take(MAX_CHECKED_ATTRIBUTES)
+        .collect();
     let reader = GroupReader {
-        context: &hurried(reader.context),
+        context: &hint_context(reader.context),
         ..reader
     };
-    let counts = join_all(
-        needed
-            .iter()
-            .map(|name| image_count(reader, Some(exists(name))))
-            .collect::<Vec<_>>(),
-    )
-    .await;
-    let unknown = needed.iter().zip(counts).filter(|(_, count)| *count == Some(0));
-    let unknown: Vec<String> = unknown.map(|(name, _)| name.clone()).collect();
+
+    let pending: Vec<_> = names
+        .iter()
+        .map(|name| image_count(reader, Some(exists(name))))
+        .collect();
+    let counts = join_all(pending).await;
+    let unknown: Vec<String> = names
+        .iter()
+        .zip(counts)
+        .filter(|(_, count)| *count == Some(0))
+        .map(|(name, _)| name.clone())
+        .collect();
+
     if !unknown.is_empty() && image_count(reader, None).await > Some(0) {
         unknown
     } else {

@@ -1,4 +1,4 @@
-//! Embeds pictures and texts as a search would, and returns the embeddings.
+//! Implements the `Embed` RPC, which embeds images and text exactly as a search would.
 
 use futures::StreamExt;
 use omma_common::error::{ApiError, Reason};
@@ -7,14 +7,14 @@ use omma_common::vector;
 use omma_proto::v1 as pb;
 use omma_proto::v1::query::Target;
 
-use super::ENCODED_AT_ONCE;
-use super::choose::choose;
-use super::encode::TermEncoder;
+use super::MAX_CONCURRENT_ENCODINGS;
+use super::encode::QueryEncoder;
+use super::field_selection::select_fields;
 use crate::config::Limits;
 use crate::router::GroupReader;
-use crate::validate::{self, QueryTerm};
+use crate::validate::{self, QueryTarget};
 
-/// The name of the field, and the outcome for each input.
+/// Returns the name of the field that was used, and the result for each input.
 pub(crate) async fn embed(
     reader: GroupReader<'_>,
     request: &pb::EmbedRequest,
@@ -24,86 +24,95 @@ pub(crate) async fn embed(
         .inputs
         .iter()
         .enumerate()
-        .map(|(i, input)| terms(&format!("inputs[{i}]"), input, limits))
+        .map(|(i, input)| input_as_targets(&format!("inputs[{i}]"), input, limits))
         .collect();
+
     let field = if request.field.is_empty() {
-        let takes_words = |field: FieldView| {
+        let supports_text = |field: FieldView| {
             reader
                 .context
                 .cluster()
                 .traits(field)
                 .is_none_or(|traits| traits.supports_text)
         };
-        let all: Vec<_> = inputs.iter().flatten().flatten().cloned().collect();
-        // Queries and puts take the embeddings of a projection's input.
-        choose("inputs", reader.collection, &[], &all, takes_words)?[0].0.base()
+        let all_targets: Vec<_> = inputs.iter().flatten().flatten().cloned().collect();
+        // Use the input field of a projection, because queries and upserts expect those embeddings.
+        select_fields("inputs", reader.collection, &[], &all_targets, supports_text)?[0]
+            .0
+            .base()
     } else {
         validate::collection_name("field", &request.field)?;
         reader.collection.vector("field", &request.field)?
     };
-    let encoder = TermEncoder {
+
+    let encoder = QueryEncoder {
         reader,
         field,
         weight: 1.0,
         with_regions: false,
     };
-    let pending: Vec<_> = inputs.into_iter().map(|terms| one(&encoder, terms)).collect();
-    Ok((
-        field.name.clone(),
-        futures::stream::iter(pending).buffered(ENCODED_AT_ONCE).collect().await,
-    ))
+    let pending: Vec<_> = inputs
+        .into_iter()
+        .map(|targets| embed_input(&encoder, targets))
+        .collect();
+    let results = futures::stream::iter(pending)
+        .buffered(MAX_CONCURRENT_ENCODINGS)
+        .collect()
+        .await;
+    Ok((field.name.clone(), results))
 }
 
-/// An input as the only term of a query.
-fn terms(
+/// Validates an input as a query with a single target.
+fn input_as_targets(
     path: &str,
-    pb::EmbedInput { image: picture, text }: &pb::EmbedInput,
+    pb::EmbedInput { image, text }: &pb::EmbedInput,
     limits: &Limits,
-) -> Result<Vec<QueryTerm>, ApiError> {
-    let target = match (picture.is_empty(), text.is_empty()) {
-        (false, true) => Target::Image(picture.clone()),
+) -> Result<Vec<QueryTarget>, ApiError> {
+    let target = match (image.is_empty(), text.is_empty()) {
+        (false, true) => Target::Image(image.clone()),
         (true, false) => Target::Text(text.clone()),
-        _ => return Err(ApiError::field(path, "must have either a picture or a text")),
+        _ => return Err(ApiError::field(path, "must have either an image or text")),
     };
-    validate::terms(
-        path,
-        &pb::Query {
-            target: Some(target),
-            ..Default::default()
-        },
-        limits,
-    )
+    let query = pb::Query {
+        target: Some(target),
+        ..Default::default()
+    };
+    validate::targets(path, &query, limits)
 }
 
-async fn one(encoder: &TermEncoder<'_>, terms: Result<Vec<QueryTerm>, ApiError>) -> Result<pb::EmbedResult, ApiError> {
-    let terms = terms?;
+async fn embed_input(
+    encoder: &QueryEncoder<'_>,
+    targets: Result<Vec<QueryTarget>, ApiError>,
+) -> Result<pb::EmbedResult, ApiError> {
+    let targets = targets?;
     let base = encoder.field.base();
     if let [
-        QueryTerm {
+        QueryTarget {
             path,
-            target: pb::weighted_target::Target::Text(_),
+            input: pb::weighted_target::Target::Text(_),
             ..
         },
-    ] = &terms[..]
+    ] = &targets[..]
         && base.id != encoder.field.id
     {
         return Err(ApiError::field(
             path,
             format!(
-                "cannot be embedded for a field that was learned from pictures: name {:?}",
+                "cannot be embedded with a projection, which is trained on images only: use the field {:?}",
                 base.name
             ),
         ));
     }
-    let encoded = encoder
-        .encode("inputs", &terms)
+
+    let encoding = encoder
+        .encode("inputs", &targets)
         .await
         .map_err(ApiError::unfinished_if_late)?;
-    let values = encoded.embedding.map(|packed| vector::from_bytes(&packed)).transpose();
+    let values = encoding.embedding.map(|bytes| vector::from_bytes(&bytes)).transpose();
     let values = values.map_err(|problem| ApiError::new(Reason::Internal, problem.to_string()))?;
     Ok(pb::EmbedResult {
         embedding: values.map(|values| pb::Embedding { values }),
-        unknown_words: encoded.notes.unknown_words,
+        unknown_words: encoding.details.unknown_words,
         error: None,
     })
 }

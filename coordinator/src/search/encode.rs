@@ -1,4 +1,4 @@
-//! Turns the terms of a query into one embedding of one field. Any node can encode pictures and texts.
+//! Encodes the targets of a query into one embedding for a field. Any shard node can encode images and text.
 
 use std::time::{Duration, Instant};
 
@@ -10,44 +10,52 @@ use omma_common::schema::built_in::THUMBNAIL;
 use omma_common::schema::{FieldView, values};
 use omma_common::vector;
 use omma_proto::internal::v1::encode_text_response::Subject;
-use omma_proto::internal::v1::{self as node, ScoreScale};
+use omma_proto::internal::v1::{self as node, Calibration, ScoreScale};
 use omma_proto::v1::weighted_target::Target;
 use omma_proto::v1::{self as pb, Filter, SearchTimings};
 
-use super::terms::{self, Term};
+use super::combine::{self, WeightedEmbedding};
 use crate::metrics::ENCODE_SECONDS;
 use crate::node_client::NodeRequest;
 use crate::reads::{any_node, get};
 use crate::router::GroupReader;
-use crate::validate::{self, QueryTerm};
+use crate::validate::{self, QueryTarget};
 
-/// What one field makes of a query.
+/// A query, encoded for one field.
 #[derive(Debug)]
-pub(super) struct Encoded<'a> {
+pub(super) struct EncodedQuery<'a> {
     pub(super) field: FieldView<'a>,
     /// See `WeightedField.weight`.
     pub(super) weight: f32,
-    /// Packed. `None` if the query names nothing but colors and unknown words.
+    /// The embedding as packed floats. `None` if the query consists only of colors and unknown words.
     pub(super) embedding: Option<Bytes>,
-    /// What its scores mean, if that is known.
+    /// Converts scores to relevance. `None` if the model is not calibrated for the query.
     pub(super) scale: Option<ScoreScale>,
-    /// If the query is one picture, and its hits can be verified: its thumbnail, and its embedding before any
-    /// projection.
-    pub(super) picture: Option<(Bytes, Bytes)>,
-    pub(super) notes: Notes,
+    /// Set if the query is a single image whose hits can be verified geometrically.
+    pub(super) image: Option<QueryImage>,
+    pub(super) details: EncodingDetails,
 }
 
-impl Encoded<'_> {
-    /// The model does not know what is wanted. All red things are no answer to "red Kleid".
+/// The inputs of geometric verification.
+#[derive(Debug)]
+pub(super) struct QueryImage {
+    pub(super) thumbnail: Bytes,
+    /// The embedding before any projection.
+    pub(super) embedding: Bytes,
+}
+
+impl EncodedQuery<'_> {
+    /// Returns whether the model knows none of the words other than colors. Such a query must not match by color alone:
+    /// "red Kleid" should not return everything that is red.
     pub(super) fn is_unknown(&self) -> bool {
-        self.embedding.is_none() && !self.notes.unknown_words.is_empty()
+        self.embedding.is_none() && !self.details.unknown_words.is_empty()
     }
 }
 
-/// What the encoder has to say besides an embedding.
+/// The encoder's output apart from the embedding.
 #[derive(Debug, Default)]
-pub(super) struct Notes {
-    /// Images that satisfy it rank higher.
+pub(super) struct EncodingDetails {
+    /// Images that match this filter rank higher. It tests for the colors in the query.
     pub(super) boost: Option<Filter>,
     pub(super) unknown_words: Vec<String>,
     /// See `Word.is_common`.
@@ -55,117 +63,126 @@ pub(super) struct Notes {
     pub(super) timings: SearchTimings,
 }
 
-/// The timings of what took longest to encode.
-pub(super) fn slowest<'a>(notes: impl Iterator<Item = &'a Notes>) -> SearchTimings {
-    notes
-        .map(|notes| notes.timings)
-        .max_by_key(|timings| timings.encode.map(|took| (took.seconds, took.nanos)))
+/// Returns the timings of the slowest encoding.
+pub(super) fn slowest_timings<'a>(details: impl Iterator<Item = &'a EncodingDetails>) -> SearchTimings {
+    details
+        .map(|details| details.timings)
+        .max_by_key(|timings| timings.encode.map(|duration| (duration.seconds, duration.nanos)))
         .unwrap_or_default()
 }
 
-/// One term, once it is encoded or fetched.
+/// One target of a query, after it has been encoded or read from a stored image.
 #[derive(Default)]
-struct Part {
+struct EncodedTarget {
     embedding: Option<Bytes>,
-    /// Empty unless it was asked for.
+    /// Empty unless it is needed for verification.
     thumbnail: Bytes,
-    notes: Notes,
+    details: EncodingDetails,
 }
 
-/// Encodes terms for one field. Those for a projection are encoded for its input, even embeddings, and then projected.
-pub(super) struct TermEncoder<'a> {
+/// Encodes queries for one field. For a projection, each target is encoded for the input field and then projected.
+pub(super) struct QueryEncoder<'a> {
     pub(super) reader: GroupReader<'a>,
     pub(super) field: FieldView<'a>,
     pub(super) weight: f32,
-    /// The query is compared with regions, if there are any.
+    /// Whether the query is also compared with regions, if the field has any.
     pub(super) with_regions: bool,
 }
 
-impl<'a> TermEncoder<'a> {
-    /// Finds the embedding of each term, and adds them up by their weights. `path` is the query's place in the request.
-    pub(super) async fn encode(&self, path: &str, terms: &[QueryTerm]) -> Result<Encoded<'a>, ApiError> {
+impl<'a> QueryEncoder<'a> {
+    /// Embeds each target, and combines the embeddings by weight. `path` is the query's location in the request.
+    pub(super) async fn encode(&self, path: &str, targets: &[QueryTarget]) -> Result<EncodedQuery<'a>, ApiError> {
         let calibration = self.reader.context.cluster().calibration(self.field);
-        let (embedding, scale, picture, notes) = match terms {
-            [term @ QueryTerm { weight: 1.0, .. }] => {
-                let Part {
-                    embedding,
-                    thumbnail,
-                    notes,
-                } = Box::pin(self.part(term)).await?;
-                let picture = embedding
-                    .clone()
-                    .filter(|_| !thumbnail.is_empty())
-                    .map(|embedding| (thumbnail, embedding));
-                let scale = if is_text(term) {
-                    calibration.texts
-                } else {
-                    calibration.images
-                };
-                (self.projected(embedding).await?, scale, picture, notes)
-            }
-            _ => {
-                let (weighted, notes) = Box::pin(self.weighted(terms)).await?;
-                let (sum, scale) = terms::sum(&weighted, calibration, self.field.dimension()).unzip();
-                (
-                    sum.map(|sum| vector::to_bytes(&sum)),
-                    scale.unwrap_or(calibration.texts),
-                    None,
-                    notes,
-                )
-            }
+        let query = match targets {
+            [target @ QueryTarget { weight: 1.0, .. }] => Box::pin(self.encode_single(target, calibration)).await?,
+            _ => Box::pin(self.encode_weighted(targets, calibration)).await?,
         };
-        if embedding.is_none() && notes.boost.is_none() && notes.unknown_words.is_empty() {
-            return Err(ApiError::field(format!("{path}.terms"), "cancel each other out"));
+
+        if query.embedding.is_none() && query.details.boost.is_none() && query.details.unknown_words.is_empty() {
+            return Err(ApiError::field(format!("{path}.targets"), "cancel each other out"));
         }
-        Ok(Encoded {
+        Ok(query)
+    }
+
+    async fn encode_single(
+        &self,
+        target: &QueryTarget,
+        calibration: Calibration,
+    ) -> Result<EncodedQuery<'a>, ApiError> {
+        let EncodedTarget {
+            embedding,
+            thumbnail,
+            details,
+        } = self.encode_target(target).await?;
+        let image = embedding
+            .clone()
+            .filter(|_| !thumbnail.is_empty())
+            .map(|embedding| QueryImage { thumbnail, embedding });
+        let scale = if is_text(target) {
+            calibration.texts
+        } else {
+            calibration.images
+        };
+
+        Ok(EncodedQuery {
             field: self.field,
             weight: self.weight,
-            embedding,
+            embedding: self.project(embedding).await?,
             scale,
-            picture,
-            notes,
+            image,
+            details,
         })
     }
 
-    /// Those of several terms that have an embedding, and the notes of all.
-    async fn weighted(&self, terms: &[QueryTerm]) -> Result<(Vec<Term>, Notes), ApiError> {
-        let projected = async |term| {
-            let part = self.part(term).await?;
-            Ok::<_, ApiError>((self.projected(part.embedding).await?, part.notes))
+    async fn encode_weighted(
+        &self,
+        targets: &[QueryTarget],
+        calibration: Calibration,
+    ) -> Result<EncodedQuery<'a>, ApiError> {
+        let encode_and_project = async |target| {
+            let encoding = self.encode_target(target).await?;
+            Ok::<_, ApiError>((self.project(encoding.embedding).await?, encoding.details))
         };
-        let parts = try_join_all(terms.iter().map(projected).collect::<Vec<_>>()).await?;
-        let mut all = Notes {
-            timings: slowest(parts.iter().map(|(_, notes)| notes)),
-            ..Notes::default()
+        let pending: Vec<_> = targets.iter().map(encode_and_project).collect();
+        let encodings = try_join_all(pending).await?;
+
+        let mut merged_details = EncodingDetails {
+            timings: slowest_timings(encodings.iter().map(|(_, details)| details)),
+            ..EncodingDetails::default()
         };
-        let mut weighted = Vec::new();
+        let mut embeddings = Vec::new();
         let mut boosts = Vec::new();
-        for ((embedding, notes), term) in parts.into_iter().zip(terms) {
-            let embedding = embedding.map(|packed| vector::from_bytes(&packed)).transpose();
-            let embedding = embedding.map_err(|problem| ApiError::new(Reason::Internal, problem.to_string()))?;
-            weighted.extend(embedding.map(|embedding| Term {
-                embedding,
-                weight: term.weight,
-                is_text: is_text(term),
-            }));
-            boosts.extend(
-                notes
-                    .boost
-                    .map(|boost| if term.weight < 0.0 { not(boost) } else { boost }),
-            );
-            all.unknown_words.extend(notes.unknown_words);
-            all.common_words.extend(notes.common_words);
+        for ((embedding, details), target) in encodings.into_iter().zip(targets) {
+            if let Some(bytes) = embedding {
+                let embedding = vector::from_bytes(&bytes)
+                    .map_err(|problem| ApiError::new(Reason::Internal, problem.to_string()))?;
+                embeddings.push(WeightedEmbedding {
+                    embedding,
+                    weight: target.weight,
+                    is_text: is_text(target),
+                });
+            }
+            if let Some(boost) = details.boost {
+                boosts.push(if target.weight < 0.0 { not(boost) } else { boost });
+            }
+            merged_details.unknown_words.extend(details.unknown_words);
+            merged_details.common_words.extend(details.common_words);
         }
-        Ok((
-            weighted,
-            Notes {
-                boost: (!boosts.is_empty()).then(|| all_of(boosts)),
-                ..all
-            },
-        ))
+        merged_details.boost = (!boosts.is_empty()).then(|| all_of(boosts));
+
+        let (sum, scale) = combine::weighted_sum(&embeddings, calibration, self.field.dimension()).unzip();
+        Ok(EncodedQuery {
+            field: self.field,
+            weight: self.weight,
+            embedding: sum.map(|sum| vector::to_bytes(&sum)),
+            scale: scale.unwrap_or(calibration.texts),
+            image: None,
+            details: merged_details,
+        })
     }
 
-    async fn projected(&self, embedding: Option<Bytes>) -> Result<Option<Bytes>, ApiError> {
+    /// Applies the field's projection to `embedding`, if it has one.
+    async fn project(&self, embedding: Option<Bytes>) -> Result<Option<Bytes>, ApiError> {
         let (Some(projection), Some(embedding)) = (&self.field.projection, embedding.clone()) else {
             return Ok(embedding);
         };
@@ -183,30 +200,37 @@ impl<'a> TermEncoder<'a> {
         .await
     }
 
-    async fn part(&self, QueryTerm { path, target, crop, .. }: &QueryTerm) -> Result<Part, ApiError> {
+    async fn encode_target(&self, target: &QueryTarget) -> Result<EncodedTarget, ApiError> {
+        let QueryTarget { path, input, crop, .. } = target;
         let base = self.field.base();
-        let embedded = |numbers: &[f32]| Part {
-            embedding: Some(vector::to_bytes(numbers)),
-            ..Part::default()
+        let from_embedding = |components: &[f32]| EncodedTarget {
+            embedding: Some(vector::to_bytes(components)),
+            ..EncodedTarget::default()
         };
-        match target {
-            Target::Embedding(given) => {
-                let mut numbers = given.values.clone();
-                validate::embedding(path, &mut numbers, base).map(|()| embedded(&numbers))
+
+        match input {
+            Target::Embedding(embedding) => {
+                let mut components = embedding.values.clone();
+                validate::embedding(path, &mut components, base)?;
+                Ok(from_embedding(&components))
             }
-            Target::ImageId(id) if crop.is_some() => self.thumbnail(path, id, *crop).await,
+            Target::ImageId(id) if crop.is_some() => self.encode_thumbnail(path, id, *crop).await,
             Target::ImageId(id) => {
                 // A projection has no regions, so only verification can find the image inside others.
-                let is_verified = self.with_regions && base.id != self.field.id && base.regions_field().is_some();
-                let needed: Vec<_> = is_verified.then_some(THUMBNAIL).into_iter().chain([base.id]).collect();
-                let mut stored = get::image(self.reader, id, &needed).await?.values;
-                match values::whole_embedding(&stored, base.id) {
-                    Some(own) => Ok(Part {
-                        thumbnail: stored.remove(&THUMBNAIL).unwrap_or_default(),
-                        ..embedded(&own)
+                let needs_thumbnail = self.with_regions && base.id != self.field.id && base.regions_field().is_some();
+                let field_ids = if needs_thumbnail {
+                    vec![THUMBNAIL, base.id]
+                } else {
+                    vec![base.id]
+                };
+                let mut stored_values = get::image(self.reader, id, &field_ids).await?.values;
+                match values::whole_embedding(&stored_values, base.id) {
+                    Some(embedding) => Ok(EncodedTarget {
+                        thumbnail: stored_values.remove(&THUMBNAIL).unwrap_or_default(),
+                        ..from_embedding(&embedding)
                     }),
-                    // The model has not seen the image yet.
-                    None => self.thumbnail(path, id, None).await,
+                    // The field has not been backfilled for this image yet.
+                    None => self.encode_thumbnail(path, id, None).await,
                 }
             }
             Target::Text(text) => {
@@ -215,49 +239,57 @@ impl<'a> TermEncoder<'a> {
                     vector_space_id: base.space_id().to_owned(),
                     client: self.reader.context.client.0,
                 };
-                self.ask(path, "encode the text", request).await
+                self.run_encoder(path, "encode the text", request).await
             }
-            Target::Image(picture) => self.picture(path, picture.clone(), *crop).await,
+            Target::Image(content) => self.encode_image(path, content.clone(), *crop).await,
         }
     }
 
-    async fn picture(&self, path: &str, picture: Bytes, crop: Option<pb::BoundingBox>) -> Result<Part, ApiError> {
-        let begun = Instant::now();
+    async fn encode_image(
+        &self,
+        path: &str,
+        content: Bytes,
+        crop: Option<pb::BoundingBox>,
+    ) -> Result<EncodedTarget, ApiError> {
+        let started = Instant::now();
         let client = self.reader.context.client.0;
         let base = self.field.base();
         let vector_space_id = base.space_id().to_owned();
         let thumbnail = crop.is_some() || (self.with_regions && base.regions_field().is_some());
         let request = node::EncodeImageRequest {
-            content: picture,
+            content,
             vector_space_id,
             client,
             crop,
             thumbnail,
             ..Default::default()
         };
-        let encoded = self.ask(path, "encode the picture", request).await?;
-        ENCODE_SECONDS.observe_duration(begun.elapsed());
-        Ok(encoded)
+
+        let encoding = self.run_encoder(path, "encode the image", request).await?;
+        ENCODE_SECONDS.observe_duration(started.elapsed());
+        Ok(encoding)
     }
 
-    /// Encodes a stored image's thumbnail, or a part of that.
-    async fn thumbnail(&self, path: &str, id: &str, crop: Option<pb::BoundingBox>) -> Result<Part, ApiError> {
+    /// Encodes the thumbnail of a stored image, or a crop of it.
+    async fn encode_thumbnail(
+        &self,
+        path: &str,
+        id: &str,
+        crop: Option<pb::BoundingBox>,
+    ) -> Result<EncodedTarget, ApiError> {
         let base = self.field.base();
-        match get::image(self.reader, id, &[THUMBNAIL])
-            .await?
-            .values
-            .remove(&THUMBNAIL)
-        {
+        let mut image = get::image(self.reader, id, &[THUMBNAIL]).await?;
+        match image.values.remove(&THUMBNAIL) {
             Some(thumbnail) if crop.is_some() || base.has_model() => {
-                Box::pin(self.picture(path, thumbnail, crop)).await
+                Box::pin(self.encode_image(path, thumbnail, crop)).await
             }
             None if crop.is_some() => Err(ApiError::field(
                 path,
-                "is an image without a thumbnail, which a box needs: send its picture",
+                "is an image without a thumbnail, so it cannot be cropped: send the image file instead",
             )),
             _ => {
                 let problem = format!(
-                    "is an image without the field {:?}: search by another one, or put it again",
+                    "is an image without the field {:?}: search another field, or upsert the image again",
                     base.name
                 );
                 Err(ApiError::bad_field(Reason::VectorSpaceMismatch, path, problem))
@@ -265,67 +297,69 @@ impl<'a> TermEncoder<'a> {
         }
     }
 
-    /// Lets any node encode the picture or text at `path`.
-    async fn ask<R: NodeRequest<Response: Into<Part>>>(
+    /// Sends an encoding request to any node, and checks the dimension of the result.
+    async fn run_encoder<R: NodeRequest<Response: Into<EncodedTarget>>>(
         &self,
         path: &str,
         task: &str,
         request: R,
-    ) -> Result<Part, ApiError> {
+    ) -> Result<EncodedTarget, ApiError> {
         validate::encodable(path, std::iter::once(self.field.base()))?;
-        let begun = Instant::now();
+        let started = Instant::now();
         let dimension = self.field.base().dimension();
-        let checked = |address: &str, response: R::Response| match response.into() {
-            Part {
+        let check_dimension = |address: &str, response: R::Response| match response.into() {
+            EncodedTarget {
                 embedding: Some(packed),
                 ..
             } if packed.len() != dimension * 4 => {
-                let text = format!(
-                    "node {address} encodes to {} numbers; the field's dimension is {dimension}",
+                let message = format!(
+                    "node {address} returned an embedding with {} dimensions; the field's dimension is {dimension}",
                     packed.len() / 4
                 );
-                Err(ApiError::new(Reason::VectorSpaceMismatch, text))
+                Err(ApiError::new(Reason::VectorSpaceMismatch, message))
             }
-            part => Ok(part),
+            encoding => Ok(encoding),
         };
-        let mut part = any_node::ask(self.reader.context, task, request, checked)
+
+        let mut encoding = any_node::ask(self.reader.context, task, request, check_dimension)
             .await
             .map_err(|mut error| {
-                // The node only knows the last part of the path.
-                error.fields.iter_mut().for_each(|(named, _)| path.clone_into(named));
+                // The node does not know where the target is in the client's request.
+                for (field_path, _) in &mut error.fields {
+                    path.clone_into(field_path);
+                }
                 error
             })?;
-        part.notes.timings.encode = begun.elapsed().try_into().ok();
-        Ok(part)
+        encoding.details.timings.encode = started.elapsed().try_into().ok();
+        Ok(encoding)
     }
 }
 
-fn is_text(term: &QueryTerm) -> bool {
-    matches!(term.target, Target::Text(_))
+fn is_text(target: &QueryTarget) -> bool {
+    matches!(target.input, Target::Text(_))
 }
 
-impl From<node::EncodeImageResponse> for Part {
-    fn from(encoded: node::EncodeImageResponse) -> Self {
-        let [decode, encode_queue, inference] = [encoded.decode_micros, encoded.queue_micros, encoded.inference_micros]
-            .map(|micros| Duration::from_micros(micros).try_into().ok());
-        let notes = Notes {
+impl From<node::EncodeImageResponse> for EncodedTarget {
+    fn from(response: node::EncodeImageResponse) -> Self {
+        let duration = |micros| Duration::from_micros(micros).try_into().ok();
+        let details = EncodingDetails {
             timings: SearchTimings {
-                decode,
-                encode_queue,
-                inference,
+                decode: duration(response.decode_micros),
+                encode_queue: duration(response.queue_micros),
+                inference: duration(response.inference_micros),
                 ..Default::default()
             },
-            ..Notes::default()
+            ..EncodingDetails::default()
         };
         Self {
-            embedding: Some(encoded.embeddings.unwrap_or_default().whole),
-            thumbnail: encoded.thumbnail,
-            notes,
+            embedding: Some(response.embeddings.unwrap_or_default().whole),
+            thumbnail: response.thumbnail,
+            details,
         }
     }
 }
 
-impl From<node::EncodeTextResponse> for Part {
+impl From<node::EncodeTextResponse> for EncodedTarget {
     fn from(
         node::EncodeTextResponse {
             subject,
@@ -337,16 +371,16 @@ impl From<node::EncodeTextResponse> for Part {
         let embedding = match subject {
             Some(Subject::Embedding(embedding)) => Some(embedding),
             Some(Subject::OnlyColors(_)) => None,
-            // It is refused like any embedding of the wrong dimension.
+            // An empty embedding fails the dimension check.
             None => Some(Bytes::new()),
         };
         Self {
             embedding,
-            notes: Notes {
+            details: EncodingDetails {
                 boost,
                 unknown_words,
                 common_words,
-                ..Notes::default()
+                ..EncodingDetails::default()
             },
             ..Self::default()
         }

@@ -10,7 +10,7 @@ use omma_common::schema::image::Parts;
 use omma_proto::internal::v1::{GroupHits, GroupQuery, SearchGroupRequest};
 
 use super::merge::Merge;
-use super::page::Found;
+use super::page::PlanResult;
 use super::plan::{Ranking, Retrieval, StageContext, StageOutcome};
 use super::report::Report;
 use super::{Options, Plan, response};
@@ -34,7 +34,7 @@ pub(crate) async fn execute(
     reader: GroupReader<'_>,
     plans: &[Plan],
     options: Options<'_>,
-) -> Result<Vec<Found>, ApiError> {
+) -> Result<Vec<PlanResult>, ApiError> {
     let mut report = Report::new(options.allow_partial);
     let retrievals: Vec<_> = plans.iter().map(|plan| (plan, plan.first_retrieval())).collect();
     let rankings = retrieve(reader, options, retrievals, &mut report).await?;
@@ -44,12 +44,12 @@ pub(crate) async fn execute(
         .zip(rankings)
         .map(|(plan, ranking)| finish_plan(reader, options, plan, ranking, report.clone()))
         .collect();
-    let mut results: Vec<Found> = futures::stream::iter(pending)
+    let mut results: Vec<PlanResult> = futures::stream::iter(pending)
         .buffered(MAX_CONCURRENT_PLANS)
         .try_collect()
         .await?;
 
-    if report.is_complete() && results.iter().any(|found| found.hits.is_empty()) {
+    if report.is_complete() && results.iter().any(|result| result.hits.is_empty()) {
         Box::pin(response::explain_empty(reader, plans, &mut results)).await;
     }
     Ok(results)
@@ -62,7 +62,7 @@ async fn finish_plan(
     plan: &Plan,
     mut ranking: Ranking,
     mut report: Report,
-) -> Result<Found, ApiError> {
+) -> Result<PlanResult, ApiError> {
     for attempt in 1..=MAX_RETRIEVALS {
         let mut context = StageContext {
             reader,
@@ -153,7 +153,7 @@ async fn merge_round(
     mut merges: Vec<Merge>,
     hits_by_group: Vec<Vec<GroupHits>>,
 ) -> Result<Vec<Merge>, ApiError> {
-    let all_hits = hits_by_group.iter().flatten().flat_map(|found| &found.hits);
+    let all_hits = hits_by_group.iter().flatten().flat_map(|result| &result.hits);
     let fingerprint_bytes: usize = all_hits.map(|hit| hit.collapsed_by.len()).sum();
 
     let add_hits = move || {

@@ -1,5 +1,4 @@
-//! Makes a page of hits: adds their thumbnails, keeps those that fit into the answer, and says where the search goes
-//! on.
+//! Builds a page of hits: adds attributes and thumbnails, enforces the response size limit, and creates the page token.
 
 use std::collections::HashMap;
 
@@ -14,36 +13,36 @@ use super::{Options, PageToken};
 use crate::reads::{get, pages};
 use crate::router::GroupReader;
 
-/// A hit, with what later pages must know of it.
+/// A hit, with the data that is needed to complete it and to create the next page token.
 #[derive(Debug, Clone)]
 pub(super) struct PageHit {
     pub(super) hit: pb::Hit,
     /// See `GroupHit.collapsed_by`.
     pub(super) collapsed_by: Bytes,
-    /// Its attributes and fields. They are only decoded if it fits on the page.
+    /// The encoded attributes and fields, which are only decoded if the hit fits on the page.
     pub(super) values: Values,
 }
 
-/// What a plan has found.
+/// The result of executing a plan.
 #[derive(Debug, Default)]
-pub(crate) struct Found {
+pub(crate) struct PlanResult {
     pub(super) hits: Vec<PageHit>,
-    /// There are as many hits as were wanted, so more may follow.
+    /// Whether there are `k` hits, so that another page may follow.
     pub(super) is_full: bool,
     /// See [`super::Plan::rejection`].
     pub(crate) rejection: Option<ApiError>,
-    /// All else.
+    /// The response, without its hits and page token.
     pub(super) response: pb::SearchResponse,
 }
 
-impl Found {
-    /// The page at `token`, with the first hits that fit into `room` bytes, which it lessens.
-    pub(crate) async fn page(
+impl PlanResult {
+    /// Builds the page at `token` from the hits that fit into `remaining_bytes`, and subtracts their size from it.
+    pub(crate) async fn into_page(
         self,
         reader: GroupReader<'_>,
         options: Options<'_>,
         token: PageToken,
-        room: &mut usize,
+        remaining_bytes: &mut usize,
     ) -> Result<pb::SearchResponse, ApiError> {
         let Self {
             mut hits,
@@ -51,36 +50,44 @@ impl Found {
             rejection,
             response,
         } = self;
+        if let Some(error) = rejection {
+            return Err(error);
+        }
+
         let mut bytes = 0;
-        let mut fitting = 0;
-        rejection.map_or(Ok(()), Err)?;
-        for some in hits.chunks_mut(get::LARGE_AT_ONCE) {
-            // Read only now: each group has sent many candidates that are no hits.
-            if options.include_thumbnail && bytes < *room {
-                Box::pin(add_thumbnails(reader, some)).await?;
+        let mut fitting_count = 0;
+        for batch in hits.chunks_mut(get::LARGE_IMAGE_BATCH_SIZE) {
+            // Thumbnails are read after the merge, because most candidates of each group do not become hits.
+            if options.include_thumbnail && bytes < *remaining_bytes {
+                Box::pin(add_thumbnails(reader, batch)).await?;
             }
-            for PageHit { hit, values, .. } in some {
-                if bytes > *room {
+            for PageHit { hit, values, .. } in batch {
+                if bytes > *remaining_bytes {
                     break;
                 }
                 bytes += pages::reserve_overhead(reader.context, values)?;
-                let (own, file) = own_and_file(values);
-                [hit.attributes, hit.file_attributes, hit.fields] =
-                    [own, file, scalars(reader.collection.schema(), values)].map(|all| options.select_attributes(all));
-                bytes += pages::bytes_of(hit);
-                fitting += usize::from(bytes <= *room);
+                let (attributes, file_attributes) = own_and_file(values);
+                hit.attributes = options.select_attributes(attributes);
+                hit.file_attributes = options.select_attributes(file_attributes);
+                hit.fields = options.select_attributes(scalars(reader.collection.schema(), values));
+
+                bytes += pages::encoded_size(hit);
+                if bytes <= *remaining_bytes {
+                    fitting_count += 1;
+                }
             }
         }
-        *room = room.saturating_sub(bytes);
-        let truncated = fitting < hits.len();
-        hits.truncate(fitting);
+
+        *remaining_bytes = remaining_bytes.saturating_sub(bytes);
+        let truncated = fitting_count < hits.len();
+        hits.truncate(fitting_count);
         let next_page_token = if is_full || truncated {
-            token.after(&hits)
+            token.next_token(&hits)
         } else {
             String::new()
         };
         Ok(pb::SearchResponse {
-            hits: hits.into_iter().map(|one| one.hit).collect(),
+            hits: hits.into_iter().map(|page_hit| page_hit.hit).collect(),
             next_page_token,
             truncated,
             ..response
@@ -89,7 +96,7 @@ impl Found {
 }
 
 async fn add_thumbnails(reader: GroupReader<'_>, hits: &mut [PageHit]) -> Result<(), ApiError> {
-    let ids: Vec<_> = hits.iter().map(|one| one.hit.id.clone()).collect();
+    let ids: Vec<_> = hits.iter().map(|page_hit| page_hit.hit.id.clone()).collect();
     let images = get::images(reader, &ids, &[THUMBNAIL]).await?.into_iter();
     let mut thumbnails: HashMap<_, _> = images
         .filter_map(|mut image| Some((image.id, image.values.remove(&THUMBNAIL)?)))

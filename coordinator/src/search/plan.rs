@@ -10,7 +10,7 @@ use omma_proto::internal::v1::{GetKeptCopiesRequest, GroupHit, GroupQuery, Knn, 
 use omma_proto::v1::{Filter, ParsedQuery, SearchTimings};
 
 use super::report::Report;
-use super::{Options, words};
+use super::{Options, keywords};
 use crate::router::{GroupReader, ScatterRequest};
 
 /// Everything that is needed to execute one query.
@@ -27,11 +27,11 @@ pub(crate) struct Plan {
     /// The words of the query that the model does not know.
     pub(crate) unknown_words: Vec<String>,
     /// The date and the negation that were parsed from the query text.
-    pub(super) reading: Option<ParsedQuery>,
+    pub(super) parsed_query: Option<ParsedQuery>,
     /// Why no model could encode the query text. The search fails with this error unless keyword search finds
     /// something.
     pub(super) rejection: Option<ApiError>,
-    /// The timings of the term that took longest to encode.
+    /// The timings of the target that took longest to encode.
     pub(super) timings: SearchTimings,
 }
 
@@ -41,7 +41,7 @@ impl Plan {
         self.stages
             .iter()
             .rev()
-            .fold(self.k, |wanted, stage| stage.depth(wanted))
+            .fold(self.k, |output_count, stage| stage.depth(output_count))
     }
 
     pub(super) fn first_retrieval(&self) -> Retrieval {
@@ -59,8 +59,8 @@ impl Plan {
         }
     }
 
-    /// Returns each signal of the fusion with its first input, which names the vector field that the query is compared
-    /// with.
+    /// Returns each signal of the fusion, with the k-NN retriever of its vector field.
+    // RENAME: vector_signals
     pub(crate) fn compared(&self) -> impl Iterator<Item = (&Signal, &Knn)> {
         let signals = self.query.fusion.iter().flat_map(|fusion| &fusion.signals);
         signals.filter_map(|signal| Some((signal, self.knn(signal.inputs.first()?.retriever)?)))
@@ -70,7 +70,7 @@ impl Plan {
     /// image.
     pub(super) fn kept_copy_requirements(&self) -> GetKeptCopiesRequest {
         GetKeptCopiesRequest {
-            words: words::of(self).cloned(),
+            words: keywords::from_plan(self).cloned(),
             field_ids: self.compared().map(|(_, knn)| knn.field_id).collect(),
             ..Default::default()
         }
@@ -98,9 +98,9 @@ pub(super) struct Retrieval {
 /// A step after the merge that reorders or drops hits. Stages never change scores.
 #[tonic::async_trait]
 pub(super) trait Stage: std::fmt::Debug + Send + Sync {
-    /// The number of hits that the stage needs in order to pass on `wanted` hits.
-    fn depth(&self, wanted: usize) -> usize {
-        wanted
+    /// Returns how many hits the stage needs in order to output `output_count` hits.
+    fn depth(&self, output_count: usize) -> usize {
+        output_count
     }
 
     /// The fields whose values the stage reads from [`GroupHit::values`].

@@ -1,4 +1,4 @@
-//! Turns a query into its plan.
+//! Validates a query and compiles it into a plan.
 
 use futures::future::join_all;
 use omma_common::error::{ApiError, Reason};
@@ -10,145 +10,148 @@ use omma_proto::v1 as pb;
 use omma_proto::v1::weighted_target::Target;
 use prost::Message;
 
-use super::choose::choose;
-use super::encode::{Encoded, TermEncoder};
+use super::encode::{EncodedQuery, QueryEncoder};
+use super::field_selection::select_fields;
+use super::keywords::{self, KeywordQuery};
 use super::plan::Stage;
 use super::stages::{Diversify, DropHidden, Verify};
-use super::words::{self, TextQuery};
-use super::{Plan, Threshold, reading, retrievers};
+use super::{Plan, Threshold, query_parser, retrievers};
 use crate::reads::hidden;
 use crate::router::GroupReader;
-use crate::validate::{self, QueryTerm, filter};
+use crate::validate::{self, QueryTarget, filter};
 
-/// The scale on which the score 1, which all images of a period have, is certain.
-const ALL_MATCH: ScoreScale = ScoreScale {
+/// The scale of a query that consists only of a date. All of its hits score 1, which maps to full relevance.
+const DATE_ONLY_SCALE: ScoreScale = ScoreScale {
     unrelated: 0.0,
     match_threshold: 0.1,
 };
 
-/// Checks a query and encodes its terms. `path` is its place in the request.
+/// Validates a query, encodes its targets, and builds its plan. `path` is the query's location in the request.
 pub(crate) async fn plan(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Plan, ApiError> {
-    let mut terms = validate::terms(path, query, &reader.context.coordinator.limits)?;
-    let (reading, period) = reading::parse_terms(&mut terms, query.parse_dates);
+    let mut targets = validate::targets(path, query, &reader.context.coordinator.limits)?;
+    let (parsed_query, date_filter) = query_parser::parse_targets(&mut targets, query.parse_dates);
     let text_weight = validate::text_weight(&format!("{path}.text_weight"), query.text_weight)?;
-    // Scans and screenshots have no time of taking, and IMG_2019 may have another.
-    let written = reading
+
+    // Also accept the date as keywords: scans and screenshots have no capture time, and "2019" may mean IMG_2019.
+    let date_keyword_filter = parsed_query
         .iter()
         .filter(|_| text_weight > 0.0)
-        .filter_map(reading::as_written);
-    let written = written.map(|date| any_has_words(&words::searched(reader.collection), date));
-    let period = period.map(|taken| any_of(written.chain([taken])));
-    let mut plan = of_terms(reader, path, query, terms, period, text_weight).await?;
-    plan.reading = reading;
+        .filter_map(query_parser::date_keywords)
+        .map(|date| any_has_words(&keywords::searched_attributes(reader.collection), date));
+    let date_filter = date_filter.map(|time_filter| any_of(date_keyword_filter.chain([time_filter])));
+
+    let mut plan = build_plan(reader, path, query, targets, date_filter, text_weight).await?;
+    plan.parsed_query = parsed_query;
 
     let requirements = plan.kept_copy_requirements();
     plan.query.filter = Box::pin(hidden::resolve(reader, plan.query.filter.take(), &requirements)).await?;
     Ok(plan)
 }
 
-/// As [`plan`], but only what pictures show counts. What a query means must not depend on the images of the moment if
-/// it is stored.
-pub(crate) async fn plan_literally(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Plan, ApiError> {
-    of_terms(
-        reader,
-        path,
-        query,
-        validate::terms(path, query, &reader.context.coordinator.limits)?,
-        None,
-        0.0,
-    )
-    .await
-}
-
-/// `period`: the filter that some of its words have become. Without it, there are `terms`.
-async fn of_terms(
+/// Builds a plan for semantic search only, without date parsing, keyword search or lookups of kept copies.
+/// Subscriptions use it, because a stored query must not depend on the collection's current contents.
+pub(crate) async fn plan_semantic_only(
     reader: GroupReader<'_>,
     path: &str,
     query: &pb::Query,
-    terms: Vec<QueryTerm>,
-    period: Option<pb::Filter>,
+) -> Result<Plan, ApiError> {
+    let targets = validate::targets(path, query, &reader.context.coordinator.limits)?;
+    build_plan(reader, path, query, targets, None, 0.0).await
+}
+
+/// Builds the plan for validated `targets`, which may only be empty if a `date_filter` was parsed from the query text.
+async fn build_plan(
+    reader: GroupReader<'_>,
+    path: &str,
+    query: &pb::Query,
+    targets: Vec<QueryTarget>,
+    date_filter: Option<pb::Filter>,
     text_weight: f32,
 ) -> Result<Plan, ApiError> {
     let limits = &reader.context.coordinator.limits;
-    let at = |name: &str| format!("{path}.{name}");
-    let filter = read_filter(reader, &at("filter"), query)?;
-    let k = validate::k(&at("k"), query.k, limits)?;
-    let min_score = validate::min_score(&at("min_score"), query.min_score)?;
-    let min_relevance = validate::min_relevance(&at("min_relevance"), query.min_relevance)?;
-    let accuracy = validate::accuracy(&at("accuracy"), query.accuracy)?;
-    let diversity = validate::diversity(&at("diversity"), query.diversity)?;
-    let collapse = collapse(reader, path, query)?;
+    let field_path = |name: &str| format!("{path}.{name}");
+    let filter = validate_filter(reader, &field_path("filter"), query)?;
+    let k = validate::k(&field_path("k"), query.k, limits)?;
+    let min_score = validate::min_score(&field_path("min_score"), query.min_score)?;
+    let min_relevance = validate::min_relevance(&field_path("min_relevance"), query.min_relevance)?;
+    let accuracy = validate::accuracy(&field_path("accuracy"), query.accuracy)?;
+    let diversity = validate::diversity(&field_path("diversity"), query.diversity)?;
+    let collapse = validate_grouping(reader, path, query)?;
+
     let drop_hidden = DropHidden::new(query.include_hidden, filter.as_ref()).map(boxed);
-    let filter = [filter, period.clone()]
+    let filter = [filter, date_filter.clone()]
         .into_iter()
         .flatten()
-        .reduce(|own, period| all_of([own, period]));
-    if let ([], Some(period)) = (&terms[..], &period) {
-        let all = GroupQuery {
+        .reduce(|query_filter, date_filter| all_of([query_filter, date_filter]));
+    if targets.is_empty()
+        && let Some(date_filter) = &date_filter
+    {
+        let date_query = GroupQuery {
             filter,
             collapse,
-            ..plan::single(plan::condition(period.clone()), 0)
+            ..plan::single(plan::condition(date_filter.clone()), 0)
         };
         return Ok(Plan {
-            query: all,
+            query: date_query,
             k,
-            scale: Some(ALL_MATCH),
+            scale: Some(DATE_ONLY_SCALE),
             stages: drop_hidden.into_iter().collect(),
             ..Plan::default()
         });
     }
-    // Words find no more with regions, and their calibration is that of whole pictures.
+
+    // Regions do not improve text queries, and text scores are calibrated on whole images.
     let with_regions = !query.without_regions
-        && terms
+        && targets
             .iter()
-            .any(|term| term.weight > 0.0 && !matches!(term.target, Target::Text(_)));
-    let takes_words = |field: FieldView| {
+            .any(|target| target.weight > 0.0 && !matches!(target.input, Target::Text(_)));
+    let supports_text = |field: FieldView| {
         reader
             .context
             .cluster()
             .traits(field)
             .is_none_or(|traits| traits.supports_text)
     };
-    let fields = choose(path, reader.collection, &query.fields, &terms, takes_words)?;
-    let encoded = encode(reader, path, &fields, &terms, with_regions).await;
-    let common: Vec<_> = encoded
+    let fields = select_fields(path, reader.collection, &query.fields, &targets, supports_text)?;
+    let encodings = encode(reader, path, &fields, &targets, with_regions).await;
+
+    let common_words: Vec<_> = encodings
         .iter()
         .flatten()
-        .flat_map(|one| &one.notes.common_words)
+        .flat_map(|encoding| &encoding.details.common_words)
         .cloned()
         .collect();
-    let words = TextQuery::new(reader.collection, &terms, &common, text_weight);
-    let (mut plan, encoded) = with_words(encoded, words, &terms, with_regions)?;
+    let keyword_query = KeywordQuery::new(reader.collection, &targets, &common_words, text_weight);
+    let (mut plan, encodings) = hybrid_plan(encodings, keyword_query, &targets, with_regions)?;
     if plan.query.retrievers.is_empty() {
         return Ok(plan);
     }
-    let own_image = |term: &QueryTerm| {
-        if let Target::ImageId(id) = &term.target {
-            Some(id.clone())
-        } else {
-            None
-        }
+
+    let stored_image_id = |target: &QueryTarget| match &target.input {
+        Target::ImageId(id) => Some(id.clone()),
+        _ => None,
     };
     plan.query = GroupQuery {
         filter,
         collapse,
         accuracy,
-        excluded_ids: terms.iter().filter_map(own_image).collect(),
+        excluded_ids: targets.iter().filter_map(stored_image_id).collect(),
         treat_as_unseen: query.treat_as_unseen,
         ..plan.query
     };
-    let has_box = terms.iter().any(|term| term.crop.is_some());
-    let verify = encoded
+
+    let has_box = targets.iter().any(|target| target.crop.is_some());
+    let verify = encodings
         .first()
-        .and_then(|_| Verify::new(&mut plan.query, &encoded, with_regions, has_box));
+        .and_then(|_| Verify::new(&mut plan.query, &encodings, with_regions, has_box));
     let threshold = Threshold::new(min_score, min_relevance, plan.scale).ok_or_else(|| {
         ApiError::bad_field(
             Reason::NotCalibrated,
-            at("min_relevance"),
+            field_path("min_relevance"),
             "cannot be used: the model is not calibrated for such a query",
         )
     })?;
-    let diversify = Diversify::new(encoded.first().map_or(fields[0].0, |first| first.field), k, diversity);
+    let diversify = Diversify::new(encodings.first().map_or(fields[0].0, |first| first.field), k, diversity);
     let stages = [
         drop_hidden,
         verify.map(boxed),
@@ -162,79 +165,83 @@ async fn of_terms(
     })
 }
 
-fn read_filter(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Option<pb::Filter>, ApiError> {
+fn validate_filter(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Option<pb::Filter>, ApiError> {
     let Some(filter) = filter::read(path, query.filter.as_ref())? else {
         return Ok(None);
     };
-    // Its parameters can make it much larger than its message.
+    // Substituting parameters can make the filter much larger than the request.
     reader
         .context
         .memory
-        .reserve(filter.encoded_len() + filter::listed(&filter) * size_of::<pb::AttributeValue>())?;
+        .reserve(filter.encoded_len() + filter::list_value_count(&filter) * size_of::<pb::AttributeValue>())?;
     Ok(Some(filter))
 }
 
-/// The retrievers of what the models have made of the `terms`, and of their `words`; none if nothing is left to search
-/// for.
-fn with_words<'a>(
-    encoded: Result<Vec<Encoded<'a>>, ApiError>,
-    words: Option<TextQuery>,
-    terms: &[QueryTerm],
+/// Combines the semantic and keyword retrievers into a hybrid plan. Falls back to keyword search if no model
+/// understands the text. Also returns the encodings that the plan uses. The plan has no retrievers if nothing can be
+/// searched.
+fn hybrid_plan<'a>(
+    encodings: Result<Vec<EncodedQuery<'a>>, ApiError>,
+    keyword_query: Option<KeywordQuery>,
+    targets: &[QueryTarget],
     with_regions: bool,
-) -> Result<(Plan, Vec<Encoded<'a>>), ApiError> {
-    const WORDS_NOT_TAKEN: [Reason; 3] = [Reason::NoEncoder, Reason::VectorSpaceMismatch, Reason::InvalidArgument];
-    let encoded = match encoded {
-        Ok(encoded) => encoded,
+) -> Result<(Plan, Vec<EncodedQuery<'a>>), ApiError> {
+    const TEXT_UNSUPPORTED_REASONS: [Reason; 3] =
+        [Reason::NoEncoder, Reason::VectorSpaceMismatch, Reason::InvalidArgument];
+
+    let encodings = match encodings {
+        Ok(encodings) => encodings,
         Err(rejection) => {
-            let are_texts = terms
+            let is_text_only = targets
                 .iter()
-                .all(|term| matches!(term.target, Target::Text(_)) && term.weight > 0.0);
-            let Some(words) = words.filter(|_| are_texts && WORDS_NOT_TAKEN.contains(&rejection.reason)) else {
+                .all(|target| matches!(target.input, Target::Text(_)) && target.weight > 0.0);
+            let Some(keyword_query) =
+                keyword_query.filter(|_| is_text_only && TEXT_UNSUPPORTED_REASONS.contains(&rejection.reason))
+            else {
                 return Err(rejection);
             };
-            return Ok((
-                Plan {
-                    rejection: Some(rejection),
-                    ..words.alone()
-                },
-                Vec::new(),
-            ));
+            let plan = Plan {
+                rejection: Some(rejection),
+                ..keyword_query.into_plan()
+            };
+            return Ok((plan, Vec::new()));
         }
     };
-    let mut plan = retrievers::of(&encoded, with_regions);
-    if encoded.iter().all(Encoded::is_unknown) {
-        let alone = words.map(TextQuery::alone).unwrap_or_default();
-        return Ok((
-            Plan {
-                unknown_words: plan.unknown_words,
-                timings: plan.timings,
-                ..alone
-            },
-            Vec::new(),
-        ));
+
+    let mut plan = retrievers::semantic_plan(&encodings, with_regions);
+    if encodings.iter().all(EncodedQuery::is_unknown) {
+        let keyword_plan = Plan {
+            unknown_words: plan.unknown_words,
+            timings: plan.timings,
+            ..keyword_query.map(KeywordQuery::into_plan).unwrap_or_default()
+        };
+        return Ok((keyword_plan, Vec::new()));
     }
-    words.into_iter().for_each(|words| words.add_to(&mut plan));
-    Ok((plan, encoded))
+
+    if let Some(keyword_query) = keyword_query {
+        keyword_query.add_to(&mut plan);
+    }
+    Ok((plan, encodings))
 }
 
-fn collapse(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Option<Collapse>, ApiError> {
-    let by = validate::group_by(
+fn validate_grouping(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Option<Collapse>, ApiError> {
+    let group_by = validate::group_by(
         &format!("{path}.group_by"),
         query.group_by.clone(),
         &reader.context.coordinator.limits,
     )?;
-    match (query.collapse_duplicates, by) {
+    match (query.collapse_duplicates, group_by) {
         (true, Some(_)) => Err(ApiError::field(
             format!("{path}.collapse_duplicates"),
             "cannot be combined with group_by",
         )),
-        (true, None) => Ok(Some(one_of_each_group())),
-        (false, by) => Ok(by.map(|pb::GroupBy { attribute, max_hits }| Collapse { attribute, max_hits })),
+        (true, None) => Ok(Some(collapse_by_duplicate_group())),
+        (false, group_by) => Ok(group_by.map(|pb::GroupBy { attribute, max_hits }| Collapse { attribute, max_hits })),
     }
 }
 
-/// See `Query.collapse_duplicates`.
-pub(super) fn one_of_each_group() -> Collapse {
+/// Returns the grouping that keeps one hit of each duplicate group. See `Query.collapse_duplicates`.
+pub(super) fn collapse_by_duplicate_group() -> Collapse {
     Collapse {
         attribute: duplicates::state::GROUP.to_owned(),
         max_hits: 1,
@@ -245,36 +252,32 @@ pub(super) fn boxed(stage: impl Stage + 'static) -> Box<dyn Stage> {
     Box::new(stage)
 }
 
-/// The query for each of the `fields` that can make something of it; at least one.
+/// Encodes the query for each of `fields`. Returns at least one encoding.
 async fn encode<'a>(
     reader: GroupReader<'a>,
     path: &str,
     fields: &[(FieldView<'a>, f32)],
-    terms: &[QueryTerm],
+    targets: &[QueryTarget],
     with_regions: bool,
-) -> Result<Vec<Encoded<'a>>, ApiError> {
+) -> Result<Vec<EncodedQuery<'a>>, ApiError> {
     let encoders: Vec<_> = fields
         .iter()
-        .map(|&(field, weight)| TermEncoder {
+        .map(|&(field, weight)| QueryEncoder {
             reader,
             field,
             weight,
             with_regions,
         })
         .collect();
-    let mut encoded = join_all(
-        encoders
-            .iter()
-            .map(|encoder| encoder.encode(path, terms))
-            .collect::<Vec<_>>(),
-    )
-    .await;
-    // A model that knows none of the words is left out, like one that takes no words.
-    if encoded.iter().flatten().any(|one| !one.is_unknown()) {
-        encoded.retain(|one| {
-            !one.as_ref()
-                .map_or_else(|error| error.reason == Reason::InvalidArgument, Encoded::is_unknown)
+    let pending: Vec<_> = encoders.iter().map(|encoder| encoder.encode(path, targets)).collect();
+    let mut encodings = join_all(pending).await;
+
+    // If any model understands the query, skip those that know none of its words or have no text encoder.
+    if encodings.iter().flatten().any(|encoding| !encoding.is_unknown()) {
+        encodings.retain(|result| match result {
+            Ok(encoding) => !encoding.is_unknown(),
+            Err(error) => error.reason != Reason::InvalidArgument,
         });
     }
-    encoded.into_iter().collect()
+    encodings.into_iter().collect()
 }

@@ -1,4 +1,4 @@
-//! Recommends images: clusters the likes into interests, searches for each of them, and lets them take turns.
+//! Recommends images: clusters the liked images into interests, searches for each interest, and interleaves the hits.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -12,23 +12,24 @@ use omma_learn::{Interest, nearest_neighbor};
 use omma_proto::internal::v1::{Calibration, GetKeptCopiesRequest, GroupQuery, ScoreScale};
 use omma_proto::v1 as pb;
 
-use super::page::{Found, PageHit};
+use super::combine::{self, WeightedEmbedding};
+use super::page::{PageHit, PlanResult};
 use super::planner::boxed;
-use super::stages::{Diversify, DropHidden, HubsLast};
-use super::terms::{self, Term};
+use super::stages::{DemoteHubs, Diversify, DropHidden};
 use super::{Options, PageToken, Plan, execute};
 use crate::reads::{get, hidden};
 use crate::router::GroupReader;
-use crate::search::planner::one_of_each_group;
+use crate::search::planner::collapse_by_duplicate_group;
 use crate::validate::{self, filter};
 
-/// Most interests, each of which is a search.
+/// The maximum number of interests. Each one costs a search.
 const MAX_INTERESTS: usize = 16;
-/// The weight of an interest's dislikes, if that of its likes is 1.
+/// The weight of an interest's dislikes, relative to its likes.
 const DISLIKE_WEIGHT: f32 = 0.5;
-/// Images, and the embedding of each.
+
+/// Image IDs and their embeddings, in the same order.
 #[derive(Default)]
-struct Embedded {
+struct ImageEmbeddings {
     ids: Vec<String>,
     embeddings: Vec<Vec<f32>>,
 }
@@ -42,7 +43,7 @@ pub(crate) async fn recommend(
         &request.attribute_names,
         request.include_thumbnail,
     )?;
-    check_history(request)?;
+    validate_history(request)?;
     let name = if request.field.is_empty() {
         &reader.collection.entry.default_field
     } else {
@@ -53,41 +54,43 @@ pub(crate) async fn recommend(
     let k = validate::k("k", request.k, &reader.context.coordinator.limits)?;
     let filter = filter::read("filter", request.filter.as_ref())?;
     let diversity = validate::diversity("diversity", request.diversity)?;
-    let same = pb::Query {
+    let token_query = pb::Query {
         filter: filter.clone(),
         collapse_duplicates: request.collapse_duplicates,
         ..Default::default()
     };
-    let token = PageToken::first(&request.collection, reader.collection, &same)
-        .at(&request.page_token, &reader.context.coordinator.limits)?;
+    let token = PageToken::first(&request.collection, reader.collection, &token_query)
+        .resume(&request.page_token, &reader.context.coordinator.limits)?;
 
     let kept_copy_requirements = GetKeptCopiesRequest {
         field_ids: vec![field.id],
         ..Default::default()
     };
     let filter = Box::pin(hidden::resolve(reader, filter, &kept_copy_requirements)).await?;
+
     let (likes, dislikes, unknown_ids) = read_history(reader, field, request).await?;
     let likes = Arc::new(likes);
     let calibration = reader.context.cluster().calibration(field);
-    let clustered = Arc::clone(&likes);
-    let (interests, aims) = reader
+    let shared_likes = Arc::clone(&likes);
+    let (interests, queries) = reader
         .context
-        .compute(move || interests(&clustered, &dislikes, k, calibration))
+        .compute(move || build_interests(&shared_likes, &dislikes, k, calibration))
         .await?;
-    let plan = |(embedding, scale): Aim| {
+
+    let build_plan = |(embedding, scale): InterestQuery| {
         let query = GroupQuery {
             filter: filter.clone(),
-            collapse: request.collapse_duplicates.then(one_of_each_group),
+            collapse: request.collapse_duplicates.then(collapse_by_duplicate_group),
             excluded_ids: request.likes.iter().chain(&request.dislikes).cloned().collect(),
             shown: token.shown.clone(),
             ..plan::single(plan::knn(field.id, to_bytes(&embedding)), 0)
         };
-        // Interests may share hits, so each brings more than its share.
+        // Interests may have hits in common, so each one retrieves at least `k` hits.
         let (k, stage) = match Diversify::new(field, k, diversity) {
             Some(stage) => (k, boxed(stage)),
             None => (
-                k.max(HubsLast::NEIGHBORHOOD),
-                boxed(HubsLast {
+                k.max(DemoteHubs::NEIGHBORHOOD),
+                boxed(DemoteHubs {
                     field: field.name.clone(),
                 }),
             ),
@@ -101,24 +104,23 @@ pub(crate) async fn recommend(
             ..Plan::default()
         }
     };
-    let plans: Vec<_> = aims.into_iter().map(plan).collect();
-    let mut found = Box::pin(execute(reader, &plans, options)).await?;
-    let hits = take_turns(
-        &interests,
-        found
-            .iter_mut()
-            .map(|response| std::mem::take(&mut response.hits))
-            .collect(),
-        k,
-    );
-    let hits = Box::pin(explained(reader, field, &likes, hits)).await?;
-    let found = Found {
+    let plans: Vec<_> = queries.into_iter().map(build_plan).collect();
+    let mut results = Box::pin(execute(reader, &plans, options)).await?;
+
+    let hits_by_interest = results
+        .iter_mut()
+        .map(|result| std::mem::take(&mut result.hits))
+        .collect();
+    let hits = interleave_hits(&interests, hits_by_interest, k);
+    let hits = Box::pin(add_seed_ids(reader, field, &likes, hits)).await?;
+    let result = PlanResult {
         is_full: hits.len() == k,
         hits,
-        ..found.pop().unwrap_or_default()
+        ..results.pop().unwrap_or_default()
     };
-    let mut room = MAX_PAGE_BYTES - unknown_ids.iter().map(String::len).sum::<usize>();
-    let page = found.page(reader, options, token, &mut room).await?;
+
+    let mut remaining_bytes = MAX_PAGE_BYTES - unknown_ids.iter().map(String::len).sum::<usize>();
+    let page = result.into_page(reader, options, token, &mut remaining_bytes).await?;
     Ok(pb::RecommendResponse {
         hits: page.hits,
         unknown_ids,
@@ -131,7 +133,7 @@ pub(crate) async fn recommend(
     })
 }
 
-fn check_history(request: &pb::RecommendRequest) -> Result<(), ApiError> {
+fn validate_history(request: &pb::RecommendRequest) -> Result<(), ApiError> {
     validate::count("likes", request.likes.len(), "ids", MAX_IDS)?;
     validate::at_most(
         "dislikes",
@@ -141,142 +143,150 @@ fn check_history(request: &pb::RecommendRequest) -> Result<(), ApiError> {
         MAX_IDS,
     )?;
     for (field, ids) in [("likes", &request.likes), ("dislikes", &request.dislikes)] {
-        ids.iter()
-            .enumerate()
-            .try_for_each(|(i, id)| validate::image_id(&format!("{field}[{i}]"), id))?;
+        for (i, id) in ids.iter().enumerate() {
+            validate::image_id(&format!("{field}[{i}]"), id)?;
+        }
     }
-    let liked: HashSet<&String> = request.likes.iter().collect();
-    match request.dislikes.iter().position(|id| liked.contains(id)) {
+
+    let liked_ids: HashSet<&String> = request.likes.iter().collect();
+    match request.dislikes.iter().position(|id| liked_ids.contains(id)) {
         Some(i) => Err(ApiError::field(format!("dislikes[{i}]"), "is among the likes, too")),
         None => Ok(()),
     }
 }
 
-/// The likes, the dislikes, and the ids that are neither because they have no embedding.
+/// Reads the embeddings of the likes and the dislikes. Also returns the IDs that have no embedding.
 async fn read_history(
     reader: GroupReader<'_>,
     field: FieldView<'_>,
     request: &pb::RecommendRequest,
-) -> Result<(Embedded, Embedded, Vec<String>), ApiError> {
-    let all: BTreeSet<&String> = request.likes.iter().chain(&request.dislikes).collect();
-    let mut known = get::embeddings(reader, field, &all.iter().copied().cloned().collect::<Vec<_>>()).await?;
-    let unknown = all.into_iter().filter(|id| !known.contains_key(*id)).cloned().collect();
+) -> Result<(ImageEmbeddings, ImageEmbeddings, Vec<String>), ApiError> {
+    let all_ids: BTreeSet<&String> = request.likes.iter().chain(&request.dislikes).collect();
+    let mut embeddings_by_id =
+        get::embeddings(reader, field, &all_ids.iter().copied().cloned().collect::<Vec<_>>()).await?;
+    let unknown_ids = all_ids
+        .into_iter()
+        .filter(|id| !embeddings_by_id.contains_key(*id))
+        .cloned()
+        .collect();
     let [likes, dislikes] = [&request.likes, &request.dislikes].map(|ids| {
-        let (ids, embeddings) = ids.iter().filter_map(|id| known.remove_entry(id)).unzip();
-        Embedded { ids, embeddings }
+        let (ids, embeddings) = ids.iter().filter_map(|id| embeddings_by_id.remove_entry(id)).unzip();
+        ImageEmbeddings { ids, embeddings }
     });
+
     if likes.ids.is_empty() {
-        let text = format!(
-            "none of the likes is an image with the field {:?}, not even {:?}",
+        let message = format!(
+            "none of the likes is an image with the field {:?}; the first is {:?}",
             field.name, request.likes[0]
         );
-        return Err(ApiError::new(Reason::ImageNotFound, text));
+        return Err(ApiError::new(Reason::ImageNotFound, message));
     }
-    Ok((likes, dislikes, unknown))
+    Ok((likes, dislikes, unknown_ids))
 }
 
-/// The embedding that is searched for, and what its scores mean.
-type Aim = (Vec<f32>, Option<ScoreScale>);
+/// The embedding to search for an interest, and the scale of its scores.
+type InterestQuery = (Vec<f32>, Option<ScoreScale>);
 
-/// Up to `k` interests, and the aim of each. Pure.
-fn interests(likes: &Embedded, dislikes: &Embedded, k: usize, calibration: Calibration) -> (Vec<Interest>, Vec<Aim>) {
+/// Clusters the likes into at most `k` interests, and returns them with the query for each.
+fn build_interests(
+    likes: &ImageEmbeddings,
+    dislikes: &ImageEmbeddings,
+    k: usize,
+    calibration: Calibration,
+) -> (Vec<Interest>, Vec<InterestQuery>) {
     let scale = calibration.images;
     let dimension = likes.embeddings[0].len();
-    // Two kinds of fruit are alike, too, and still two interests.
-    let same = scale.map(|scale| 1.0 - (1.0 - scale.match_threshold) / 4.0);
-    let interests = omma_learn::cluster_interests(&likes.embeddings, MAX_INTERESTS.min(k), same);
-    let term = |mut embedding: Vec<f32>, weight| {
-        normalise(&mut embedding, dimension).ok().map(|()| Term {
+    // This is stricter than the match threshold: two kinds of fruit match each other, but are separate interests.
+    let merge_threshold = scale.map(|scale| 1.0 - (1.0 - scale.match_threshold) / 4.0);
+    let interests = omma_learn::cluster_interests(&likes.embeddings, MAX_INTERESTS.min(k), merge_threshold);
+
+    let to_target = |mut embedding: Vec<f32>, weight| {
+        normalise(&mut embedding, dimension).ok().map(|()| WeightedEmbedding {
             embedding,
             weight,
             is_text: false,
         })
     };
-    // A dislike that resembles no like says nothing about them.
+    // Each dislike applies to the interest of its nearest like, and is ignored if it resembles none.
     let is_related =
         |(_, score): &(usize, f32)| scale.is_none_or(|scale| 2.0 * score > scale.unrelated + scale.match_threshold);
     let nearest_like =
         |dislike: &Vec<f32>| nearest_neighbor(likes.embeddings.iter().map(Vec::as_slice), dislike).filter(is_related);
     let nearest_likes: Vec<_> = dislikes.embeddings.iter().map(nearest_like).collect();
-    let aim = |interest: &Interest| {
-        let mut avoided = vec![0.0; dimension];
-        for at in (0..nearest_likes.len())
-            .filter(|at| nearest_likes[*at].is_some_and(|(like, _)| interest.likes.contains(&like)))
-        {
-            avoided
-                .iter_mut()
-                .zip(&dislikes.embeddings[at])
-                .for_each(|(sum, number)| *sum += number);
+
+    let build_query = |interest: &Interest| {
+        let mut dislike_sum = vec![0.0; dimension];
+        for (dislike, nearest_like) in dislikes.embeddings.iter().zip(&nearest_likes) {
+            if nearest_like.is_some_and(|(like, _)| interest.likes.contains(&like)) {
+                for (sum, component) in dislike_sum.iter_mut().zip(dislike) {
+                    *sum += component;
+                }
+            }
         }
-        let terms: Vec<_> = term(interest.embedding_sum.clone(), 1.0)
+
+        let targets: Vec<_> = to_target(interest.embedding_sum.clone(), 1.0)
             .into_iter()
-            .chain(term(avoided, -DISLIKE_WEIGHT))
+            .chain(to_target(dislike_sum, -DISLIKE_WEIGHT))
             .collect();
-        let first = || (likes.embeddings[interest.likes[0]].clone(), scale);
-        terms::sum(&terms, calibration, dimension).unwrap_or_else(first)
+        let first_like = || (likes.embeddings[interest.likes[0]].clone(), scale);
+        combine::weighted_sum(&targets, calibration, dimension).unwrap_or_else(first_like)
     };
-    let aims = interests.iter().map(aim).collect();
-    (interests, aims)
+    let queries = interests.iter().map(build_query).collect();
+    (interests, queries)
 }
 
-/// Up to `k` different ones of the hits that were `found` for each interest. Each comes with its interest.
-fn take_turns(interests: &[Interest], found: Vec<Vec<PageHit>>, k: usize) -> Vec<(&Interest, PageHit)> {
-    let mut seen = HashSet::new();
-    let mut groups = Collapser::new(1);
+/// Picks up to `k` distinct hits, alternating between the interests according to their number of likes.
+fn interleave_hits(interests: &[Interest], hits_by_interest: Vec<Vec<PageHit>>, k: usize) -> Vec<(&Interest, PageHit)> {
+    let mut seen_ids = HashSet::new();
+    let mut collapser = Collapser::new(1);
     let weights: Vec<usize> = interests.iter().map(|interest| interest.likes.len()).collect();
-    let mut left: Vec<_> = found.into_iter().map(Vec::into_iter).collect();
+    let mut queues: Vec<_> = hits_by_interest.into_iter().map(Vec::into_iter).collect();
     let mut hits = Vec::new();
-    for turn in omma_learn::interleave_by_weight(&weights) {
-        if hits.len() == k || left.iter().all(|hits| hits.len() == 0) {
+
+    for index in omma_learn::interleave_by_weight(&weights) {
+        if hits.len() == k || queues.iter().all(|hits| hits.len() == 0) {
             break;
         }
-        let is_new = |one: &PageHit| seen.insert(one.hit.id.clone()) && groups.try_admit(&one.collapsed_by);
-        hits.extend(left[turn].find(is_new).map(|hit| (&interests[turn], hit)));
+        let is_new = |candidate: &PageHit| {
+            seen_ids.insert(candidate.hit.id.clone()) && collapser.try_admit(&candidate.collapsed_by)
+        };
+        if let Some(hit) = queues[index].find(is_new) {
+            hits.push((&interests[index], hit));
+        }
     }
     hits
 }
 
-/// Names the like of its interest that each hit is nearest to.
-async fn explained(
+/// Sets the `seed_id` of each hit to the most similar like of its interest.
+async fn add_seed_ids(
     reader: GroupReader<'_>,
     field: FieldView<'_>,
-    likes: &Arc<Embedded>,
+    likes: &Arc<ImageEmbeddings>,
     hits: Vec<(&Interest, PageHit)>,
 ) -> Result<Vec<PageHit>, ApiError> {
-    let unclear = hits
+    let ambiguous_ids: Vec<_> = hits
         .iter()
         .filter(|(interest, _)| interest.likes.len() > 1)
-        .map(|(_, one)| one.hit.id.clone());
-    let embeddings: HashMap<_, _> = get::embeddings(reader, field, &unclear.into_iter().collect::<Vec<_>>()).await?;
+        .map(|(_, page_hit)| page_hit.hit.id.clone())
+        .collect();
+    let embeddings: HashMap<_, _> = get::embeddings(reader, field, &ambiguous_ids).await?;
+
     let likes = likes.clone();
     let hits: Vec<_> = hits
         .into_iter()
         .map(|(interest, hit)| (interest.likes.clone(), hit))
         .collect();
-    let explain = move |(
-        own,
-        PageHit {
-            hit,
-            collapsed_by,
-            values,
-        },
-    ): (Vec<usize>, PageHit)| {
-        let candidates = own.iter().map(|at| likes.embeddings[*at].as_slice());
-        let best = embeddings
-            .get(&hit.id)
+    let add_seed_id = move |(like_indexes, mut page_hit): (Vec<usize>, PageHit)| {
+        let candidates = like_indexes.iter().map(|index| likes.embeddings[*index].as_slice());
+        let nearest = embeddings
+            .get(&page_hit.hit.id)
             .and_then(|embedding| nearest_neighbor(candidates, embedding))
-            .map_or(0, |(at, _)| at);
-        PageHit {
-            hit: pb::Hit {
-                seed_id: likes.ids[own[best]].clone(),
-                ..hit
-            },
-            collapsed_by,
-            values,
-        }
+            .map_or(0, |(position, _)| position);
+        page_hit.hit.seed_id.clone_from(&likes.ids[like_indexes[nearest]]);
+        page_hit
     };
     reader
         .context
-        .compute(move || hits.into_iter().map(explain).collect())
+        .compute(move || hits.into_iter().map(add_seed_id).collect())
         .await
 }

@@ -1,4 +1,4 @@
-//! Tracks what a search has learned about the shard groups: which ones failed, what they lack, and how long they took.
+//! Tracks the shard groups' part in a search: their failures, their missing field values and their latency.
 
 use std::time::Duration;
 
@@ -57,7 +57,7 @@ impl Report {
         }
         accept(group_count, &failures, self.allow_partial)?;
 
-        failures.retain(|(group, _)| self.failures.iter().all(|(known, _)| known != group));
+        failures.retain(|(group, _)| self.failures.iter().all(|(failed_group, _)| failed_group != group));
         self.failures.extend(failures);
         self.group_count = self.group_count.max(group_count).max(self.failures.len());
         Ok(responses)

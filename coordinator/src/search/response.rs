@@ -6,16 +6,16 @@ use omma_common::schema::{FieldView, Schema};
 use omma_proto::internal::v1::GroupHit;
 use omma_proto::v1 as pb;
 
-use super::page::{Found, PageHit};
+use super::page::{PageHit, PlanResult};
 use super::plan::Ranking;
 use super::report::Report;
-use super::{Options, Plan, relevance, words};
+use super::{Options, Plan, keywords, relevance};
 use crate::reads::{missing, unknown_attributes};
 use crate::router::GroupReader;
 use crate::validate::filter;
 
-/// Builds the result of `plan`. [`Found::page`] later adds attributes, thumbnails and the page token.
-pub(super) fn build(schema: Schema, plan: &Plan, ranking: Ranking, report: &Report, options: Options) -> Found {
+/// Builds the result of `plan`. [`PlanResult::into_page`] later adds attributes, thumbnails and the page token.
+pub(super) fn build(schema: Schema, plan: &Plan, ranking: Ranking, report: &Report, options: Options) -> PlanResult {
     let vector_fields: BTreeMap<u32, FieldView> = (0..plan.query.retrievers.len() as u32)
         .filter_map(|position| Some((position, schema.get(plan.knn(position)?.field_id)?)))
         .collect();
@@ -24,8 +24,8 @@ pub(super) fn build(schema: Schema, plan: &Plan, ranking: Ranking, report: &Repo
     let response = pb::SearchResponse {
         coverage: Some(report.coverage()),
         timings: Some(timings(plan, &ranking, report, options)),
-        unknown_words: words::unknown(plan, &ranking.hits),
-        parsed_query: plan.reading.clone(),
+        unknown_words: keywords::unmatched_unknown_words(plan, &ranking.hits),
+        parsed_query: plan.parsed_query.clone(),
         fields: compared_fields.map(|field| field.name.clone()).collect(),
         missing_counts: report
             .missing_counts
@@ -40,7 +40,7 @@ pub(super) fn build(schema: Schema, plan: &Plan, ranking: Ranking, report: &Repo
         let is_verified = ranking.verified.contains(&hit.id);
         page_hit(plan, &vector_fields, hit, is_verified)
     };
-    Found {
+    PlanResult {
         hits: ranking.hits.into_iter().map(to_page_hit).collect(),
         is_full,
         rejection,
@@ -57,7 +57,7 @@ fn fields_used<'a>(
     let grouped_by = plan.query.collapse.as_ref().map(|collapse| &collapse.attribute);
     let mut fields = missing::fields_used_by(schema, plan.query.filter.as_ref(), grouped_by);
     fields.extend(vector_fields.values());
-    if words::of(plan).is_some() {
+    if keywords::from_plan(plan).is_some() {
         fields.extend(schema.added().filter(|field| field.is_text()));
     }
     fields
@@ -107,34 +107,40 @@ fn timings(plan: &Plan, ranking: &Ranking, report: &Report, options: Options) ->
 
 /// For each filtered plan whose first page is empty, adds hints about misspelled or mistyped attributes to its
 /// response.
-pub(super) async fn explain_empty(reader: GroupReader<'_>, plans: &[Plan], results: &mut [Found]) {
-    let mut empty = Vec::new();
-    for (plan, found) in plans.iter().zip(results) {
+pub(super) async fn explain_empty(reader: GroupReader<'_>, plans: &[Plan], results: &mut [PlanResult]) {
+    let mut empty_results = Vec::new();
+    for (plan, result) in plans.iter().zip(results) {
         if let Some(filter) = &plan.query.filter
-            && found.hits.is_empty()
+            && result.hits.is_empty()
             && plan.query.shown.is_none()
         {
-            empty.push((filter, &mut found.response));
+            empty_results.push((filter, &mut result.response));
         }
     }
-    let filters: Vec<&pb::Filter> = empty.iter().map(|(filter, _)| *filter).collect();
+    let filters: Vec<&pb::Filter> = empty_results.iter().map(|(filter, _)| *filter).collect();
     let hints = unknown_attributes::hints(reader, &filters).await;
 
-    for (filter, response) in empty {
-        let mut required = filter::attributes(filter, false);
+    for (filter, response) in empty_results {
+        let mut required_attributes = filter::attributes(filter, false);
         // A parsed date adds conditions on all text attributes, which the caller did not name.
         if response
             .parsed_query
             .as_ref()
-            .is_some_and(|reading| !reading.filter.is_empty())
+            .is_some_and(|parsed_query| !parsed_query.filter.is_empty())
         {
-            for name in words::searched(reader.collection) {
-                required.remove(&name);
+            for name in keywords::searched_attributes(reader.collection) {
+                required_attributes.remove(&name);
             }
         }
 
-        let required_among = |names: &[String]| names.iter().filter(|name| required.contains(*name)).cloned().collect();
-        response.unknown_attributes = required_among(&hints.unknown);
-        response.mistyped_attributes = required_among(&hints.mistyped);
+        let keep_required = |names: &[String]| {
+            names
+                .iter()
+                .filter(|name| required_attributes.contains(*name))
+                .cloned()
+                .collect()
+        };
+        response.unknown_attributes = keep_required(&hints.unknown);
+        response.mistyped_attributes = keep_required(&hints.mistyped);
     }
 }

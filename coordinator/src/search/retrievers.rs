@@ -1,6 +1,7 @@
-//! Makes retrievers and their fusion of what each field has made of a query. Pure.
+//! Builds the vector retrievers of a query, and the fusion of their scores.
 //!
-//! The scores of two models have different ranges. So each is divided by the span of its scale, as in [`super::terms`].
+//! Different models have different score ranges, so each score is divided by the span of its scale, as in
+//! [`super::combine`].
 
 use bytes::Bytes;
 use omma_common::plan::{self, fusion};
@@ -9,27 +10,30 @@ use omma_proto::internal::v1::retriever::Kind;
 use omma_proto::internal::v1::{Fusion, GroupQuery, Retriever, ScoreScale, Signal};
 
 use super::Plan;
-use super::encode::{Encoded, slowest};
+use super::encode::{EncodedQuery, slowest_timings};
 
-/// The plan of a query, as far as its `encoded` terms decide it. There is at least one of them.
-pub(super) fn of(encoded: &[Encoded], with_regions: bool) -> Plan {
-    let notes = || encoded.iter().map(|one| &one.notes);
-    let mut unknown_words = notes()
+/// Builds the plan for semantic search from the query's encoding for each field. `encodings` must not be empty.
+pub(super) fn semantic_plan(encodings: &[EncodedQuery], with_regions: bool) -> Plan {
+    let details = || encodings.iter().map(|encoding| &encoding.details);
+    let mut unknown_words = details()
         .next()
         .map(|first| first.unknown_words.clone())
         .unwrap_or_default();
     // A word is unknown only if no model knows it.
-    unknown_words.retain(|word| notes().all(|notes| notes.unknown_words.contains(word)));
-    let timings = slowest(notes());
-    let boost = notes().find_map(|notes| notes.boost.clone());
+    unknown_words.retain(|word| details().all(|details| details.unknown_words.contains(word)));
+    let timings = slowest_timings(details());
+    let boost = details().find_map(|details| details.boost.clone());
 
-    let embedded: Vec<_> = encoded
+    let embeddings: Vec<_> = encodings
         .iter()
-        .filter_map(|one| Some((one, one.embedding.as_ref()?)))
+        .filter_map(|encoding| Some((encoding, encoding.embedding.as_ref()?)))
         .collect();
-    if let ([], Some(colors)) = (&embedded[..], &boost) {
+    // A query that consists only of colors has no embedding, and is a plain filter.
+    if embeddings.is_empty()
+        && let Some(colors) = &boost
+    {
         let query = plan::single(plan::condition(colors.clone()), 0);
-        let scale = encoded.iter().find_map(|one| one.scale);
+        let scale = encodings.iter().find_map(|encoding| encoding.scale);
         return Plan {
             query,
             scale,
@@ -38,26 +42,30 @@ pub(super) fn of(encoded: &[Encoded], with_regions: bool) -> Plan {
             ..Plan::default()
         };
     }
-    let (shares, scale) = shares(
-        &embedded
-            .iter()
-            .map(|(one, _)| (one.weight, one.scale))
-            .collect::<Vec<_>>(),
-    );
+
+    let fields: Vec<_> = embeddings
+        .iter()
+        .map(|(encoding, _)| (encoding.weight, encoding.scale))
+        .collect();
+    let (weights, scale) = fusion_weights(&fields);
     let mut query = GroupQuery::default();
     let mut fusion = Fusion::default();
-    for ((one, embedding), weight) in embedded.into_iter().zip(shares) {
-        let mut inputs = vec![fusion::whole(add_knn(&mut query, one.field, embedding))];
-        let regions = one.field.regions_field().filter(|_| with_regions);
-        inputs.extend(regions.map(|regions| fusion::of_regions(add_knn(&mut query, regions, embedding))));
+    for ((encoding, embedding), weight) in embeddings.into_iter().zip(weights) {
+        let mut inputs = vec![fusion::whole(add_knn(&mut query, encoding.field, embedding))];
+        if with_regions && let Some(regions) = encoding.field.regions_field() {
+            inputs.push(fusion::of_regions(add_knn(&mut query, regions, embedding)));
+        }
         fusion.signals.push(Signal {
             weight,
-            baseline: one.scale.map_or(0.0, |scale| scale.unrelated),
+            baseline: encoding.scale.map_or(0.0, |scale| scale.unrelated),
             inputs,
         });
     }
-    fusion.boost = boost.is_some().then_some(query.retrievers.len() as u32);
-    query.retrievers.extend(boost.map(plan::condition));
+    if let Some(boost) = boost {
+        fusion.boost = Some(query.retrievers.len() as u32);
+        query.retrievers.push(plan::condition(boost));
+    }
+
     Plan {
         query: GroupQuery {
             fusion: Some(fusion),
@@ -70,39 +78,45 @@ pub(super) fn of(encoded: &[Encoded], with_regions: bool) -> Plan {
     }
 }
 
-/// The position of the retriever of a field's nearest images, which is added unless the query has it.
+/// Adds a k-NN retriever for `field` unless the query already has one, and returns its position.
 pub(super) fn add_knn(query: &mut GroupQuery, field: FieldView, embedding: &Bytes) -> usize {
-    let is_it = |known: &Retriever| matches!(&known.kind, Some(Kind::Knn(knn)) if knn.field_id == field.id);
-    query.retrievers.iter().position(is_it).unwrap_or_else(|| {
+    let is_for_field =
+        |retriever: &Retriever| matches!(&retriever.kind, Some(Kind::Knn(knn)) if knn.field_id == field.id);
+    query.retrievers.iter().position(is_for_field).unwrap_or_else(|| {
         query.retrievers.push(plan::knn(field.id, embedding.clone()));
         query.retrievers.len() - 1
     })
 }
 
-/// The share of each field in the fused score, by its weight and its scale. Also the scale of that score, if all have
-/// one.
-fn shares(fields: &[(f32, Option<ScoreScale>)]) -> (Vec<f32>, Option<ScoreScale>) {
+/// Returns the normalized weight of each field in the fused score, given its requested weight and its scale. Also
+/// returns the scale of the fused score if all fields are calibrated.
+fn fusion_weights(fields: &[(f32, Option<ScoreScale>)]) -> (Vec<f32>, Option<ScoreScale>) {
     let scales: Option<Vec<ScoreScale>> = fields.iter().map(|(_, scale)| *scale).collect();
-    let span = |at: usize| {
+    let span = |index: usize| {
         scales
             .as_ref()
-            .map_or(1.0, |scales| scales[at].match_threshold - scales[at].unrelated)
+            .map_or(1.0, |scales| scales[index].match_threshold - scales[index].unrelated)
     };
     let factors: Vec<_> = fields
         .iter()
         .enumerate()
-        .map(|(at, (weight, _))| weight / span(at))
+        .map(|(index, (weight, _))| weight / span(index))
         .collect();
     let sum: f32 = factors.iter().sum();
-    let shares: Vec<_> = factors.iter().map(|factor| factor / sum).collect();
-    let mean = |scales: &[ScoreScale], of: fn(&ScoreScale) -> f32| {
-        scales.iter().zip(&shares).map(|(own, share)| share * of(own)).sum()
+    let weights: Vec<_> = factors.iter().map(|factor| factor / sum).collect();
+
+    let weighted_mean = |scales: &[ScoreScale], component: fn(&ScoreScale) -> f32| {
+        scales
+            .iter()
+            .zip(&weights)
+            .map(|(scale, weight)| weight * component(scale))
+            .sum()
     };
-    let scale = scales.map(|all| ScoreScale {
-        unrelated: mean(&all, |own| own.unrelated),
-        match_threshold: mean(&all, |own| own.match_threshold),
+    let scale = scales.map(|scales| ScoreScale {
+        unrelated: weighted_mean(&scales, |scale| scale.unrelated),
+        match_threshold: weighted_mean(&scales, |scale| scale.match_threshold),
     });
-    (shares, scale)
+    (weights, scale)
 }
 
 #[cfg(test)]
@@ -119,16 +133,19 @@ mod tests {
             unrelated: 0.5,
             match_threshold: 0.75,
         };
-        let (calibrated, scale) = shares(&[(1.0, Some(wide)), (1.0, Some(narrow))]);
+        let (weights, scale) = fusion_weights(&[(1.0, Some(wide)), (1.0, Some(narrow))]);
         assert_eq!(
-            calibrated
+            weights
                 .iter()
-                .map(|share| (share * 100.0).round())
+                .map(|weight| (weight * 100.0).round())
                 .collect::<Vec<_>>(),
             [25.0, 75.0]
         );
         assert!((scale.unwrap().unrelated - 0.375).abs() < 1e-6);
-        assert_eq!(shares(&[(1.0, Some(wide)), (1.0, None)]), (vec![0.5, 0.5], None));
-        assert_eq!(shares(&[(3.0, Some(narrow))]), (vec![1.0], Some(narrow)));
+        assert_eq!(
+            fusion_weights(&[(1.0, Some(wide)), (1.0, None)]),
+            (vec![0.5, 0.5], None)
+        );
+        assert_eq!(fusion_weights(&[(3.0, Some(narrow))]), (vec![1.0], Some(narrow)));
     }
 }

@@ -1,8 +1,8 @@
-//! The token of a search's next page. Pure.
+//! Page tokens for searches.
 //!
-//! Neither an offset nor a last score would do. The index is approximate, and each replica has its own graph, so the
-//! next search may find an image that belongs before the last hit, or miss one that was shown. Stages reorder hits,
-//! too. So a token names all hits so far, and the next page is the same search without them.
+//! An offset or a last score would not work. The index is approximate and each replica has a different graph, so the
+//! next search may find a new image that ranks above the last hit, or miss an earlier one. Stages also reorder hits. A
+//! token therefore lists all hits so far, and the next page repeats the search without them.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -18,99 +18,105 @@ use crate::cluster_map::Collection;
 use crate::config::Limits;
 use crate::validate;
 
-/// A page begins within so many times the most hits of one page. It costs as much as a search for all hits up to its
-/// end.
-const DEPTH_IN_PAGES: usize = 10;
-/// Most values of grouped hits that a token names.
-const MAX_VALUES: usize = 20_000;
+/// The maximum pagination depth, as a multiple of `--max-k`. A page costs as much as one search for all hits up to it.
+const MAX_PAGES: usize = 10;
+/// The maximum number of group values in the token of a grouped search.
+const MAX_GROUP_VALUES: usize = 20_000;
 const MAX_TOKEN_BYTES: usize = 256 << 10;
-/// So much of a picture tells it from another one that is sent by mistake.
-const HASHED_PICTURE_BYTES: usize = 64 << 10;
+/// Only this prefix of a query image is hashed, which is enough to detect that a different one was sent by mistake.
+const HASHED_IMAGE_BYTES: usize = 64 << 10;
 
-/// Where a search goes on. Whoever forges one only changes their own hits: the right to its collection is checked.
+/// The position in a paginated search. Tokens are not signed: access to the collection is checked for every page, so a
+/// forged token only affects the forger's results.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct PageToken {
     #[prost(uint64, tag = 1)]
     collection_uid: u64,
-    /// The fingerprint of what must be the same for all pages.
+    /// A fingerprint of the request fields that must be the same for all pages.
     #[prost(bytes, tag = 2)]
-    search: Vec<u8>,
-    /// Absent for the first page, and if it would be too large.
+    request_hash: Vec<u8>,
+    /// The hits of earlier pages. `None` for the first page, or if there were too many group values.
     #[prost(message, optional, tag = 3)]
     pub(crate) shown: Option<Shown>,
 }
 
 impl PageToken {
-    /// The collection of the first page; 0 if `text` is no token.
-    pub(crate) fn collection_of(text: &str) -> u64 {
+    /// Returns the collection UID in an encoded token, or 0 if the token is invalid.
+    pub(crate) fn parse_collection_uid(text: &str) -> u64 {
         Self::parse(text).map_or(0, |token| token.collection_uid)
     }
 
     fn parse(text: &str) -> Option<Self> {
-        let bytes = (text.len() <= MAX_TOKEN_BYTES)
-            .then(|| URL_SAFE_NO_PAD.decode(text))?
-            .ok()?;
+        if text.len() > MAX_TOKEN_BYTES {
+            return None;
+        }
+        let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
         Self::decode(Bytes::from(bytes)).ok()
     }
 
-    /// The beginning of a search in `collection`, which the request calls `name`.
+    /// Returns the token of the first page. `name` is the collection name or alias in the request.
+    // RENAME: first_page
     pub(crate) fn first(name: &str, collection: &Collection, query: &pb::Query) -> Self {
         let mut query = pb::Query {
             k: 0,
             accuracy: None,
             ..query.clone()
         };
-        if let Some(pb::query::Target::Image(picture)) = &mut query.target {
-            picture.truncate(HASHED_PICTURE_BYTES);
+        if let Some(pb::query::Target::Image(content)) = &mut query.target {
+            content.truncate(HASHED_IMAGE_BYTES);
         }
-        for term in &mut query.targets {
-            if let Some(pb::weighted_target::Target::Image(picture)) = &mut term.target {
-                picture.truncate(HASHED_PICTURE_BYTES);
+        for weighted_target in &mut query.targets {
+            if let Some(pb::weighted_target::Target::Image(content)) = &mut weighted_target.target {
+                content.truncate(HASHED_IMAGE_BYTES);
             }
         }
-        let search = pb::SearchRequest {
+
+        let request = pb::SearchRequest {
             collection: name.to_owned(),
             query: Some(query),
             ..Default::default()
         };
         Self {
             collection_uid: collection.entry.uid,
-            search: fingerprint(search.encode_to_vec()).into(),
+            request_hash: fingerprint(request.encode_to_vec()).into(),
             shown: None,
         }
     }
 
-    /// The place in this search that a request's `page_token` names.
-    pub(crate) fn at(self, text: &str, limits: &Limits) -> Result<Self, ApiError> {
+    /// Decodes the `page_token` of a request, and checks that it belongs to the same search as `self`.
+    pub(crate) fn resume(self, text: &str, limits: &Limits) -> Result<Self, ApiError> {
         if text.is_empty() {
             return Ok(self);
         }
+
         validate::bytes_at_most("page_token", text.len(), "search token bytes", MAX_TOKEN_BYTES)?;
         let token = Self::parse(text)
-            .filter(|token| (token.collection_uid, &token.search) == (self.collection_uid, &self.search));
+            .filter(|token| (token.collection_uid, &token.request_hash) == (self.collection_uid, &self.request_hash));
         let token = token.ok_or_else(|| {
             ApiError::field(
                 "page_token",
                 "is not from an earlier page with the same collection and query",
             )
         })?;
-        let most = DEPTH_IN_PAGES * limits.max_k;
+
+        let max_hits = MAX_PAGES * limits.max_k;
         if token
             .shown
             .as_ref()
-            .is_none_or(|shown| unpack(&shown.ids).len() >= most)
+            .is_none_or(|shown| unpack(&shown.ids).len() >= max_hits)
         {
             let problem = format!(
-                "leads beyond the first {most} hits, or {MAX_VALUES} values of grouped hits: narrow the search by a filter, or list the images"
+                "leads beyond the first {max_hits} hits, or {MAX_GROUP_VALUES} values of grouped hits: \
+                 narrow the search with a filter, or list the images"
             );
-            return Err(ApiError::field("page_token", problem).with_limit("hits of all pages", most));
+            return Err(ApiError::field("page_token", problem).with_limit("hits of all pages", max_hits));
         }
         Ok(token)
     }
 
-    /// The token of the page after this one, which has `hits`. Beyond the limits there is one, too, which is refused:
-    /// an empty one would say that there are no more hits.
-    pub(super) fn after(self, hits: &[PageHit]) -> String {
+    /// Returns the encoded token of the page after `hits`. At the pagination limit, it returns a token that will be
+    /// rejected, because an empty one would wrongly signal the end of the results.
+    pub(super) fn next_token(self, hits: &[PageHit]) -> String {
         let Shown { ids, values } = self.shown.unwrap_or_default();
         let mut ids = Vec::from(ids);
         let mut values = Vec::from(values);
@@ -118,7 +124,8 @@ impl PageToken {
             ids.extend(fingerprint(&hit.id));
             values.extend(collapsed_by);
         }
-        let shown = (unpack(&values).len() <= MAX_VALUES).then(|| Shown {
+
+        let shown = (unpack(&values).len() <= MAX_GROUP_VALUES).then(|| Shown {
             ids: ids.into(),
             values: values.into(),
         });
@@ -134,10 +141,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_limit_of_pages_is_an_error_and_not_their_end() {
+    fn exceeding_the_pagination_limit_is_an_error() {
         let first = PageToken {
             collection_uid: 7,
-            search: vec![1],
+            request_hash: vec![1],
             shown: None,
         };
         let limits = Limits::default();
@@ -151,14 +158,14 @@ mod tests {
                 };
                 limits.max_k
             ];
-            let last = (0..pages).fold(String::new(), |text, _| {
-                first.clone().at(&text, &limits).unwrap().after(&hits)
+            let last_token = (0..pages).fold(String::new(), |text, _| {
+                first.clone().resume(&text, &limits).unwrap().next_token(&hits)
             });
-            assert_eq!(PageToken::collection_of(&last), 7);
+            assert_eq!(PageToken::parse_collection_uid(&last_token), 7);
             assert!(
                 first
                     .clone()
-                    .at(&last, &limits)
+                    .resume(&last_token, &limits)
                     .unwrap_err()
                     .message
                     .contains("leads beyond"),

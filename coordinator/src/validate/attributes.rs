@@ -11,28 +11,32 @@ use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
 
 use super::at_most;
-use crate::Limits;
 use crate::cluster_map::Collection;
+use crate::config::Limits;
 
-/// Checks the attributes of a put or an update.
-pub(super) fn of_caller(
+/// Checks the attributes that a client sets in an upsert or an update.
+pub(super) fn check_user_attributes(
     field: &str,
-    given: &BTreeMap<String, AttributeValue>,
+    attributes: &BTreeMap<String, AttributeValue>,
     collection: &Collection,
     limits: &Limits,
 ) -> Result<(), ApiError> {
-    attributes(field, given, limits)?;
-    list_strings(field, given, limits)?;
-    name_lengths(field, given)?;
-    reserved_names(field, given, collection.schema())?;
-    expiry_time(field, given, &collection.entry.expiry_attribute)
+    check_attributes(field, attributes, limits)?;
+    check_list_strings(field, attributes, limits)?;
+    check_name_lengths(field, attributes)?;
+    check_reserved_names(field, attributes, collection.schema())?;
+    check_expiry_time(field, attributes, &collection.entry.expiry_attribute)
 }
 
 /// Rejects a value of the expiry attribute that is not a timestamp, because the image would never expire.
 ///
 /// Restores are exempt: a backup must be restorable whatever it contains.
-fn expiry_time(field: &str, given: &BTreeMap<String, AttributeValue>, expiry_attribute: &str) -> Result<(), ApiError> {
-    let found = match given.get(expiry_attribute).and_then(|value| value.kind.as_ref()) {
+fn check_expiry_time(
+    field: &str,
+    attributes: &BTreeMap<String, AttributeValue>,
+    expiry_attribute: &str,
+) -> Result<(), ApiError> {
+    let actual_type = match attributes.get(expiry_attribute).and_then(|value| value.kind.as_ref()) {
         None | Some(Kind::TimestampValue(_)) => return Ok(()),
         Some(Kind::StringValue(_)) => "a string",
         Some(Kind::IntegerValue(_) | Kind::FloatValue(_)) => "a number",
@@ -41,14 +45,14 @@ fn expiry_time(field: &str, given: &BTreeMap<String, AttributeValue>, expiry_att
     };
 
     let problem = format!(
-        "is the expiry attribute and must be a time, not {found}: send {{\"time\": \"2030-01-31T12:00:00Z\"}} in JSON, \
+        "is the expiry check_value and must be a time, not {actual_type}: send {{\"time\": \"2030-01-31T12:00:00Z\"}} in JSON, \
          2030-01-31T12:00:00Z on the command line, timestamp_value in gRPC, or a datetime or Date in a client library"
     );
     Err(ApiError::field(format!("{field}[{expiry_attribute:?}]"), problem))
 }
 
-/// Checks the attributes of a new image.
-pub(super) fn attributes(
+/// Checks the number, total size, names and values of attributes. This also applies to images from a backup.
+pub(super) fn check_attributes(
     field: &str,
     attributes: &BTreeMap<String, AttributeValue>,
     limits: &Limits,
@@ -63,24 +67,28 @@ pub(super) fn attributes(
     let bytes = byte_count(attributes);
     at_most(
         field,
-        ["is", "bytes large"],
+        ["is", "bytes long"],
         bytes,
         "max-attribute-bytes",
         limits.max_attribute_bytes,
     )?;
+
     for (name, value) in attributes {
-        // The length is left to `name_lengths`.
+        // `check_name_lengths` checks the length.
         if name.is_empty() || name.contains(char::is_control) {
-            let problem = format!("has the name {name:?}; allowed are names without control characters, not empty");
+            let problem = format!("has the name {name:?}; names must not be empty or contain control characters");
             return Err(ApiError::field(field, problem));
         }
-        attribute(value).map_err(|problem| ApiError::field(format!("{field}[{name:?}]"), problem))?;
+        check_value(value).map_err(|problem| ApiError::field(format!("{field}[{name:?}]"), problem))?;
     }
     Ok(())
 }
 
-/// Checks the attributes of an image's file.
-pub(super) fn of_file(field: &str, attributes: &BTreeMap<String, AttributeValue>) -> Result<(), ApiError> {
+/// Checks the file metadata of an image.
+pub(super) fn check_file_attributes(
+    field: &str,
+    attributes: &BTreeMap<String, AttributeValue>,
+) -> Result<(), ApiError> {
     at_most(
         field,
         ["has", "entries"],
@@ -91,19 +99,22 @@ pub(super) fn of_file(field: &str, attributes: &BTreeMap<String, AttributeValue>
     let bytes = byte_count(attributes);
     at_most(
         field,
-        ["is", "bytes large"],
+        ["is", "bytes long"],
         bytes,
         "file attribute bytes",
         file_attributes::MAX_BYTES,
     )?;
-    attributes.iter().try_for_each(|(name, value)| {
-        file_attributes::check(name, value).map_err(|problem| ApiError::field(format!("{field}[{name:?}]"), problem))
-    })
+
+    for (name, value) in attributes {
+        file_attributes::check(name, value)
+            .map_err(|problem| ApiError::field(format!("{field}[{name:?}]"), problem))?;
+    }
+    Ok(())
 }
 
 /// Checks the number of strings in all lists of a new image. Images from a backup are exempt, because they may be older
 /// than this limit.
-pub(super) fn list_strings(
+pub(super) fn check_list_strings(
     field: &str,
     attributes: &BTreeMap<String, AttributeValue>,
     limits: &Limits,
@@ -118,48 +129,55 @@ pub(super) fn list_strings(
     )
 }
 
-/// Checks the length of the names of a new image's attributes. Images from a backup are exempt, as from `list_strings`.
-pub(super) fn name_lengths(field: &str, attributes: &BTreeMap<String, AttributeValue>) -> Result<(), ApiError> {
-    let longest = attributes.keys().map(String::len).max().unwrap_or(0);
+/// Checks the length of attribute names. Images from a backup are exempt, because they may be older than this limit.
+pub(super) fn check_name_lengths(field: &str, attributes: &BTreeMap<String, AttributeValue>) -> Result<(), ApiError> {
+    let max_length = attributes.keys().map(String::len).max().unwrap_or(0);
     at_most(
         field,
         ["has a name of", "bytes"],
-        longest,
+        max_length,
         "attribute name bytes",
         MAX_ATTRIBUTE_NAME_BYTES,
     )
 }
 
-/// Refuses names by which filters know other fields.
-pub(super) fn reserved_names(
+/// Rejects attribute names that filters would confuse with built-in or computed fields.
+pub(super) fn check_reserved_names(
     path: &str,
     attributes: &BTreeMap<String, AttributeValue>,
     schema: Schema,
 ) -> Result<(), ApiError> {
-    attributes.keys().try_for_each(|name| reserved_name(path, name, schema))
+    attributes
+        .keys()
+        .try_for_each(|name| check_reserved_name(path, name, schema))
 }
 
-pub(super) fn reserved_name(path: &str, name: &str, schema: Schema) -> Result<(), ApiError> {
+pub(super) fn check_reserved_name(path: &str, name: &str, schema: Schema) -> Result<(), ApiError> {
     if name.starts_with(built_in::PREFIX) {
-        return Err(ApiError::field(path, format!("has the name {name:?}, which is Omma's")));
+        return Err(ApiError::field(
+            path,
+            format!("has the name {name:?}, which is reserved"),
+        ));
     }
     if schema.with_attribute(name).is_some() {
         return Err(ApiError::field(
             path,
-            format!("has the name {name:?}, which is that of a field that Omma computes"),
+            format!("has the name {name:?}, which belongs to a field that Omma computes"),
         ));
     }
     Ok(())
 }
 
-/// Checks an attribute's value. The error continues the sentence "the value …".
-pub(super) fn attribute(value: &AttributeValue) -> Result<(), &'static str> {
-    // 0001-01-01 to 9999-12-31, as google.protobuf.Timestamp says.
-    const SECONDS: std::ops::RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;
+/// Checks an attribute value. The error message completes the sentence "the value …".
+pub(super) fn check_value(value: &AttributeValue) -> Result<(), &'static str> {
+    // The range of google.protobuf.Timestamp: 0001-01-01 to 9999-12-31.
+    const VALID_SECONDS: std::ops::RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;
     match &value.kind {
         None => Err("has no value"),
-        Some(Kind::FloatValue(x)) if !x.is_finite() => Err("must be finite"),
-        Some(Kind::TimestampValue(t)) if !SECONDS.contains(&t.seconds) || !(0..1_000_000_000).contains(&t.nanos) => {
+        Some(Kind::FloatValue(number)) if !number.is_finite() => Err("must be finite"),
+        Some(Kind::TimestampValue(time))
+            if !VALID_SECONDS.contains(&time.seconds) || !(0..1_000_000_000).contains(&time.nanos) =>
+        {
             Err("is not between the years 1 and 9999")
         }
         Some(_) => Ok(()),
@@ -175,7 +193,7 @@ mod tests {
     use super::*;
     use crate::validate::{self, images, updates, values};
 
-    /// Validates a write of `value` to the attribute `name` as a put, an update by id, and an update by filter.
+    /// Validates a write of `value` to the attribute `name` as an upsert, an update by ID, and an update by filter.
     fn validate_writes(collection: &Collection, name: &str, value: &AttributeValue) -> [Result<(), ApiError>; 3] {
         let limits = Limits::default();
         let attributes = BTreeMap::from([(name.to_owned(), value.clone())]);

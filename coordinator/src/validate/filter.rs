@@ -1,4 +1,4 @@
-//! Parses and validates filters (pure). Each error names the field and its problem.
+//! Parses and validates filters. Each error has the path of the invalid part.
 
 use std::collections::BTreeSet;
 
@@ -18,35 +18,36 @@ use prost::Message;
 
 use crate::validate;
 
-/// Most parameters of one text.
+/// The maximum number of parameters of a filter expression.
 const MAX_PARAMETERS: usize = 1000;
 /// The maximum number of conditions on the hidden mark. Each needs a lookup, and grows by the keys that lack a kept
 /// copy.
-const MAX_ON_HIDDEN: usize = 2;
+const MAX_HIDDEN_CONDITIONS: usize = 2;
 
-/// Checks a filter, if there is one, and parses its texts. `field` is its path in the request.
+/// Validates a filter, and parses the text expressions in it. `field` is its path in the request.
+// RENAME: validate
 pub(crate) fn read(field: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
-    Reader {
+    FilterValidator {
         root: field,
-        most_bytes: MAX_FILTER_BYTES,
-        ..Reader::default()
+        max_bytes: MAX_FILTER_BYTES,
+        ..FilterValidator::default()
     }
-    .whole(filter)
+    .run(filter)
 }
 
-/// As [`read`], for a write that changes or deletes images. A part that was left empty by mistake must not widen its
-/// work.
+/// Validates the filter of an update or deletion. Empty parts are rejected, because they could accidentally widen it.
+// RENAME: validate_for_write
 pub(crate) fn read_for_write(field: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
-    Reader {
+    FilterValidator {
         root: field,
-        most_bytes: MAX_JOB_FILTER_BYTES,
+        max_bytes: MAX_JOB_FILTER_BYTES,
         is_for_write: true,
-        ..Reader::default()
+        ..FilterValidator::default()
     }
-    .whole(filter)
+    .run(filter)
 }
 
-/// The conditions of a filter that join no others, each with whether it is negated.
+/// Returns the leaf conditions of a filter, each with whether it is negated.
 pub(crate) fn leaves(filter: &Filter) -> Vec<(&Condition, bool)> {
     match &filter.condition {
         None => Vec::new(),
@@ -59,8 +60,8 @@ pub(crate) fn leaves(filter: &Filter) -> Vec<(&Condition, bool)> {
     }
 }
 
-/// The number of values and ids in the lists of a filter that was read.
-pub(crate) fn listed(filter: &Filter) -> usize {
+/// Returns the total number of values and IDs in the lists of a parsed filter.
+pub(crate) fn list_value_count(filter: &Filter) -> usize {
     let length = |(leaf, _): (&Condition, bool)| match leaf {
         Condition::In(list) => list.values.len(),
         Condition::Ids(list) => list.ids.len(),
@@ -69,72 +70,76 @@ pub(crate) fn listed(filter: &Filter) -> usize {
     leaves(filter).into_iter().map(length).sum()
 }
 
-/// The attributes in those conditions that the filter negates, or in the others. Images without an attribute satisfy a
-/// negated condition on it, and no other.
+/// Returns the attributes of the filter's negated conditions if `negated` is set, and otherwise those of its positive
+/// conditions. An image without an attribute only matches negated conditions on it.
 pub(crate) fn attributes(filter: &Filter, negated: bool) -> BTreeSet<String> {
     let name = |(leaf, _): (&Condition, bool)| match leaf {
-        Condition::Equals(c) => Some(c.attribute.clone()),
-        Condition::In(c) => Some(c.attribute.clone()),
-        Condition::Range(c) => Some(c.attribute.clone()),
-        Condition::Exists(c) => Some(c.attribute.clone()),
-        Condition::HasWords(c) | Condition::BeginsWith(c) => Some(c.attribute.clone()).filter(|name| name != words::ID),
-        Condition::Within(c) => Some(format!("{}.latitude", c.attribute)),
+        Condition::Equals(leaf) => Some(leaf.attribute.clone()),
+        Condition::In(leaf) => Some(leaf.attribute.clone()),
+        Condition::Range(leaf) => Some(leaf.attribute.clone()),
+        Condition::Exists(leaf) => Some(leaf.attribute.clone()),
+        Condition::HasWords(leaf) | Condition::BeginsWith(leaf) => {
+            Some(leaf.attribute.clone()).filter(|name| name != words::ID)
+        }
+        Condition::Within(leaf) => Some(format!("{}.latitude", leaf.attribute)),
         Condition::Ids(_) | Condition::Text(_) | Condition::Not(_) | Condition::AllOf(_) | Condition::AnyOf(_) => None,
     };
     leaves(filter)
         .into_iter()
-        .filter(|(_, own)| *own == negated)
+        .filter(|(_, is_negated)| *is_negated == negated)
         .filter_map(name)
         .collect()
 }
 
-/// The first attribute of a filter, negated or not, that `is_it`.
-pub(crate) fn find_attribute(filter: &Filter, is_it: impl Fn(&str) -> bool) -> Option<String> {
+/// Returns the first attribute in a filter, negated or not, that satisfies `predicate`.
+pub(crate) fn find_attribute(filter: &Filter, predicate: impl Fn(&str) -> bool) -> Option<String> {
     [false, true]
         .into_iter()
         .flat_map(|negated| attributes(filter, negated))
-        .find(|name| is_it(name))
+        .find(|name| predicate(name))
 }
 
-/// Reads one filter. It adds up the parts as it goes, so that it stops soon if their texts expand to too much.
+/// Validates one filter. It keeps running totals, so that it fails early if expressions expand beyond the limits.
 #[derive(Default)]
-struct Reader<'a> {
+struct FilterValidator<'a> {
     root: &'a str,
-    most_bytes: usize,
+    max_bytes: usize,
     is_for_write: bool,
     conditions: usize,
     values: usize,
     bytes: usize,
 }
 
-impl Reader<'_> {
-    fn whole(mut self, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
+impl FilterValidator<'_> {
+    fn run(mut self, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
         let Some(filter) = filter else { return Ok(None) };
         self.check_bytes(filter.encoded_len())?;
-        let read = self.part(self.root, filter, 1)?;
-        let on_hidden = read.as_ref().map_or(0, count_hidden_conditions);
+        let parsed_filter = self.visit(self.root, filter, 1)?;
+
+        let hidden_conditions = parsed_filter.as_ref().map_or(0, count_hidden_conditions);
         validate::at_most(
             self.root,
             ["has", "conditions on being hidden"],
-            on_hidden,
+            hidden_conditions,
             "conditions on being hidden",
-            MAX_ON_HIDDEN,
+            MAX_HIDDEN_CONDITIONS,
         )?;
-        Ok(read)
+        Ok(parsed_filter)
     }
 
     fn check_bytes(&self, bytes: usize) -> Result<(), ApiError> {
-        validate::bytes_at_most(self.root, bytes, "filter bytes", self.most_bytes)
+        validate::bytes_at_most(self.root, bytes, "filter bytes", self.max_bytes)
             .map_err(|error| error.with("actual", bytes))
     }
 
-    /// `None` if it has nothing but empty texts.
-    fn part(&mut self, field: &str, filter: &Filter, depth: usize) -> Result<Option<Filter>, ApiError> {
+    /// Validates a subtree of the filter. Returns `None` if it consists only of empty expressions.
+    fn visit(&mut self, field: &str, filter: &Filter, depth: usize) -> Result<Option<Filter>, ApiError> {
         if depth > MAX_FILTER_DEPTH {
             let problem = format!("is deeper than {MAX_FILTER_DEPTH} levels");
             return Err(ApiError::field(field, problem).with_limit("filter depth", MAX_FILTER_DEPTH));
         }
-        parameters(field, filter)?;
+        check_parameters(field, filter)?;
+
         let condition = filter
             .condition
             .as_ref()
@@ -142,8 +147,9 @@ impl Reader<'_> {
         if let Condition::Text(text) = condition
             && !text.trim().is_empty()
         {
-            return self.text(field, text, filter, depth);
+            return self.visit_expression(field, text, filter, depth);
         }
+
         self.conditions += 1;
         validate::at_most(
             self.root,
@@ -152,48 +158,61 @@ impl Reader<'_> {
             "filter conditions",
             MAX_FILTER_CONDITIONS,
         )?;
-        let at = |name: &str| format!("{field}.{name}");
-        let empty =
-            |name: &str| ApiError::field(at(name), "has an empty text, which may only stand alone or in all_of");
+
+        let child_path = |name: &str| format!("{field}.{name}");
+        let empty_error = |name: &str| {
+            ApiError::field(
+                child_path(name),
+                "has an empty text, which is only allowed at the top level or in all_of",
+            )
+        };
         match condition {
-            Condition::Text(_) => return self.check_filled(field, depth == 1).map(|()| None),
+            Condition::Text(_) => return self.check_not_empty(field, depth == 1).map(|()| None),
             Condition::AllOf(list) => {
                 let parts: Vec<_> = self
-                    .parts(&at("all_of"), &list.filters, depth)?
+                    .visit_all(&child_path("all_of"), &list.filters, depth)?
                     .into_iter()
                     .flatten()
                     .collect();
                 return Ok((!parts.is_empty()).then(|| all_of(parts)));
             }
             Condition::AnyOf(list) => {
-                let parts: Option<Vec<_>> = self.parts(&at("any_of"), &list.filters, depth)?.into_iter().collect();
-                return Ok(Some(any_of(parts.ok_or_else(|| empty("any_of"))?)));
+                let parts: Option<Vec<_>> = self
+                    .visit_all(&child_path("any_of"), &list.filters, depth)?
+                    .into_iter()
+                    .collect();
+                return Ok(Some(any_of(parts.ok_or_else(|| empty_error("any_of"))?)));
             }
             Condition::Not(part) => {
-                return Ok(Some(not(self
-                    .part(&at("not"), part, depth + 1)?
-                    .ok_or_else(|| empty("not"))?)));
+                let inner = self.visit(&child_path("not"), part, depth + 1)?;
+                return Ok(Some(not(inner.ok_or_else(|| empty_error("not"))?)));
             }
-            Condition::Equals(c) => {
-                attribute(&at("equals"), &c.attribute)?;
-                value(&at("equals.value"), c.value.as_ref())?;
+            Condition::Equals(leaf) => {
+                check_attribute(&child_path("equals"), &leaf.attribute)?;
+                check_value(&child_path("equals.value"), leaf.value.as_ref())?;
             }
-            Condition::In(c) => {
-                attribute(&at("in"), &c.attribute)?;
-                self.list(&at("in.values"), &c.values, |field, one| value(field, Some(one)))?;
+            Condition::In(leaf) => {
+                check_attribute(&child_path("in"), &leaf.attribute)?;
+                self.check_list(&child_path("in.values"), &leaf.values, |field, value| {
+                    check_value(field, Some(value))
+                })?;
             }
-            Condition::Ids(c) => self.list(&at("ids.ids"), &c.ids, |field, id| validate::image_id(field, id))?,
-            Condition::Range(c) => range(&at("range"), c)?,
-            Condition::Exists(c) => attribute(&at("exists"), &c.attribute)?,
-            Condition::Within(c) => circle(&at("within"), c)?,
-            Condition::HasWords(c) => has_words(&at("has_words"), c)?,
-            Condition::BeginsWith(c) => begins_with(&at("begins_with"), c)?,
+            Condition::Ids(leaf) => self.check_list(&child_path("ids.ids"), &leaf.ids, |field, id| {
+                validate::image_id(field, id)
+            })?,
+            Condition::Range(leaf) => check_range(&child_path("range"), leaf)?,
+            Condition::Exists(leaf) => check_attribute(&child_path("exists"), &leaf.attribute)?,
+            Condition::Within(leaf) => check_circle(&child_path("within"), leaf)?,
+            Condition::HasWords(leaf) => check_has_words(&child_path("has_words"), leaf)?,
+            Condition::BeginsWith(leaf) => check_begins_with(&child_path("begins_with"), leaf)?,
         }
+
         self.bytes += filter.encoded_len();
-        self.check_bytes(self.bytes).map(|()| Some(filter.clone()))
+        self.check_bytes(self.bytes)?;
+        Ok(Some(filter.clone()))
     }
 
-    fn parts(&mut self, field: &str, filters: &[Filter], depth: usize) -> Result<Vec<Option<Filter>>, ApiError> {
+    fn visit_all(&mut self, field: &str, filters: &[Filter], depth: usize) -> Result<Vec<Option<Filter>>, ApiError> {
         validate::count(
             &format!("{field}.filters"),
             filters.len(),
@@ -203,15 +222,21 @@ impl Reader<'_> {
         filters
             .iter()
             .enumerate()
-            .map(|(i, part)| self.part(&format!("{field}.filters[{i}]"), part, depth + 1))
+            .map(|(i, part)| self.visit(&format!("{field}.filters[{i}]"), part, depth + 1))
             .collect()
     }
 
-    fn text(&mut self, field: &str, text: &str, given: &Filter, depth: usize) -> Result<Option<Filter>, ApiError> {
-        let parsed =
-            parse_with(text, given).map_err(|problem| ApiError::field(field, format!("cannot be read: {problem}")))?;
-        // The path of a condition means nothing in a text.
-        self.part(field, &parsed, depth)
+    fn visit_expression(
+        &mut self,
+        field: &str,
+        text: &str,
+        filter: &Filter,
+        depth: usize,
+    ) -> Result<Option<Filter>, ApiError> {
+        let parsed_filter =
+            parse_with(text, filter).map_err(|problem| ApiError::field(field, format!("cannot be read: {problem}")))?;
+        // Paths inside the parsed expression do not exist in the request, so errors refer to the whole expression.
+        self.visit(field, &parsed_filter, depth)
             .map_err(|error| match error.fields.first() {
                 Some((path, problem)) if path.len() > field.len() => ApiError {
                     metadata: error.metadata.clone(),
@@ -221,7 +246,7 @@ impl Reader<'_> {
             })
     }
 
-    fn list<T>(
+    fn check_list<T>(
         &mut self,
         field: &str,
         entries: &[T],
@@ -235,63 +260,68 @@ impl Reader<'_> {
             "filter values",
             MAX_FILTER_VALUES,
         )?;
-        self.check_filled(field, !entries.is_empty())?;
-        let wrong = entries.iter().position(|entry| check(field, entry).is_err());
-        wrong.map_or(Ok(()), |i| check(&format!("{field}[{i}]"), &entries[i]))
+        self.check_not_empty(field, !entries.is_empty())?;
+
+        // Only format the path of an entry once it is known to be invalid.
+        let invalid_index = entries.iter().position(|entry| check(field, entry).is_err());
+        invalid_index.map_or(Ok(()), |i| check(&format!("{field}[{i}]"), &entries[i]))
     }
 
-    fn check_filled(&self, field: &str, is_filled: bool) -> Result<(), ApiError> {
-        if is_filled || !self.is_for_write {
+    fn check_not_empty(&self, field: &str, has_content: bool) -> Result<(), ApiError> {
+        if has_content || !self.is_for_write {
             Ok(())
         } else {
             Err(ApiError::field(
                 field,
-                "is empty, which a write takes for a mistake: send it only if there are values",
+                "is empty, which is not allowed in a write: send the request only if there are values",
             ))
         }
     }
 }
 
-/// Their values are checked where they are used.
-fn parameters(field: &str, filter: &Filter) -> Result<(), ApiError> {
+/// Checks the number and use of a filter's parameters. Their values are checked after substitution.
+fn check_parameters(field: &str, filter: &Filter) -> Result<(), ApiError> {
     let count = filter.parameters.len() + filter.list_parameters.len();
     validate::at_most(field, ["has", "parameters"], count, "filter parameters", MAX_PARAMETERS)?;
-    let listed = filter.list_parameters.values().map(|list| list.values.len()).sum();
+    let value_count = filter.list_parameters.values().map(|list| list.values.len()).sum();
     validate::at_most(
         field,
         ["has", "values in its parameters"],
-        listed,
+        value_count,
         "filter values",
         MAX_FILTER_VALUES,
     )?;
-    // `brand != '$brand'` would hold for all images.
-    let is_given = |name: &&str| filter.parameters.contains_key(*name) || filter.list_parameters.contains_key(*name);
+
+    // A quoted parameter is not substituted, so `brand != '$brand'` would match all images.
+    let is_parameter =
+        |name: &&str| filter.parameters.contains_key(*name) || filter.list_parameters.contains_key(*name);
     if let Some(Condition::Text(text)) = &filter.condition
         && count > 0
-        && let Some(name) = quoted_names(text).find(is_given)
+        && let Some(name) = quoted_names(text).find(is_parameter)
     {
         let problem = format!(
             "has quotation marks around the parameter ${name:.40}: remove them, and make the whole value a parameter"
         );
         return Err(ApiError::field(field, problem));
     }
+
     match filter.condition {
         Some(Condition::Text(_)) => Ok(()),
         _ if count == 0 => Ok(()),
         _ => Err(ApiError::field(
             field,
-            "has parameters, but no text: put them beside the text that names them",
+            "has parameters, but no text: set them on the filter whose text uses them",
         )),
     }
 }
 
-/// What each `$` within quotation marks may have been meant to name. Letters may follow the name there, so each
-/// beginning counts.
+/// Returns the possible parameter names after each `$` inside quotes. Other letters may follow a name there, so every
+/// prefix is returned.
 fn quoted_names(text: &str) -> impl Iterator<Item = &str> {
-    const LONGEST: usize = 32;
+    const MAX_PREFIX_LEN: usize = 32;
     let mut quote = None;
     let mut is_escaped = false;
-    let signs = text.bytes().enumerate().filter(move |(_, byte)| {
+    let dollar_signs = text.bytes().enumerate().filter(move |(_, byte)| {
         match (quote, *byte) {
             _ if std::mem::take(&mut is_escaped) => {}
             (Some(_), b'\\') => is_escaped = true,
@@ -301,21 +331,23 @@ fn quoted_names(text: &str) -> impl Iterator<Item = &str> {
         }
         quote.is_some() && *byte == b'$'
     });
-    signs.flat_map(move |(at, _)| {
-        let rest = text[at + 1..].trim_start_matches('{');
+    dollar_signs.flat_map(move |(offset, _)| {
+        let rest = text[offset + 1..].trim_start_matches('{');
         let length = rest
             .bytes()
             .take_while(|byte| byte.is_ascii_alphanumeric() || *byte == b'_')
             .count();
-        (1..length.min(LONGEST)).chain([length]).map(move |end| &rest[..end])
+        (1..length.min(MAX_PREFIX_LEN))
+            .chain([length])
+            .map(move |end| &rest[..end])
     })
 }
 
-fn attribute(field: &str, name: &str) -> Result<(), ApiError> {
+fn check_attribute(field: &str, name: &str) -> Result<(), ApiError> {
     validate::attribute_name(&format!("{field}.attribute"), name)
 }
 
-fn value(field: &str, value: Option<&AttributeValue>) -> Result<(), ApiError> {
+fn check_value(field: &str, value: Option<&AttributeValue>) -> Result<(), ApiError> {
     let value = value.ok_or_else(|| ApiError::field(field, "must be set"))?;
     if let Some(Kind::StringListValue(_)) = &value.kind {
         return Err(ApiError::field(
@@ -323,19 +355,19 @@ fn value(field: &str, value: Option<&AttributeValue>) -> Result<(), ApiError> {
             "is a list of strings; compare with its strings one by one",
         ));
     }
-    super::attributes::attribute(value).map_err(|problem| ApiError::field(field, problem))
+    super::attributes::check_value(value).map_err(|problem| ApiError::field(field, problem))
 }
 
-fn attribute_or_id(field: &str, name: &str) -> Result<(), ApiError> {
+fn check_attribute_or_id(field: &str, name: &str) -> Result<(), ApiError> {
     if name == words::ID {
         Ok(())
     } else {
-        attribute(field, name)
+        check_attribute(field, name)
     }
 }
 
-fn has_words(field: &str, TextCondition { attribute, text }: &TextCondition) -> Result<(), ApiError> {
-    attribute_or_id(field, attribute)?;
+fn check_has_words(field: &str, TextCondition { attribute, text }: &TextCondition) -> Result<(), ApiError> {
+    check_attribute_or_id(field, attribute)?;
     let field = format!("{field}.text");
     validate::bytes_at_most(
         &field,
@@ -352,47 +384,38 @@ fn has_words(field: &str, TextCondition { attribute, text }: &TextCondition) -> 
     }
 }
 
-fn begins_with(field: &str, TextCondition { attribute, text }: &TextCondition) -> Result<(), ApiError> {
-    attribute_or_id(field, attribute)?;
+fn check_begins_with(field: &str, TextCondition { attribute, text }: &TextCondition) -> Result<(), ApiError> {
+    check_attribute_or_id(field, attribute)?;
     let field = format!("{field}.text");
-    let most = if attribute == words::ID {
+    let max_bytes = if attribute == words::ID {
         MAX_ID_BYTES
     } else {
         MAX_PREFIX_BYTES
     };
     match text.len() {
-        0 => Err(ApiError::field(field, "is empty, which all strings begin with")),
-        bytes => validate::bytes_at_most(&field, bytes, "filter prefix bytes", most),
+        0 => Err(ApiError::field(field, "is empty, so it would match every string")),
+        bytes => validate::bytes_at_most(&field, bytes, "filter prefix bytes", max_bytes),
     }
 }
 
-fn circle(field: &str, circle: &WithinCondition) -> Result<(), ApiError> {
-    attribute(field, &circle.attribute)?;
-    let parts = [
-        (
-            "latitude",
-            circle.latitude.abs() <= 90.0,
-            "must be a latitude from -90 to 90",
-        ),
-        (
-            "longitude",
-            circle.longitude.abs() <= 180.0,
-            "must be a longitude from -180 to 180",
-        ),
-        (
-            "meters",
-            (0.0..f64::INFINITY).contains(&circle.meters),
-            "must be a distance of 0 or more",
-        ),
-    ];
-    let wrong = parts.into_iter().find(|(_, is_right, _)| !is_right);
-    wrong.map_or(Ok(()), |(name, _, problem)| {
-        Err(ApiError::field(format!("{field}.{name}"), problem))
-    })
+fn check_circle(field: &str, circle: &WithinCondition) -> Result<(), ApiError> {
+    check_attribute(field, &circle.attribute)?;
+
+    let error = |name: &str, problem: &str| ApiError::field(format!("{field}.{name}"), problem);
+    if !(-90.0..=90.0).contains(&circle.latitude) {
+        return Err(error("latitude", "must be a latitude from -90 to 90"));
+    }
+    if !(-180.0..=180.0).contains(&circle.longitude) {
+        return Err(error("longitude", "must be a longitude from -180 to 180"));
+    }
+    if !(0.0..f64::INFINITY).contains(&circle.meters) {
+        return Err(error("meters", "must be a distance of 0 or more"));
+    }
+    Ok(())
 }
 
-fn range(field: &str, range: &RangeCondition) -> Result<(), ApiError> {
-    attribute(field, &range.attribute)?;
+fn check_range(field: &str, range: &RangeCondition) -> Result<(), ApiError> {
+    check_attribute(field, &range.attribute)?;
     let lower = range.lower.as_ref().map(|lower| match lower {
         Lower::GreaterThan(value) => ("greater_than", value),
         Lower::AtLeast(value) => ("at_least", value),
@@ -404,17 +427,18 @@ fn range(field: &str, range: &RangeCondition) -> Result<(), ApiError> {
     if lower.is_none() && upper.is_none() {
         return Err(ApiError::field(field, "has neither a lower nor an upper bound"));
     }
-    let mut times = Vec::new();
+
+    let mut is_timestamp = Vec::new();
     for (name, bound) in lower.into_iter().chain(upper) {
         let field = format!("{field}.{name}");
-        value(&field, Some(bound))?;
-        times.push(match &bound.kind {
+        check_value(&field, Some(bound))?;
+        is_timestamp.push(match &bound.kind {
             Some(Kind::TimestampValue(_)) => true,
             Some(Kind::IntegerValue(_) | Kind::FloatValue(_)) => false,
             _ => return Err(ApiError::field(field, "must be an integer, a float or a timestamp")),
         });
     }
-    match times[..] {
+    match is_timestamp[..] {
         [lower, upper] if lower != upper => Err(ApiError::field(
             field,
             "has a number and a timestamp as bounds, which cannot be compared",

@@ -1,5 +1,5 @@
-//! Filters that reveal a value of the wrong type, such as a number in quotes. Values of different types are never
-//! equal, so such a condition holds for no image, and its negation for all. Pure.
+//! Builds filters that detect type mismatches, such as a number in quotes. Values of different types are never equal,
+//! so a mistyped condition matches no image, and its negation matches all of them.
 
 use std::collections::BTreeSet;
 
@@ -12,17 +12,17 @@ use omma_proto::v1::{AttributeValue, Filter};
 
 use super::filter::leaves;
 
-/// Values of one type compare with each other.
+/// A class of attribute values that can be compared with each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Type {
+enum ValueType {
     Number,
     Time,
     Bool,
     Text,
 }
 
-impl Type {
-    fn of(value: &AttributeValue) -> Self {
+impl ValueType {
+    fn from_value(value: &AttributeValue) -> Self {
         match value.kind {
             Some(Kind::IntegerValue(_) | Kind::FloatValue(_)) => Self::Number,
             Some(Kind::TimestampValue(_)) => Self::Time,
@@ -31,7 +31,7 @@ impl Type {
         }
     }
 
-    /// The images whose attribute has this type.
+    /// Returns a filter for the images whose attribute `name` has this type.
     fn filter(self, name: &str) -> Filter {
         match self {
             Self::Number => at_least(name, float(f64::MIN)),
@@ -46,22 +46,22 @@ impl Type {
             Self::Text => all_of([
                 exists(name),
                 not(any_of(
-                    [Self::Number, Self::Time, Self::Bool].map(|own| own.filter(name)),
+                    [Self::Number, Self::Time, Self::Bool].map(|value_type| value_type.filter(name)),
                 )),
             ]),
         }
     }
 }
 
-/// For the attributes that a filter compares under a negation: the images that may satisfy it only because of their
-/// value's type.
-pub(crate) fn under_negations(filter: &Filter) -> Vec<(String, Filter)> {
-    let mut found = Vec::new();
-    let text = string("");
+/// For each negated comparison in `filter`, returns its attribute and a filter for the images that may match only
+/// because of a type mismatch.
+pub(crate) fn negated_type_checks(filter: &Filter) -> Vec<(String, Filter)> {
+    let mut checks = Vec::new();
+    let any_string = string("");
     for (leaf, _) in leaves(filter).into_iter().filter(|(_, is_negated)| *is_negated) {
         let (name, values) = match leaf {
-            Condition::Equals(one) => (&one.attribute, &one.value.collect::<Vec<_>>()),
-            Condition::In(list) => (&list.attribute, &list.values.collect::<Vec<_>>()),
+            Condition::Equals(equals) => (&equals.attribute, equals.value.iter().collect::<Vec<_>>()),
+            Condition::In(list) => (&list.attribute, list.values.iter().collect()),
             Condition::Range(range) => {
                 let lower = range
                     .lower
@@ -73,42 +73,46 @@ pub(crate) fn under_negations(filter: &Filter) -> Vec<(String, Filter)> {
                     .map(|(Upper::LessThan(value) | Upper::AtMost(value))| value);
                 (&range.attribute, lower.chain(upper).collect())
             }
-            Condition::HasWords(own) | Condition::BeginsWith(own) if !own.attribute.is_empty() => {
-                (&own.attribute, vec![&text])
+            Condition::HasWords(condition) | Condition::BeginsWith(condition) if !condition.attribute.is_empty() => {
+                (&condition.attribute, vec![&any_string])
             }
             _ => continue,
         };
-        let compared = BTreeSet::from_iter(values.into_iter().map(Type::of))
-            .into_iter()
-            .map(|own| own.filter(name));
-        found.push((name.clone(), all_of([exists(name), not(any_of(compared))])));
-        found.extend(with_other_type(leaf));
+
+        let types: BTreeSet<_> = values.into_iter().map(ValueType::from_value).collect();
+        let type_filters = types.into_iter().map(|value_type| value_type.filter(name));
+        checks.push((name.clone(), all_of([exists(name), not(any_of(type_filters))])));
+        checks.extend(with_other_type(leaf));
     }
-    found
+    checks
 }
 
-/// The attribute of a comparison, and the same comparison with numbers or bools for its strings, or the other way
-/// round.
+/// Returns the attribute of an equality test, and the same test with strings converted to numbers or booleans, and vice
+/// versa.
 pub(crate) fn with_other_type(condition: &Condition) -> Option<(String, Filter)> {
     let (name, values) = match condition {
-        Condition::Equals(one) => (&one.attribute, one.value.as_slice()),
+        Condition::Equals(equals) => (&equals.attribute, equals.value.as_slice()),
         Condition::In(list) => (&list.attribute, &list.values[..]),
         _ => return None,
     };
-    let other = |kind: &Kind| match kind {
+    let convert = |kind: &Kind| match kind {
         Kind::StringValue(text) => {
-            let fraction = text.parse().ok().filter(|number: &f64| number.is_finite()).map(float);
+            let as_float = text.parse().ok().filter(|number: &f64| number.is_finite()).map(float);
             text.parse()
                 .ok()
                 .map(integer)
-                .or(fraction)
+                .or(as_float)
                 .or(text.parse().ok().map(boolean))
         }
         Kind::IntegerValue(number) => Some(string(number.to_string())),
         Kind::FloatValue(number) => Some(string(number.to_string())),
-        Kind::BoolValue(truth) => Some(string(truth.to_string())),
+        Kind::BoolValue(flag) => Some(string(flag.to_string())),
         _ => None,
     };
-    let others: Vec<_> = values.iter().flat_map(|value| &value.kind).filter_map(other).collect();
-    (!others.is_empty()).then(|| (name.clone(), is_in(name, others)))
+    let converted_values: Vec<_> = values
+        .iter()
+        .flat_map(|value| &value.kind)
+        .filter_map(convert)
+        .collect();
+    (!converted_values.is_empty()).then(|| (name.clone(), is_in(name, converted_values)))
 }

@@ -1,4 +1,4 @@
-//! Validates requests (pure). Each error names the part of the request, and its problem.
+//! Validates requests, without any I/O. Each error has the path of the invalid field and describes its problem.
 
 mod attributes;
 mod derived;
@@ -8,7 +8,7 @@ mod images;
 pub(crate) mod mistyped;
 mod projection;
 mod reads;
-mod terms;
+mod targets;
 pub(crate) mod updates;
 mod values;
 
@@ -21,25 +21,26 @@ use omma_proto::v1 as pb;
 
 pub(crate) use self::derived::weighed_input;
 pub(crate) use self::fields::{Surroundings, encodable, new_field, quantization, vector_space};
-pub(crate) use self::images::{embedding, etags, image, image_count, images, picture};
+pub(crate) use self::images::{embedding, etags, image, image_count, image_file, images};
 pub(crate) use self::reads::{
     accuracy, diversity, freshness, group_by, k, min_relevance, min_score, query_count, text_weight,
 };
-pub(crate) use self::terms::{QueryTerm, terms};
+pub(crate) use self::targets::{QueryTarget, targets};
 pub(crate) use self::values::backup_image;
 use crate::config::Limits;
 
-/// Most problems in one error.
+/// The maximum number of invalid fields that one error reports.
 const MAX_PROBLEMS: usize = 16;
-/// Longest token of a page or a backup, in bytes. One of a page has an id and a sort key, in hexadecimal.
+/// The maximum length of a page or backup token. A page token holds an ID and a sort key in hexadecimal.
 const MAX_TOKEN_BYTES: usize = 2048;
 
-/// Adds the field and the name of the `limit` to an error about a name.
+/// Converts the result of a name check into an API error for `field`. `limit` is the name of the length limit.
+// RENAME: map_name_error
 fn named(field: &str, limit: &'static str, check: Result<(), InvalidName>) -> Result<(), ApiError> {
     check.map_err(|problem| {
         let error = ApiError::field(field, &problem);
         match problem {
-            InvalidName::TooLong { actual, limit: most } => error.with_limit(limit, most).with("actual", actual),
+            InvalidName::TooLong { actual, limit: max } => error.with_limit(limit, max).with("actual", actual),
             InvalidName::Empty | InvalidName::Character { .. } => error,
         }
     })
@@ -55,20 +56,20 @@ pub(crate) fn request_id(id: &str) -> Result<(), ApiError> {
     named("request_id", "request id bytes", check_request_id(id))
 }
 
-/// Checks the URL of pictures, which may be empty. Web pages link to it, so it must not be a script.
+/// Checks a collection's image URL template, which may be empty. The web UI links to it, so only HTTP(S) is allowed.
 pub(crate) fn image_url(field: &str, url: &str) -> Result<(), ApiError> {
-    bytes_at_most(field, url.len(), "picture url bytes", MAX_IMAGE_URL_BYTES)?;
-    let is_web = ["http://", "https://"].iter().any(|scheme| url.starts_with(scheme));
-    let names_image = url.contains("{id}") && !url.contains(char::is_control);
-    if url.is_empty() || (is_web && names_image) {
+    bytes_at_most(field, url.len(), "image url bytes", MAX_IMAGE_URL_BYTES)?;
+    let is_http = ["http://", "https://"].iter().any(|scheme| url.starts_with(scheme));
+    let has_placeholder = url.contains("{id}") && !url.contains(char::is_control);
+    if url.is_empty() || (is_http && has_placeholder) {
         Ok(())
     } else {
-        let problem = "must be like https://pictures.example/{id}, where {id} stands for the image's id";
+        let problem = "must be like https://images.example/{id}, where {id} stands for the image's ID";
         Err(ApiError::field(field, problem))
     }
 }
 
-/// Checks the names of the further attributes in which searches look for words.
+/// Checks the names of the additional attributes that keyword search covers.
 pub(crate) fn text_attributes(field: &str, names: &[String]) -> Result<(), ApiError> {
     at_most(
         field,
@@ -77,33 +78,33 @@ pub(crate) fn text_attributes(field: &str, names: &[String]) -> Result<(), ApiEr
         "text attributes",
         MAX_TEXT_ATTRIBUTES.0,
     )?;
-    names.iter().enumerate().try_for_each(|(i, name)| {
-        attribute_name(&format!("{field}[{i}]"), name)?;
-        bytes_at_most(
-            &format!("{field}[{i}]"),
-            name.len(),
-            "text attribute name bytes",
-            MAX_TEXT_ATTRIBUTES.1,
-        )
-    })
+
+    for (i, name) in names.iter().enumerate() {
+        let path = format!("{field}[{i}]");
+        attribute_name(&path, name)?;
+        bytes_at_most(&path, name.len(), "text attribute name bytes", MAX_TEXT_ATTRIBUTES.1)?;
+    }
+    Ok(())
 }
 
-/// Checks the recall that a collection asks for.
+/// Checks a collection's recall target.
 pub(crate) fn target_recall(field: &str, recall: Option<f64>) -> Result<(), ApiError> {
-    let (least, most) = omma_common::limits::TARGET_RECALLS.into_inner();
-    let wrong = recall.filter(|recall| !(least..=most).contains(recall));
-    wrong.map_or(Ok(()), |wrong| {
-        Err(ApiError::field(
+    let (min, max) = omma_common::limits::TARGET_RECALLS.into_inner();
+    if let Some(recall) = recall
+        && !(min..=max).contains(&recall)
+    {
+        return Err(ApiError::field(
             field,
-            format!("is {wrong}; {least} to {most} are allowed"),
-        ))
-    })
+            format!("is {recall}; {min} to {max} are allowed"),
+        ));
+    }
+    Ok(())
 }
 
-/// Checks the name of the attribute that says when images expire, which may be empty.
+/// Checks the name of the expiry attribute, which may be empty.
 pub(crate) fn expiry_attribute(field: &str, name: &str) -> Result<(), ApiError> {
     if omma_common::file_attributes::is_time(name) {
-        let problem = "is the time at which pictures were taken, so they would all be deleted: choose another name";
+        let problem = "is the time at which images were taken, so they would all be deleted: choose another name";
         return Err(ApiError::field(field, problem));
     }
     if name.is_empty() {
@@ -118,7 +119,7 @@ pub(crate) fn attribute_name(field: &str, name: &str) -> Result<(), ApiError> {
     named(field, "attribute name bytes", check_attribute_name(name))
 }
 
-/// Checks the length of a token that an earlier call returned, before it is read.
+/// Checks the length of a token from an earlier response, before it is decoded.
 pub(crate) fn token(field: &str, token: &str) -> Result<(), ApiError> {
     bytes_at_most(field, token.len(), "token bytes", MAX_TOKEN_BYTES)
 }
@@ -128,36 +129,41 @@ pub(crate) fn image_id(field: &str, id: &str) -> Result<(), ApiError> {
     named(field, "id bytes", check_image_id(id))
 }
 
-/// Checks a field against the limit called `name`. `words` are those around its number, as in "has 7 entries".
+/// Checks that `actual` does not exceed `max`. `wording` is the verb and the unit for the error message, as in "has 7
+/// entries".
 pub(crate) fn at_most(
     field: &str,
-    words: [&str; 2],
+    wording: [&str; 2],
     actual: usize,
-    name: &'static str,
-    most: usize,
+    limit_name: &'static str,
+    max: usize,
 ) -> Result<(), ApiError> {
-    if actual <= most {
+    if actual <= max {
         return Ok(());
     }
-    let [is, what] = words;
-    let problem = format!("{is} {actual} {what}; at most {most} are allowed");
-    Err(ApiError::field(field, problem).with_limit(name, most))
+    let [verb, unit] = wording;
+    let problem = format!("{verb} {actual} {unit}; at most {max} are allowed");
+    Err(ApiError::field(field, problem).with_limit(limit_name, max))
 }
 
-/// Checks the size of a field against the limit called `name`.
-pub(crate) fn bytes_at_most(field: &str, bytes: usize, name: &'static str, most: usize) -> Result<(), ApiError> {
-    at_most(field, ["is", "bytes large"], bytes, name, most)
+/// Checks that a field is at most `max` bytes long.
+pub(crate) fn bytes_at_most(field: &str, bytes: usize, limit_name: &'static str, max: usize) -> Result<(), ApiError> {
+    at_most(field, ["is", "bytes long"], bytes, limit_name, max)
 }
 
-/// Checks that a list is not empty, and within the limit called `name`.
-pub(crate) fn count(field: &str, count: usize, name: &'static str, most: usize) -> Result<(), ApiError> {
+/// Checks that a list has between 1 and `max` entries.
+pub(crate) fn count(field: &str, count: usize, limit_name: &'static str, max: usize) -> Result<(), ApiError> {
     match count {
         0 => Err(ApiError::field(field, "must not be empty")),
-        n => at_most(field, ["has", "entries"], n, name, most).map_err(|error| error.with("actual", n)),
+        count => {
+            at_most(field, ["has", "entries"], count, limit_name, max).map_err(|error| error.with("actual", count))
+        }
     }
 }
 
-/// Checks how many large parts a request has, before it waits for anything: they take far more memory than their bytes.
+/// Checks the number of items in a batch request. This runs before the request waits for anything, because decoded
+/// items take far more memory than their encoding.
+// RENAME: batch_size
 pub(crate) fn part_count(request: &dyn Any, limits: &Limits) -> Result<(), ApiError> {
     if let Some(batch) = request.downcast_ref::<pb::BatchSearchRequest>() {
         return query_count(batch.queries.len(), limits);
@@ -165,31 +171,32 @@ pub(crate) fn part_count(request: &dyn Any, limits: &Limits) -> Result<(), ApiEr
     if let Some(embed) = request.downcast_ref::<pb::EmbedRequest>() {
         return count("inputs", embed.inputs.len(), "max-queries", limits.max_queries);
     }
-    if let Some(put) = request.downcast_ref::<pb::UpsertImagesRequest>() {
-        return image_count(&put.images, limits);
+    if let Some(upsert) = request.downcast_ref::<pb::UpsertImagesRequest>() {
+        return image_count(&upsert.images, limits);
     }
     Ok(())
 }
 
-/// Checks the ids of one get or delete.
+/// Checks the IDs of a get or delete request.
 pub(crate) fn image_ids(ids: &[String]) -> Result<(), ApiError> {
     count("ids", ids.len(), "ids", MAX_IDS)?;
-    all(ids.iter().enumerate().map(|(i, id)| image_id(&format!("ids[{i}]"), id)))
+    collect_errors(ids.iter().enumerate().map(|(i, id)| image_id(&format!("ids[{i}]"), id)))
 }
 
-/// Combines the problems of many parts into one error.
-fn all(checks: impl Iterator<Item = Result<(), ApiError>>) -> Result<(), ApiError> {
+/// Combines the errors of several checks into one, which lists up to [`MAX_PROBLEMS`] invalid fields.
+fn collect_errors(checks: impl Iterator<Item = Result<(), ApiError>>) -> Result<(), ApiError> {
     let mut problems = checks.filter_map(Result::err);
-    let Some(mut first) = problems.next() else {
+    let Some(mut error) = problems.next() else {
         return Ok(());
     };
+
     for problem in problems.take(MAX_PROBLEMS - 1) {
-        first.fields.extend(problem.fields);
+        error.fields.extend(problem.fields);
     }
-    if first.fields.len() > 1 {
-        first.message = format!("{}; and {} more problems", first.message, first.fields.len() - 1);
+    if error.fields.len() > 1 {
+        error.message = format!("{}; and {} more problems", error.message, error.fields.len() - 1);
     }
-    Err(first)
+    Err(error)
 }
 
 #[cfg(test)]
@@ -271,21 +278,22 @@ pub(crate) mod tests {
                 kind: Some(Kind::BoolValue(true)),
             };
             let attributes: BTreeMap<_, _> = names.iter().map(|name| ((*name).to_owned(), value.clone())).collect();
-            super::attributes::attributes("attributes", &attributes, &limits)
+            super::attributes::check_attributes("attributes", &attributes, &limits)
         };
         let strings = AttributeValue {
             kind: Some(Kind::StringListValue(StringList {
                 values: vec![String::new(); 3],
             })),
         };
-        let strings = super::attributes::list_strings("attributes", &[("a".to_owned(), strings)].into(), &limits);
-        let good = with_embedding("a", &[1.0, 0.0]);
+        let strings = super::attributes::check_list_strings("attributes", &[("a".to_owned(), strings)].into(), &limits);
+        let valid_image = with_embedding("a", &[1.0, 0.0]);
         let ids = vec!["a".to_owned(); MAX_IDS + 1];
+
         for (outcome, name, value) in [
             (k("k", 6, &limits).map(drop), "max-k", "5"),
             (query_count(3, &limits), "max-queries", "2"),
             (
-                image_count(&[good.clone(), good.clone()], &limits),
+                image_count(&[valid_image.clone(), valid_image.clone()], &limits),
                 "max-upsert-images",
                 "1",
             ),
@@ -298,16 +306,19 @@ pub(crate) mod tests {
             (attributes(&["a", "b"]), "max-attributes", "1"),
             (attributes(&["a name of some length"]), "max-attribute-bytes", "20"),
             (strings, "max-list-strings", "2"),
-            (picture("picture", &[0; 11], &limits), "max-image-bytes", "10"),
+            (image_file("content", &[0; 11], &limits), "max-image-bytes", "10"),
         ] {
-            let told = outcome.unwrap_err().metadata;
+            let metadata = outcome.unwrap_err().metadata;
             assert_eq!(
-                told[..2],
+                metadata[..2],
                 [("limit_name", name.to_owned()), ("limit", value.to_owned())]
             );
         }
         assert_eq!(k("k", 0, &limits).unwrap(), 5);
-        assert!(image_id("id", "abcd").is_ok(), "one that is stored already");
-        assert!(image_count(&[good], &limits).is_ok() && attributes(&["a"]).is_ok());
+        assert!(
+            image_id("id", "abcd").is_ok(),
+            "the lowered limit only applies to new images"
+        );
+        assert!(image_count(&[valid_image], &limits).is_ok() && attributes(&["a"]).is_ok());
     }
 }

@@ -9,7 +9,7 @@ use super::{at_most, attribute_name, bytes_at_most, count};
 use crate::config::Limits;
 use crate::scatter::freshness::Freshness;
 
-/// Most session tokens of one read, and most bytes of all of them.
+/// The maximum number and total size of the session tokens in one request.
 const MAX_SESSION_TOKENS: usize = 10_000;
 const MAX_SESSION_TOKEN_BYTES: usize = 1 << 20;
 
@@ -18,65 +18,69 @@ pub(crate) fn query_count(queries: usize, limits: &Limits) -> Result<(), ApiErro
     count("queries", queries, "max-queries", limits.max_queries)
 }
 
-/// The number of hits: 0 means 10, or the limit if that is lower.
+/// Validates the number of hits. Zero selects the default of 10, or `--max-k` if that is lower.
 pub(crate) fn k(field: &str, k: u32, limits: &Limits) -> Result<usize, ApiError> {
-    let most = limits.max_k;
+    let max_k = limits.max_k;
     match k as usize {
-        0 => Ok(most.min(DEFAULT_K as usize)),
-        k if k > most => {
-            let problem = format!("is {k}; at most {most} hits are allowed");
-            Err(ApiError::field(field, problem).with_limit("max-k", most))
+        0 => Ok(max_k.min(DEFAULT_K as usize)),
+        k if k > max_k => {
+            let problem = format!("is {k}; at most {max_k} hits are allowed");
+            Err(ApiError::field(field, problem).with_limit("max-k", max_k))
         }
         k => Ok(k),
     }
 }
 
-/// A minimum score: -1 to 1.
+/// Checks that a minimum score is between -1 and 1.
 pub(crate) fn min_score(field: &str, score: Option<f32>) -> Result<Option<f32>, ApiError> {
     match score {
-        Some(s) if !(-1.0..=1.0).contains(&s) => Err(ApiError::field(field, format!("is {s}; -1 to 1 are allowed"))),
+        Some(value) if !(-1.0..=1.0).contains(&value) => {
+            Err(ApiError::field(field, format!("is {value}; -1 to 1 are allowed")))
+        }
         _ => Ok(score),
     }
 }
 
-/// A minimum relevance: 0 to 1.
+/// Checks that a minimum relevance is between 0 and 1.
 pub(crate) fn min_relevance(field: &str, relevance: Option<f32>) -> Result<Option<f32>, ApiError> {
     match relevance {
-        Some(r) if !(0.0..=1.0).contains(&r) => Err(ApiError::field(field, format!("is {r}; 0 to 1 are allowed"))),
+        Some(value) if !(0.0..=1.0).contains(&value) => {
+            Err(ApiError::field(field, format!("is {value}; 0 to 1 are allowed")))
+        }
         _ => Ok(relevance),
     }
 }
 
-/// How much hits should differ: 0 to 1.
+/// Checks that the diversity is between 0 and 1. The default is 0.
 pub(crate) fn diversity(field: &str, diversity: Option<f32>) -> Result<f32, ApiError> {
     min_relevance(field, diversity).map(Option::unwrap_or_default)
 }
 
-/// How much the texts of images count: a factor from 0 to 100.
+/// Checks that the weight of keyword matches is between 0 and 100. The default is 1.
 pub(crate) fn text_weight(field: &str, weight: Option<f32>) -> Result<f32, ApiError> {
     match weight.unwrap_or(1.0) {
         weight @ 0.0..=100.0 => Ok(weight),
         weight => Err(ApiError::field(
             field,
-            format!("is {weight}; 0 to 100 are allowed, and 1 is usual"),
+            format!("is {weight}; 0 to 100 are allowed, and the default is 1"),
         )),
     }
 }
 
-/// How thoroughly to search: a factor from 0.1 to 100.
+/// Checks that the accuracy factor is between 0.1 and 100.
 pub(crate) fn accuracy(field: &str, accuracy: Option<f32>) -> Result<Option<f32>, ApiError> {
     match accuracy {
-        Some(a) if !(0.1..=omma_common::limits::EXACT_ACCURACY).contains(&a) => Err(ApiError::field(
+        Some(value) if !(0.1..=omma_common::limits::EXACT_ACCURACY).contains(&value) => Err(ApiError::field(
             field,
-            format!("is {a}; 0.1 to 100 are allowed, and 1 is usual"),
+            format!("is {value}; 0.1 to 100 are allowed, and the default is 1"),
         )),
         _ => Ok(accuracy),
     }
 }
 
-/// The limit of hits per value; 0 means 1.
-pub(crate) fn group_by(field: &str, by: Option<GroupBy>, limits: &Limits) -> Result<Option<GroupBy>, ApiError> {
-    let Some(GroupBy { attribute, max_hits }) = by else {
+/// Validates a grouping. `max_hits` defaults to 1.
+pub(crate) fn group_by(field: &str, grouping: Option<GroupBy>, limits: &Limits) -> Result<Option<GroupBy>, ApiError> {
+    let Some(GroupBy { attribute, max_hits }) = grouping else {
         return Ok(None);
     };
     attribute_name(&format!("{field}.attribute"), &attribute)?;
@@ -84,7 +88,7 @@ pub(crate) fn group_by(field: &str, by: Option<GroupBy>, limits: &Limits) -> Res
     Ok(Some(GroupBy { attribute, max_hits }))
 }
 
-/// Consistency and session tokens of a read.
+/// Validates the consistency level and the session tokens of a read.
 pub(crate) fn freshness(consistency: i32, tokens: &[SessionToken]) -> Result<Freshness, ApiError> {
     let consistency = Consistency::try_from(consistency).map_err(|_| {
         ApiError::field(
@@ -92,6 +96,7 @@ pub(crate) fn freshness(consistency: i32, tokens: &[SessionToken]) -> Result<Fre
             format!("is {consistency}, which is not a consistency level"),
         )
     })?;
+
     at_most(
         "session_tokens",
         ["has", "entries"],
@@ -102,6 +107,7 @@ pub(crate) fn freshness(consistency: i32, tokens: &[SessionToken]) -> Result<Fre
     let bytes = tokens.iter().map(|token| token.value.len()).sum();
     bytes_at_most("session_tokens", bytes, "session token bytes", MAX_SESSION_TOKEN_BYTES)?;
     let session = Session::from_tokens(tokens).map_err(|problem| ApiError::field("session_tokens", problem))?;
+
     Ok(Freshness {
         consistency: if consistency == Consistency::Unspecified {
             Consistency::Linearizable
@@ -119,16 +125,23 @@ mod tests {
 
     #[test]
     fn k_and_scores_have_ranges() {
-        let of = |wanted| k("query.k", wanted, &limits());
-        assert_eq!((of(0).unwrap(), of(1).unwrap(), of(1000).unwrap()), (10, 1, 1000));
-        assert_eq!(of(1001).unwrap_err().fields[0].0, "query.k");
+        let validate_k = |value| k("query.k", value, &limits());
+        assert_eq!(
+            (
+                validate_k(0).unwrap(),
+                validate_k(1).unwrap(),
+                validate_k(1000).unwrap()
+            ),
+            (10, 1, 1000)
+        );
+        assert_eq!(validate_k(1001).unwrap_err().fields[0].0, "query.k");
         assert!(min_score("s", None).is_ok() && min_score("s", Some(-1.0)).is_ok());
-        for bad in [1.01, -1.5, f32::NAN, f32::INFINITY] {
-            assert!(min_score("s", Some(bad)).is_err(), "{bad}");
+        for value in [1.01, -1.5, f32::NAN, f32::INFINITY] {
+            assert!(min_score("s", Some(value)).is_err(), "{value}");
         }
         assert!(accuracy("a", None).is_ok() && accuracy("a", Some(0.1)).is_ok() && accuracy("a", Some(100.0)).is_ok());
-        for bad in [0.0, 0.09, 101.0, f32::NAN] {
-            assert!(accuracy("a", Some(bad)).is_err(), "{bad}");
+        for value in [0.0, 0.09, 101.0, f32::NAN] {
+            assert!(accuracy("a", Some(value)).is_err(), "{value}");
         }
     }
 

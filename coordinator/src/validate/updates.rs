@@ -11,18 +11,18 @@ use omma_proto::internal::v1::AttributeLimits;
 use omma_proto::v1::{AttributeUpdate, Filter};
 use prost::Message;
 
-use super::attributes::{of_caller, of_file, reserved_name};
+use super::attributes::{check_file_attributes, check_reserved_name, check_user_attributes};
 use super::images::MAX_ETAG_BYTES;
-use super::{all, at_most, attribute_name, bytes_at_most, count, filter, image_id};
+use super::{at_most, attribute_name, bytes_at_most, collect_errors, count, filter, image_id};
 use crate::cluster_map::Collection;
 use crate::config::Limits;
 
 const MAX_CONDITION_BYTES: usize = 4 << 10;
-/// Of one request. Parsing more would hold up the other tasks of the thread.
-const MAX_ALL_CONDITION_BYTES: usize = 256 << 10;
+/// The maximum total size of the conditions in one request. Parsing more would block the async worker for too long.
+const MAX_TOTAL_CONDITION_BYTES: usize = 256 << 10;
 
-/// The limits that only a shard group can check, because it has the image's other attributes.
-pub(crate) fn limits_of_image(limits: &Limits) -> AttributeLimits {
+/// Returns the limits that the shard group must enforce, because they depend on the image's stored attributes.
+pub(crate) fn attribute_limits(limits: &Limits) -> AttributeLimits {
     AttributeLimits {
         attributes: limits.max_attributes as u32,
         bytes: limits.max_attribute_bytes as u32,
@@ -31,13 +31,14 @@ pub(crate) fn limits_of_image(limits: &Limits) -> AttributeLimits {
 }
 
 /// Checks the updates of one request, and returns them with their conditions parsed.
+// RENAME: validate
 pub(crate) fn read(
-    given: &[AttributeUpdate],
+    raw_updates: &[AttributeUpdate],
     collection: &Collection,
     limits: &Limits,
 ) -> Result<Vec<AttributeUpdate>, ApiError> {
-    count("updates", given.len(), "ids", MAX_IDS)?;
-    let bytes = given
+    count("updates", raw_updates.len(), "ids", MAX_IDS)?;
+    let bytes = raw_updates
         .iter()
         .flat_map(|update| &update.condition)
         .map(Message::encoded_len)
@@ -47,21 +48,21 @@ pub(crate) fn read(
         ["has", "bytes of conditions"],
         bytes,
         "bytes of all conditions",
-        MAX_ALL_CONDITION_BYTES,
+        MAX_TOTAL_CONDITION_BYTES,
     )?;
-    let mut updates = Vec::with_capacity(given.len());
-    let mut seen = HashMap::with_capacity(given.len());
-    all(given.iter().enumerate().map(|(i, update)| {
-        let checked = match seen.insert(&update.id, i) {
+
+    let mut updates = Vec::with_capacity(raw_updates.len());
+    let mut index_by_id = HashMap::with_capacity(raw_updates.len());
+    collect_errors(raw_updates.iter().enumerate().map(|(i, update)| {
+        let result = match index_by_id.insert(&update.id, i) {
             Some(first) => Err(ApiError::field("id", format!("is the same as updates[{first}].id"))),
-            None => one(update, collection, limits).map(|parsed| updates.push(parsed)),
+            None => validate_update(update, collection, limits).map(|update| updates.push(update)),
         };
-        // Writing the paths of valid fields, too, would cost more than checking them.
-        checked.map_err(|mut error| {
-            error
-                .fields
-                .iter_mut()
-                .for_each(|(field, _)| *field = format!("updates[{i}].{field}"));
+        // The path prefix is only added to errors, because formatting it costs more than the check itself.
+        result.map_err(|mut error| {
+            for (field, _) in &mut error.fields {
+                *field = format!("updates[{i}].{field}");
+            }
             ApiError {
                 message: format!("updates[{i}].{}", error.message),
                 ..error
@@ -71,17 +72,22 @@ pub(crate) fn read(
     Ok(updates)
 }
 
-fn one(update: &AttributeUpdate, collection: &Collection, limits: &Limits) -> Result<AttributeUpdate, ApiError> {
+fn validate_update(
+    update: &AttributeUpdate,
+    collection: &Collection,
+    limits: &Limits,
+) -> Result<AttributeUpdate, ApiError> {
     image_id("id", &update.id)?;
     bytes_at_most("if_match", update.if_match.len(), "etag bytes", MAX_ETAG_BYTES)?;
-    of_file("file_attributes", &update.file_attributes)?;
+    check_file_attributes("file_attributes", &update.file_attributes)?;
     if update.file_attributes.contains_key(BOXES) {
         return Err(ApiError::field(
             "file_attributes",
-            "has boxes, whose regions need the picture: put it again",
+            "has boxes, which can only be embedded from the image file: upsert the image again",
         ));
     }
-    let condition = condition(update.condition.as_ref())?;
+
+    let condition = validate_condition(update.condition.as_ref())?;
     change(update, collection, limits)?;
     Ok(AttributeUpdate {
         condition,
@@ -89,34 +95,36 @@ fn one(update: &AttributeUpdate, collection: &Collection, limits: &Limits) -> Re
     })
 }
 
-fn condition(given: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
-    let check_size = |own: Option<&Filter>| {
+fn validate_condition(condition: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
+    let check_size = |filter: Option<&Filter>| {
         bytes_at_most(
             "condition",
-            own.map_or(0, Message::encoded_len),
+            filter.map_or(0, Message::encoded_len),
             "condition bytes",
             MAX_CONDITION_BYTES,
         )
     };
-    check_size(given)?;
-    let parsed = filter::read_for_write("condition", given)?;
-    check_size(parsed.as_ref())?;
-    if given.is_some() && parsed.is_none() {
+    check_size(condition)?;
+    let parsed_condition = filter::read_for_write("condition", condition)?;
+    check_size(parsed_condition.as_ref())?;
+
+    if condition.is_some() && parsed_condition.is_none() {
         return Err(ApiError::field(
             "condition",
-            "is empty, so it would hold for every image: leave it out",
+            "is empty, so it would match every image: leave it out",
         ));
     }
-    if parsed.as_ref().is_some_and(mentions_hidden) {
+    if parsed_condition.as_ref().is_some_and(mentions_hidden) {
         return Err(ApiError::field(
             "condition",
             format!("has {HIDDEN}, which depends on other images: leave it out"),
         ));
     }
-    Ok(parsed)
+    Ok(parsed_condition)
 }
 
-/// Checks what an update sets and removes.
+/// Checks the attributes that an update sets and removes.
+// RENAME: check_changes
 pub(crate) fn change(update: &AttributeUpdate, collection: &Collection, limits: &Limits) -> Result<(), ApiError> {
     let AttributeUpdate {
         set,
@@ -125,17 +133,18 @@ pub(crate) fn change(update: &AttributeUpdate, collection: &Collection, limits: 
         file_attributes,
         ..
     } = update;
-    of_caller("set", set, collection, limits)?;
+    check_user_attributes("set", set, collection, limits)?;
     at_most("remove", ["has", "entries"], remove.len(), "attributes", MAX_ATTRIBUTES)?;
     for name in remove {
         attribute_name("remove", name)?;
-        reserved_name("remove", name, collection.schema())?;
+        check_reserved_name("remove", name, collection.schema())?;
         if set.contains_key(name) {
             return Err(ApiError::field("remove", format!("has {name:?}, which is also in set")));
         }
     }
+
     if set.is_empty() && remove.is_empty() && !remove_others && file_attributes.is_empty() {
-        return Err(ApiError::field("set", "or else remove must name an attribute"));
+        return Err(ApiError::field("set", "or remove must name an attribute"));
     }
     Ok(())
 }

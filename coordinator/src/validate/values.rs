@@ -1,9 +1,8 @@
-//! Validates values that Omma has stored before, and that a caller hands back: those of a backup, and those of a
-//! renamed image.
+//! Validates field values in their storage format, which clients send back in backups and rename tokens.
 
 use bytes::Bytes;
 use omma_common::boxes;
-use omma_common::embeddings::Embeddings;
+use omma_common::check_embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_FIELDS};
 use omma_common::schema::image::micros;
@@ -15,28 +14,27 @@ use omma_proto::v1::{AttributesValue, BackupImage, BackupValue, FieldKind, NewIm
 use prost::Message;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 
-use super::attributes::{attributes, of_file};
+use super::attributes::{check_attributes, check_file_attributes};
 use super::{at_most, bytes_at_most, collection_name, image_id};
-use crate::Limits;
 use crate::cluster_map::Collection;
+use crate::config::Limits;
 
-/// Largest value of the kind `BYTES`. The encoder's thumbnails have 256 × 1024 pixels at most, which take less even
-/// without compression.
-const MAX_BYTES: usize = 1 << 20;
-/// Largest value with attributes of Omma's own.
-const MAX_ANNOTATION_BYTES: usize = 256 << 10;
-/// Largest number or list of keywords. Each replica indexes their strings anew with each update of the image.
+/// The maximum size of any value. Thumbnails have at most 256 × 1024 pixels, which fit even without compression.
+const MAX_VALUE_BYTES: usize = 1 << 20;
+/// The maximum size of the payload of an attributes value.
+const MAX_PAYLOAD_BYTES: usize = 256 << 10;
+/// The maximum size of a number or keyword list. Replicas reindex these whenever the image is updated.
 const MAX_SCALAR_BYTES: usize = 1 << 10;
-/// Most bytes of a text with its boxes.
+/// The maximum size of OCR text, including its boxes.
 const MAX_TEXT_VALUE_BYTES: usize = 32 << 10;
-/// Largest `NewImage.rename_token`: it has embeddings, and two values with such attributes.
+/// The maximum size of `NewImage.rename_token`, which holds embeddings and two attributes values.
 const MAX_RENAME_TOKEN_BYTES: usize = 2 << 20;
 /// The end of the year 9999, and of the range of a `Timestamp`.
-const LAST_SECOND: i64 = 253_402_300_799;
+const MAX_TIMESTAMP_SECONDS: i64 = 253_402_300_799;
 /// Tolerated deviation of a stored embedding's length from 1.
 const LENGTH_TOLERANCE: f32 = 1e-3;
 
-/// Checks an image of a backup, and returns it as a record. Its values stay as they are, to the last bit.
+/// Validates an image from a backup, and converts it to a record with bit-identical values.
 pub(crate) fn backup_image(
     path: &str,
     image: &BackupImage,
@@ -44,18 +42,22 @@ pub(crate) fn backup_image(
     limits: &Limits,
 ) -> Result<UpsertRecord, ApiError> {
     image_id(&format!("{path}.id"), &image.id)?;
-    let digest = image.content_digest.len();
+    let digest_len = image.content_digest.len();
     let field = format!("{path}.content_digest");
-    bytes_at_most(&field, digest, "digest bytes", blake3::OUT_LEN)?;
-    if (1..blake3::OUT_LEN).contains(&digest) {
+    bytes_at_most(&field, digest_len, "digest bytes", blake3::OUT_LEN)?;
+    if (1..blake3::OUT_LEN).contains(&digest_len) {
         return Err(ApiError::field(
             field,
-            format!("has {digest} bytes; a digest has {}", blake3::OUT_LEN),
+            format!("has {digest_len} bytes; a digest has {}", blake3::OUT_LEN),
         ));
     }
-    if image.create_time.is_some_and(|time| time.seconds > LAST_SECOND) {
+    if image
+        .create_time
+        .is_some_and(|time| time.seconds > MAX_TIMESTAMP_SECONDS)
+    {
         return Err(ApiError::field(format!("{path}.create_time"), "is after the year 9999"));
     }
+
     let schema = collection.schema();
     let mut values = Values::new();
     at_most(
@@ -76,11 +78,12 @@ pub(crate) fn backup_image(
             .all()
             .find(|field| field.name == *name)
             .map_or_else(|| collection.field(&format!("{path}.field"), name), Ok)?;
-        stored_value(&format!("{path}.value"), field, &value, limits)?;
+        check_stored_value(&format!("{path}.value"), field, &value, limits)?;
         if values.insert(field.id, value).is_some() {
-            return Err(ApiError::field(format!("{path}.field"), "is there twice"));
+            return Err(ApiError::field(format!("{path}.field"), "is listed twice"));
         }
     }
+
     Ok(UpsertRecord {
         id: image.id.clone(),
         values,
@@ -90,8 +93,8 @@ pub(crate) fn backup_image(
     })
 }
 
-/// Checks what a renamed image brings along. Values of fields that were dropped since are ignored.
-pub(super) fn rename_token(
+/// Checks the values in an image's rename token. Values of fields that have since been dropped are ignored.
+pub(super) fn check_rename_token(
     path: &str,
     image: &NewImage,
     collection: &Collection,
@@ -106,23 +109,24 @@ pub(super) fn rename_token(
         "rename-token bytes",
         MAX_RENAME_TOKEN_BYTES,
     )?;
-    let carried = decode_short::<RenameToken>(&image.rename_token)
-        .filter(|carried| carried.collection_uid == collection.entry.uid);
-    let carried = carried.ok_or_else(|| ApiError::field(path, "is not that of an image of this collection"))?;
+
+    let token =
+        decode_bounded::<RenameToken>(&image.rename_token).filter(|token| token.collection_uid == collection.entry.uid);
+    let token = token.ok_or_else(|| ApiError::field(path, "does not belong to an image of this collection"))?;
     if !matches!(image.data, Some(Data::Content(_))) {
-        return Err(ApiError::field(path, "needs a picture"));
+        return Err(ApiError::field(path, "can only be set together with content"));
     }
-    let known = carried
-        .values
-        .iter()
-        .filter_map(|(id, value)| Some((collection.schema().get(*id)?, value)));
-    known
-        .into_iter()
-        .try_for_each(|(field, value)| stored_value(path, field, value, limits))
+
+    for (field_id, value) in &token.values {
+        if let Some(field) = collection.schema().get(*field_id) {
+            check_stored_value(path, field, value, limits)?;
+        }
+    }
+    Ok(())
 }
 
-/// Decodes a message that has few entries. Those within bytes do not count among the fields of their request.
-fn decode_short<M: Message + Default>(encoded: &[u8]) -> Option<M> {
+/// Decodes a message unless it has too many fields. Admission control does not count fields inside a `bytes` value.
+fn decode_bounded<M: Message + Default>(encoded: &[u8]) -> Option<M> {
     let mut rest = encoded;
     for _ in 0..4 * MAX_ATTRIBUTES {
         if rest.is_empty() {
@@ -134,80 +138,96 @@ fn decode_short<M: Message + Default>(encoded: &[u8]) -> Option<M> {
     None
 }
 
-/// Decodes attributes, unless their bytes hide more, such as under a name that comes twice. They are stored as they
-/// are, and each replica would decode that again and again.
+/// Decodes attributes, and rejects encodings with redundant data such as duplicate keys. The bytes are stored
+/// unchanged, so replicas would have to decode that data on every read.
 fn decode_attributes(encoded: &[u8]) -> Option<AttributesValue> {
-    const MOST_FIELDS: usize = 4096;
+    const MAX_PROTOBUF_FIELDS: usize = 4096;
     omma_proto::codec::field_count("AttributesValue", encoded)
         .ok()
-        .filter(|fields| *fields <= MOST_FIELDS)?;
+        .filter(|fields| *fields <= MAX_PROTOBUF_FIELDS)?;
     AttributesValue::decode(encoded)
         .ok()
         .filter(|decoded| encoded.len() <= decoded.encoded_len())
 }
 
-/// Checks that a value has the form that the kind of its field demands.
-fn stored_value(path: &str, field: FieldView, value: &Bytes, limits: &Limits) -> Result<(), ApiError> {
-    let unreadable = || ApiError::field(path, format!("is no value of the field {:?}", field.name));
-    bytes_at_most(path, value.len(), "value bytes", MAX_BYTES)?;
+/// Checks that a value has the format of its field's kind.
+fn check_stored_value(path: &str, field: FieldView, value: &Bytes, limits: &Limits) -> Result<(), ApiError> {
+    let invalid_value = || ApiError::field(path, format!("is not a valid value of the field {:?}", field.name));
+    bytes_at_most(path, value.len(), "value bytes", MAX_VALUE_BYTES)?;
     match field.kind() {
-        FieldKind::Vector | FieldKind::MultiVector => embeddings(path, field, value),
-        FieldKind::Attributes => of_attributes(path, field, &decode_attributes(value).ok_or_else(unreadable)?, limits),
+        FieldKind::Vector | FieldKind::MultiVector => check_embeddings(path, field, value),
+        FieldKind::Attributes => check_attributes_value(
+            path,
+            field,
+            &decode_attributes(value).ok_or_else(invalid_value)?,
+            limits,
+        ),
         FieldKind::Number | FieldKind::Keywords => {
             bytes_at_most(path, value.len(), "value bytes", MAX_SCALAR_BYTES)?;
-            values::fits(
-                &StoredField {
-                    kind: field.kind,
-                    ..Default::default()
-                },
-                value,
-            )
-            .then_some(())
-            .ok_or_else(unreadable)
+            let stored_field = StoredField {
+                kind: field.kind,
+                ..Default::default()
+            };
+            if values::fits(&stored_field, value) {
+                Ok(())
+            } else {
+                Err(invalid_value())
+            }
         }
         FieldKind::Text => {
             bytes_at_most(path, value.len(), "value bytes", MAX_TEXT_VALUE_BYTES)?;
-            // Only what a reader could have made.
-            let again = values::of_lines(values::lines(&[(field.id, value.clone())].into(), field.id));
-            (again == value).then_some(()).ok_or_else(unreadable)
+            // Only accept the canonical encoding, which is what OCR produces.
+            let canonical_value = values::of_lines(values::lines(&[(field.id, value.clone())].into(), field.id));
+            if canonical_value == value {
+                Ok(())
+            } else {
+                Err(invalid_value())
+            }
         }
         FieldKind::Bytes | FieldKind::Unspecified => Ok(()),
     }
 }
 
-fn embeddings(path: &str, field: FieldView, value: &Bytes) -> Result<(), ApiError> {
-    let is_valid = |(place, embedding): (Option<_>, &[f32])| {
+fn check_embeddings(path: &str, field: FieldView, value: &Bytes) -> Result<(), ApiError> {
+    let is_valid = |(bounds, embedding): (Option<_>, &[f32])| {
         let length = embedding.iter().map(|x| x * x).sum::<f32>().sqrt();
-        (length - 1.0).abs() <= LENGTH_TOLERANCE && place.is_none_or(|place| boxes::check(place).is_ok())
+        (length - 1.0).abs() <= LENGTH_TOLERANCE && bounds.is_none_or(|bounds| boxes::check(bounds).is_ok())
     };
-    let fits = |all: Embeddings| {
-        all.whole.is_empty() != field.is_vector()
-            && (all.parts.is_empty() || field.has_parts())
-            && all.iter().all(is_valid)
+    let fits = |embeddings: Embeddings| {
+        embeddings.whole.is_empty() != field.is_vector()
+            && (embeddings.parts.is_empty() || field.has_parts())
+            && embeddings.iter().all(is_valid)
     };
     if Embeddings::has_dimension(value, field.dimension()) && Embeddings::from_value(value).is_ok_and(fits) {
         return Ok(());
     }
+
     let problem = format!(
-        "must have embeddings of {} numbers with length 1, and valid boxes",
+        "must have unit-length embeddings with {} dimensions, and valid boxes",
         field.dimension()
     );
     Err(ApiError::bad_field(Reason::InvalidEmbedding, path, problem))
 }
 
-fn of_attributes(path: &str, field: FieldView, value: &AttributesValue, limits: &Limits) -> Result<(), ApiError> {
-    // Flags do not lower these: the image may be older than the flags.
+fn check_attributes_value(
+    path: &str,
+    field: FieldView,
+    value: &AttributesValue,
+    limits: &Limits,
+) -> Result<(), ApiError> {
+    // Ignore limits that were lowered by flags, because the image may have been stored before that.
     let limits = &Limits {
         max_attributes: MAX_ATTRIBUTES,
         max_attribute_bytes: MAX_ATTRIBUTE_BYTES,
         ..*limits
     };
-    bytes_at_most(path, value.payload.len(), "payload bytes", MAX_ANNOTATION_BYTES)?;
+    bytes_at_most(path, value.payload.len(), "payload bytes", MAX_PAYLOAD_BYTES)?;
     if field.id == built_in::FILE {
-        return of_file(path, &value.attributes);
+        return check_file_attributes(path, &value.attributes);
     }
-    attributes(path, &value.attributes, limits)?;
-    // One field must not speak for another.
+    check_attributes(path, &value.attributes, limits)?;
+
+    // A field must not contain attributes that belong to another field.
     let is_foreign = |name: &&String| match field.id {
         built_in::ATTRIBUTES => name.starts_with(built_in::PREFIX),
         id if id > built_in::LAST_RESERVED => !field.attributes.contains(name),
@@ -245,16 +265,16 @@ mod tests {
         }
     }
 
-    fn read(image: &BackupImage) -> Result<UpsertRecord, ApiError> {
+    fn validate(image: &BackupImage) -> Result<UpsertRecord, ApiError> {
         backup_image("images[0]", image, &collection(2), &Limits::default())
     }
 
-    fn embedded(numbers: &[f32]) -> BackupImage {
-        image("default", Embeddings::from(numbers.to_vec()).to_value())
+    fn image_with_embedding(components: &[f32]) -> BackupImage {
+        image("default", Embeddings::from(components.to_vec()).to_value())
     }
 
     #[test]
-    fn attributes_may_hide_nothing() {
+    fn attributes_with_redundant_data_are_rejected() {
         let encoded = |value| {
             AttributesValue {
                 attributes: [("x".to_owned(), value)].into(),
@@ -262,18 +282,18 @@ mod tests {
             }
             .encode_to_vec()
         };
-        let plain = encoded(boolean(true));
-        assert!(decode_attributes(&plain).is_some());
-        assert!(decode_attributes(&plain.repeat(2)).is_none());
+        let canonical_bytes = encoded(boolean(true));
+        assert!(decode_attributes(&canonical_bytes).is_some());
+        assert!(decode_attributes(&canonical_bytes.repeat(2)).is_none());
         assert!(decode_attributes(&encoded(strings([""; 5000]))).is_none());
     }
 
     #[test]
     fn embeddings_are_restored_as_they_are_if_they_fit_their_field() {
-        let good = embedded(&[0.6, 0.800_01]);
+        let valid_image = image_with_embedding(&[0.6, 0.800_01]);
         assert_eq!(
-            read(&good).unwrap().values.into_values().collect::<Vec<_>>(),
-            [good.values[0].value.clone()]
+            validate(&valid_image).unwrap().values.into_values().collect::<Vec<_>>(),
+            [valid_image.values[0].value.clone()]
         );
         let part = (
             BoundingBox {
@@ -292,55 +312,62 @@ mod tests {
             }
             .to_value(),
         );
-        for bad in [&[0.6, 0.9][..], &[1.0], &[f32::NAN, 1.0], &[0.0, 0.0]]
-            .map(embedded)
+        for invalid_image in [&[0.6, 0.9][..], &[1.0], &[f32::NAN, 1.0], &[0.0, 0.0]]
+            .map(image_with_embedding)
             .into_iter()
             .chain([with_part])
         {
-            assert_eq!(read(&bad).unwrap_err().reason, Reason::InvalidEmbedding, "{bad:?}");
+            assert_eq!(
+                validate(&invalid_image).unwrap_err().reason,
+                Reason::InvalidEmbedding,
+                "{invalid_image:?}"
+            );
         }
     }
 
     #[test]
     fn invalid_images_are_not_restored() {
-        let good = embedded(&[0.6, 0.8]);
-        let with = |field, name: &str, value| {
+        let valid_image = image_with_embedding(&[0.6, 0.8]);
+        let with_attribute = |field, name: &str, value| {
             image(
                 field,
                 values::of_attributes([(name.to_owned(), value)].into(), Bytes::new()),
             )
         };
-        let many = (0..65).map(|n| (n.to_string(), boolean(true))).collect();
-        for bad in [
+        let too_many_attributes = (0..65).map(|n| (n.to_string(), boolean(true))).collect();
+        for invalid_image in [
             BackupImage {
                 id: String::new(),
-                ..good.clone()
+                ..valid_image.clone()
             },
             BackupImage {
                 create_time: Some(Timestamp {
                     seconds: 1 << 62,
                     nanos: 0,
                 }),
-                ..good.clone()
+                ..valid_image.clone()
             },
             BackupImage {
                 content_digest: vec![1],
-                ..good.clone()
+                ..valid_image.clone()
             },
             BackupImage {
-                values: [good.values.clone(), good.values].concat(),
-                ..good
+                values: [valid_image.values.clone(), valid_image.values].concat(),
+                ..valid_image
             },
             image("other", Bytes::new()),
             image("omma.colors", values::of_scalar(&boolean(true))),
-            image("omma.attributes", values::of_attributes(many, Bytes::new())),
-            with("omma.attributes", "omma.duplicates.hidden", boolean(true)),
-            with("omma.duplicates", "price", boolean(true)),
-            with("omma.file", "width", boolean(true)),
+            image(
+                "omma.attributes",
+                values::of_attributes(too_many_attributes, Bytes::new()),
+            ),
+            with_attribute("omma.attributes", "omma.duplicates.hidden", boolean(true)),
+            with_attribute("omma.duplicates", "price", boolean(true)),
+            with_attribute("omma.file", "width", boolean(true)),
         ] {
-            assert!(read(&bad).is_err(), "{bad:?}");
+            assert!(validate(&invalid_image).is_err(), "{invalid_image:?}");
         }
         // It may be older than the limit of strings.
-        read(&with("omma.attributes", "tags", strings(vec!["x"; 1_000]))).unwrap();
+        validate(&with_attribute("omma.attributes", "tags", strings(vec!["x"; 1_000]))).unwrap();
     }
 }

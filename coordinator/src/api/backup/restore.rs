@@ -94,7 +94,7 @@ pub(crate) async fn collection(
         .map_err(|rejection| not_restored(rejection, &map, &wanted))?
         .collection;
     if let Some((now, newest)) = map
-        .collection_by_uid(collection.uid)
+        .pinned_collection(collection.uid)
         .zip(map.subscriptions(collection.uid).last())
     {
         manage::announce(&context, now, newest.id).await?;

@@ -97,7 +97,7 @@ async fn try_begin(
     context.reserve(&metadata)?;
     drop(turn);
     let map = ClusterMap::from_metadata(metadata).map_err(|problem| ApiError::new(Reason::Internal, problem))?;
-    let collection = map.collection_by_uid(uid).ok_or_else(gone)?;
+    let collection = map.pinned_collection(uid).ok_or_else(gone)?;
     let groups = before
         .groups
         .keys()
@@ -109,7 +109,7 @@ async fn try_begin(
         return Err(moving());
     }
     if !after
-        .collection_by_uid(uid)
+        .pinned_collection(uid)
         .ok_or_else(gone)?
         .has_same_fields(&collection.header(METADATA_GROUP))
     {

@@ -10,9 +10,9 @@ use prost::Message;
 use tokio::runtime::{Builder, Runtime};
 use tonic::Request;
 
-use crate::AccessArgs;
 use crate::access::{Access, AdmittedRequest, Caller, ClientId, RequestMemory};
 use crate::cluster_map::{ClusterCache, Collection};
+use crate::config::AccessArgs;
 use crate::config::Limits;
 use crate::context::{Context, Coordinator};
 use crate::node_client::NodePool;

@@ -180,7 +180,7 @@ pub(crate) async fn list_moves(
     request: pb::ListMovesRequest,
 ) -> Result<pb::ListMovesResponse, ApiError> {
     let size = pages::size(request.page_size)?;
-    let token = pages::read_token(&request.page_token)?;
+    let token = pages::decode_token(&request.page_token)?;
     let after: Option<GroupId> = match std::str::from_utf8(&token).map(str::parse) {
         _ if token.is_empty() => None,
         Ok(Ok(group)) => Some(group),
@@ -203,7 +203,7 @@ pub(crate) async fn list_moves(
     let mut left = all.into_iter().filter(|m| after.is_none_or(|after| m.group_id > after));
     let moves: Vec<_> = left.by_ref().take(size).collect();
     let next_page_token = match (left.next(), moves.last()) {
-        (Some(_), Some(last)) => pages::write_token(last.group_id.to_string().as_bytes()),
+        (Some(_), Some(last)) => pages::encode_token(last.group_id.to_string().as_bytes()),
         _ => String::new(),
     };
     Ok(pb::ListMovesResponse {

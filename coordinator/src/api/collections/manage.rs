@@ -106,16 +106,16 @@ pub(crate) async fn list(
     request: pb::ListCollectionsRequest,
 ) -> Result<pb::ListCollectionsResponse, ApiError> {
     let size = pages::size(request.page_size)?;
-    let after = pages::read_token(&request.page_token)?;
+    let after = pages::decode_token(&request.page_token)?;
     let map = context.cluster().fresh_map(context.deadline).await?;
     let visible = |c: &&Arc<Collection>| {
         !c.deleting && c.entry.name.as_bytes() > &after[..] && context.caller.may_see(&c.entry.name)
     };
     let mut shown = map.collections.values().filter(visible).map(|c| &c.entry);
     let mut collections: Vec<_> = shown.by_ref().take(size).cloned().collect();
-    let has_more = pages::cut(&mut collections, MAX_PAGE_BYTES) || shown.next().is_some();
+    let has_more = pages::truncate_to_fit(&mut collections, MAX_PAGE_BYTES) || shown.next().is_some();
     let next_page_token = match (has_more, collections.last()) {
-        (true, Some(last)) => pages::write_token(last.name.as_bytes()),
+        (true, Some(last)) => pages::encode_token(last.name.as_bytes()),
         _ => String::new(),
     };
     Ok(pb::ListCollectionsResponse {

@@ -107,7 +107,7 @@ pub(crate) async fn list(
             groups.push(found);
         }
     }
-    if (pages::cut(&mut groups, MAX_PAGE_BYTES) || bytes > MAX_PAGE_BYTES)
+    if (pages::truncate_to_fit(&mut groups, MAX_PAGE_BYTES) || bytes > MAX_PAGE_BYTES)
         && let Some(last) = groups.last()
     {
         next_page_token = list::token_after(&wanted, &collection, last.group_id.as_bytes());

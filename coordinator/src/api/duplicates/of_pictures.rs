@@ -29,7 +29,7 @@ pub(crate) async fn search_duplicates(
     let id = &request.image_id;
     let wanted = match (picture.is_empty(), id.is_empty()) {
         (false, true) => {
-            validate::picture("picture", &picture, &context.coordinator.limits)?;
+            validate::image_file("picture", &picture, &context.coordinator.limits)?;
             validate::encodable("picture", collection.schema().added())?;
             MatchImagesRequest {
                 content: picture,
@@ -71,7 +71,7 @@ pub(crate) async fn compare_collections(
     request: Arc<pb::CompareCollectionsRequest>,
 ) -> Result<pb::CompareCollectionsResponse, ApiError> {
     validate::collection_name("reference", &request.reference)?;
-    let (reference_uid, page_token) = read_token(&request)?;
+    let (reference_uid, page_token) = decode_token(&request)?;
     let scope = Scope::new(&request.reference, reference_uid);
     context.authorize(&scope)?;
     // Nothing repeats the call if the reference has changed.
@@ -102,7 +102,7 @@ pub(crate) async fn compare_collections(
     let mut images = find(&context, &reference, wanted).await?;
     let skipped_count = images.iter().filter(|image| image.incomplete).count() as u32;
     images.retain(|image| !image.duplicates.is_empty());
-    let next_page_token = write_token(&request, &reference, &next_page_token);
+    let next_page_token = encode_token(&request, &reference, &next_page_token);
     Ok(pb::CompareCollectionsResponse {
         images,
         next_page_token,
@@ -113,7 +113,7 @@ pub(crate) async fn compare_collections(
 
 /// A token is the name that the request gives the reference, that collection's uid, and the token `of_list`, which pins
 /// the other one.
-fn write_token(request: &pb::CompareCollectionsRequest, reference: &Collection, of_list: &str) -> String {
+fn encode_token(request: &pb::CompareCollectionsRequest, reference: &Collection, of_list: &str) -> String {
     if of_list.is_empty() {
         String::new()
     } else {
@@ -122,7 +122,7 @@ fn write_token(request: &pb::CompareCollectionsRequest, reference: &Collection, 
 }
 
 /// The uid of the reference, and the token of the list; 0 and none for the first page.
-fn read_token(request: &pb::CompareCollectionsRequest) -> Result<(u64, String), ApiError> {
+fn decode_token(request: &pb::CompareCollectionsRequest) -> Result<(u64, String), ApiError> {
     validate::token("page_token", &request.page_token)?;
     if request.page_token.is_empty() {
         return Ok((0, String::new()));

@@ -62,7 +62,7 @@ pub(crate) async fn delete_matching_images(
     // The job continues after an error here, so the error must not claim that nothing has happened.
     let job = wait_briefly(&context, started.job_id).await.map_err(outcome_unknown)?;
     let unmatched_filter = Some(job_filter).filter(|_| job.state() == JobState::Done && job.done_count == 0);
-    let unknown_attributes = unknown_attributes::find(reader, unmatched_filter.as_slice()).await;
+    let unknown_attributes = unknown_attributes::find_unknown(reader, unmatched_filter.as_slice()).await;
     Ok(pb::DeleteMatchingImagesResponse {
         job: Some(job),
         collection_uid: started.collection.uid,
@@ -107,7 +107,7 @@ pub(crate) async fn update_matching_images(
     update.condition.clone_from(&job_filter);
     let update = MatchingUpdate {
         update: Some(update),
-        limits: Some(updates::limits_of_image(limits)),
+        limits: Some(updates::attribute_limits(limits)),
     };
     let start = Command::StartUpdate(StartUpdate {
         collection_uid: collection.entry.uid,
@@ -121,7 +121,7 @@ pub(crate) async fn update_matching_images(
     let unmatched_filter = job_filter
         .as_ref()
         .filter(|_| job.state() == JobState::Done && job.done_count == 0);
-    let unknown_attributes = unknown_attributes::find(reader, unmatched_filter.as_slice()).await;
+    let unknown_attributes = unknown_attributes::find_unknown(reader, unmatched_filter.as_slice()).await;
     Ok(pb::UpdateMatchingImagesResponse {
         job: Some(job),
         collection_uid: started.collection.uid,
@@ -200,7 +200,7 @@ async fn check_negated(
                        for the attribute, or set allow_unknown_attributes";
         return Err(ApiError::field("filter", problem));
     }
-    for (attribute, incomparable) in mistyped::under_negations(job_filter) {
+    for (attribute, incomparable) in mistyped::negated_type_checks(job_filter) {
         if count(&all_of([job_filter.clone(), incomparable])).await? > 0 {
             let problem = format!(
                 "negates a condition on {attribute:?}, which holds for all images whose value has another type: add or remove the \

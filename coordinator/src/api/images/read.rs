@@ -65,9 +65,9 @@ pub(crate) async fn batch_get_images(
     };
     let is_large = parts.embeddings || parts.thumbnail || parts.rename_token;
     let at_once = if is_large {
-        get::LARGE_AT_ONCE
+        get::LARGE_IMAGE_BATCH_SIZE
     } else {
-        get::SMALL_AT_ONCE
+        get::SMALL_IMAGE_BATCH_SIZE
     };
     let field_ids = parts.field_ids(collection.schema());
     let mut images = Vec::new();
@@ -79,7 +79,7 @@ pub(crate) async fn batch_get_images(
                 continue;
             };
             let (overhead, image) = decoded(&context, &collection, parts, image)?;
-            bytes += overhead + pages::bytes_of(&image);
+            bytes += overhead + pages::encoded_size(&image);
             if bytes > MAX_PAGE_BYTES && !images.is_empty() {
                 return Ok(pb::BatchGetImagesResponse {
                     images,
@@ -172,7 +172,7 @@ pub(crate) async fn count_images(
         .map_err(|unknown| ApiError::field("period", format!("is {}, which this server does not know", unknown.0)))?;
     let mut counts = count_by(reader, filter.as_ref(), &request.attributes, period, most).await?;
     for one in &mut counts.attributes {
-        one.truncated |= pages::cut(&mut one.values, MAX_PAGE_BYTES / counted);
+        one.truncated |= pages::truncate_to_fit(&mut one.values, MAX_PAGE_BYTES / counted);
     }
     let unmet = filter.as_ref().filter(|_| counts.image_count == 0);
     let hints = unknown_attributes::hints(reader, unmet.as_slice()).await;

@@ -26,7 +26,7 @@ pub(crate) async fn update_attributes(
 ) -> Result<pb::UpdateAttributesResponse, ApiError> {
     let write = WriteId::new(&context, &request.collection, &request.request_id)?;
     let all = updates::read(&request.updates, &collection, &context.coordinator.limits)?;
-    let limits = Some(updates::limits_of_image(&context.coordinator.limits));
+    let limits = Some(updates::attribute_limits(&context.coordinator.limits));
     let request_of = |updates| node::UpsertImagesRequest {
         updates,
         limits,

@@ -154,7 +154,9 @@ async fn entry(
 /// Those parts of an entry that say how images are compared with the target of a query.
 async fn compared(reader: GroupReader<'_>, query: &pb::Query) -> Result<SubscriptionEntry, ApiError> {
     let collection = reader.collection;
-    let plan = search::plan_literally(reader, QUERY, query).await.map_err(of_request)?;
+    let plan = search::plan_semantic_only(reader, QUERY, query)
+        .await
+        .map_err(of_request)?;
     if let Some(word) = plan.unknown_words.first() {
         let advice = "a subscription compares what pictures show, so ask for names and texts with a filter such as keywords has words '…'";
         return Err(ApiError::field(
@@ -291,7 +293,7 @@ pub(crate) async fn list(
 ) -> Result<pb::ListSubscriptionsResponse, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
     let uid = collection.entry.uid;
-    let after = pages::read_token(&request.page_token)?;
+    let after = pages::decode_token(&request.page_token)?;
     context.memory.reserve(
         map.subscriptions(uid)
             .map(|entry| DECODED_BYTES * entry.given_filter.len())
@@ -303,8 +305,8 @@ pub(crate) async fn list(
             .filter(|entry| entry.id.to_be_bytes()[..] > after[..])
             .collect();
         let mut subscriptions: Vec<_> = entries.iter().copied().map(shown).collect();
-        let is_cut = pages::cut(&mut subscriptions, MAX_PAGE_BYTES);
-        let token = is_cut.then(|| pages::write_token(&entries[subscriptions.len() - 1].id.to_be_bytes()));
+        let is_cut = pages::truncate_to_fit(&mut subscriptions, MAX_PAGE_BYTES);
+        let token = is_cut.then(|| pages::encode_token(&entries[subscriptions.len() - 1].id.to_be_bytes()));
         pb::ListSubscriptionsResponse {
             subscriptions,
             next_page_token: token.unwrap_or_default(),

@@ -17,14 +17,15 @@ fn images() -> impl Strategy<Value = Vec<GroupHit>> {
         collapsed_by: plan::value_fingerprints(Some(&strings(tags))),
         ..Default::default()
     };
-    prop::collection::vec(image, 0..80).prop_map(move |all| all.into_iter().enumerate().map(hit).collect())
+    prop::collection::vec(image, 0..80)
+        .prop_map(move |all_images| all_images.into_iter().enumerate().map(hit).collect())
 }
 
-/// The best of `hits` that `admit` lets in.
-fn best(mut hits: Vec<GroupHit>, query: &GroupQuery, admit: fn(&mut Collapser, &[u8]) -> bool) -> Vec<GroupHit> {
+/// Returns the best `hits` that `admit` accepts, by sorting all of them.
+fn top_hits(mut hits: Vec<GroupHit>, query: &GroupQuery, admit: fn(&mut Collapser, &[u8]) -> bool) -> Vec<GroupHit> {
     hits.retain(|hit| !query.excluded_ids.contains(&hit.id));
     hits.sort_by(by_rank);
-    let mut values = Collapser::new(
+    let mut collapser = Collapser::new(
         query
             .collapse
             .as_ref()
@@ -32,7 +33,7 @@ fn best(mut hits: Vec<GroupHit>, query: &GroupQuery, admit: fn(&mut Collapser, &
     )
     .after(query.shown.as_ref());
     hits.into_iter()
-        .filter(|hit| admit(&mut values, &hit.collapsed_by))
+        .filter(|hit| admit(&mut collapser, &hit.collapsed_by))
         .take(query.limit as usize)
         .collect()
 }
@@ -42,23 +43,24 @@ proptest! {
 
     #[test]
     fn the_hits_do_not_depend_on_the_groups(
-        all in images(), groups in 1usize..6, limit in 1u32..12, max_hits in prop::option::weighted(0.8, 1u32..4),
-        own in 0usize..80,
+        all_images in images(), groups in 1usize..6, limit in 1u32..12, max_hits in prop::option::weighted(0.8, 1u32..4),
+        excluded_id in 0usize..80,
     ) {
         let collapse = max_hits.map(|max_hits| Collapse { attribute: "tags".to_owned(), max_hits });
-        let query = GroupQuery { limit, collapse, excluded_ids: vec![own.to_string()], ..GroupQuery::default() };
-        let (mut merge, mut rounds) = (Merge::new(query.clone()), 0);
+        let query = GroupQuery { limit, collapse, excluded_ids: vec![excluded_id.to_string()], ..GroupQuery::default() };
+        let mut merge = Merge::new(query.clone());
+        let mut rounds = 0;
         while !merge.is_complete() {
-            let sent = merge.next_query();
+            let round_query = merge.next_query();
             let response = |group| {
-                let images = all.iter().skip(group).step_by(groups).cloned().collect();
-                GroupHits { hits: best(images, &sent, Collapser::try_admit_partial), own_hits: Vec::new() }
+                let images = all_images.iter().skip(group).step_by(groups).cloned().collect();
+                GroupHits { hits: top_hits(images, &round_query, Collapser::try_admit_partial), own_hits: Vec::new() }
             };
             merge.add((0..groups).map(response).collect());
             rounds += 1;
         }
-        let most_rounds = if max_hits.is_some() { limit } else { 1 };
-        prop_assert!(rounds <= most_rounds);
-        prop_assert_eq!(merge.into_ranking().hits, best(all, &query, Collapser::try_admit));
+        let max_rounds = if max_hits.is_some() { limit } else { 1 };
+        prop_assert!(rounds <= max_rounds);
+        prop_assert_eq!(merge.into_ranking().hits, top_hits(all_images, &query, Collapser::try_admit));
     }
 }

@@ -1,4 +1,4 @@
-//! Chooses hits that differ from each other, among more candidates (maximal marginal relevance).
+//! Selects diverse hits from a larger set of candidates, by maximal marginal relevance (MMR).
 
 use omma_common::error::ApiError;
 use omma_common::limits::MAX_K;
@@ -8,7 +8,6 @@ use omma_proto::internal::v1::GroupHit;
 use crate::reads::get;
 use crate::search::plan::{Ranking, Stage, StageContext, StageOutcome};
 
-/// Candidates for each hit, and the fewest of all.
 const CANDIDATES_PER_HIT: usize = 4;
 const MIN_CANDIDATES: usize = 40;
 
@@ -22,7 +21,7 @@ pub(in crate::search) struct Diversify {
 }
 
 impl Diversify {
-    /// `None` without a `diversity`.
+    /// Returns `None` if `diversity` is zero.
     pub(in crate::search) fn new(field: FieldView, k: usize, diversity: f32) -> Option<Self> {
         (diversity > 0.0).then(|| Self {
             field: field.name.clone(),
@@ -34,39 +33,44 @@ impl Diversify {
 
 #[tonic::async_trait]
 impl Stage for Diversify {
-    fn depth(&self, wanted: usize) -> usize {
-        (CANDIDATES_PER_HIT * wanted)
+    fn depth(&self, output_count: usize) -> usize {
+        (CANDIDATES_PER_HIT * output_count)
             .clamp(MIN_CANDIDATES, MAX_K as usize)
-            .max(wanted)
+            .max(output_count)
     }
 
     async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
         let reader = context.reader;
         let field = reader.collection.vector("fields", &self.field)?;
         let ids = ranking.ids(self.depth(self.k));
-        let mut known = get::embeddings(reader, field, &ids).await?;
-        // A hit may lack this field, or be gone by now. It is then like no other.
+        let mut embeddings_by_id = get::embeddings(reader, field, &ids).await?;
+        // A hit may lack the field, or have been deleted. A zero vector makes it dissimilar to all others.
         let embeddings: Vec<_> = ids
             .iter()
-            .map(|id| known.remove(id).unwrap_or_else(|| vec![0.0; field.dimension()]))
+            .map(|id| {
+                embeddings_by_id
+                    .remove(id)
+                    .unwrap_or_else(|| vec![0.0; field.dimension()])
+            })
             .collect();
-        let worth = |hit: &GroupHit| {
+        let effective_score = |hit: &GroupHit| {
             if ranking.verified.contains(&hit.id) {
                 1.0
             } else {
                 hit.score
             }
         };
-        let worths: Vec<_> = ranking.hits.iter().take(ids.len()).map(worth).collect();
+        let scores: Vec<_> = ranking.hits.iter().take(ids.len()).map(effective_score).collect();
+
         let k = self.k;
         let diversity = self.diversity;
-        let chosen = reader
+        let selection = reader
             .context
-            .compute(move || omma_learn::select_by_mmr(&worths, &embeddings, k, diversity))
+            .compute(move || omma_learn::select_by_mmr(&scores, &embeddings, k, diversity))
             .await?;
-        ranking.hits = chosen
+        ranking.hits = selection
             .into_iter()
-            .map(|at| std::mem::take(&mut ranking.hits[at]))
+            .map(|index| std::mem::take(&mut ranking.hits[index]))
             .collect();
         Ok(StageOutcome::Done)
     }

@@ -4,12 +4,11 @@
 //! filter, have an embedding to compare, and match every query word that a marked copy matches. See
 //! [`omma_common::duplicates::hidden`].
 //!
-//! | retrieval | what happens to marked hits |
-//! |---|---|
-//! | first | Their kept copies are looked up. A search without marked hits ends here, after one round. |
-//! | second | If too few hits remain, more are retrieved, and checked in the same way. |
-//! | third | If that is still not enough, all kept copies are looked up, and the shard groups exclude every hidden
-//! image. |
+//! The stage needs up to three retrievals:
+//!
+//! 1. It looks up the kept copies of the marked hits. A search without marked hits needs no lookup.
+//! 2. If too few hits remain, it retrieves more, and checks them in the same way.
+//! 3. If that is still not enough, it looks up all kept copies, and the shard groups exclude every hidden image.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -59,14 +58,14 @@ impl Stage for DropHidden {
         let orphans = find_orphans(context, Some(references.values().copied().collect())).await?;
         references.retain(|_, key| !orphans.contains(*key));
 
-        let wanted = context.plan.depth();
+        let depth = context.plan.depth();
         let is_grouped = context.plan.query.collapse.is_some();
         let is_hidden: Vec<bool> = ranking
             .hits
             .iter()
             .map(|hit| references.contains_key(&hit.id))
             .collect();
-        if !needs_more_hits(&is_hidden, wanted, ranking.reached_limit, is_grouped) {
+        if !needs_more_hits(&is_hidden, depth, ranking.reached_limit, is_grouped) {
             ranking.hits.retain(|hit| !references.contains_key(&hit.id));
             ranking.reserves.retain(|hit| !references.contains_key(&hit.id));
             return Ok(StageOutcome::Done);
@@ -76,14 +75,14 @@ impl Stage for DropHidden {
             let dropped_count = is_hidden.iter().filter(|is_hidden| **is_hidden).count();
             let keys: BTreeSet<i64> = references.into_values().collect();
             Retrieval {
-                limit: wanted + EXTRA_HITS_PER_DROPPED * dropped_count + MIN_EXTRA_HITS,
+                limit: depth + EXTRA_HITS_PER_DROPPED * dropped_count + MIN_EXTRA_HITS,
                 excluded: Some(has_key(STAND_IN, &keys)),
             }
         } else {
             let orphans = find_orphans(context, None).await?;
             context.reader.context.memory.reserve(orphans.filter_bytes())?;
             Retrieval {
-                limit: wanted,
+                limit: depth,
                 excluded: Some(orphans.hidden_filter()),
             }
         };
@@ -138,16 +137,16 @@ fn has_key(attribute: &str, keys: &BTreeSet<i64>) -> Filter {
     is_in(attribute, keys.iter().copied().map(integer))
 }
 
-/// Whether the best `wanted` visible images may differ from the visible hits. `is_hidden` has one entry per hit, best
-/// first.
-fn needs_more_hits(is_hidden: &[bool], wanted: usize, reached_limit: bool, is_grouped: bool) -> bool {
+/// Returns whether another retrieval is needed to find the top `depth` visible images. `is_hidden` has one entry per
+/// hit, in rank order.
+fn needs_more_hits(is_hidden: &[bool], depth: usize, reached_limit: bool, is_grouped: bool) -> bool {
     if is_grouped {
         // A hidden hit occupies a place in its group, and may have displaced a visible image, such as its own kept
         // copy.
-        return is_hidden.iter().take(wanted).any(|is_hidden| *is_hidden);
+        return is_hidden.iter().take(depth).any(|is_hidden| *is_hidden);
     }
     let visible_count = is_hidden.iter().filter(|is_hidden| !**is_hidden).count();
-    reached_limit && visible_count < wanted
+    reached_limit && visible_count < depth
 }
 
 #[cfg(test)]

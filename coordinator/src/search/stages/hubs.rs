@@ -1,4 +1,4 @@
-//! Puts those of the best hits last that are near to all of them: see [`omma_learn::demote_hubs`].
+//! Demotes hubs, which are hits that are similar to most other top hits. See [`omma_learn::demote_hubs`].
 
 use omma_common::error::ApiError;
 
@@ -6,42 +6,45 @@ use crate::reads::get;
 use crate::search::plan::{Ranking, Stage, StageContext, StageOutcome};
 
 #[derive(Debug)]
-pub(in crate::search) struct HubsLast {
+pub(in crate::search) struct DemoteHubs {
     /// The name of the field by which hits are compared.
     pub(in crate::search) field: String,
 }
 
-impl HubsLast {
-    /// So many of the best hits are compared with each other.
+impl DemoteHubs {
+    /// The number of top hits that are compared with each other.
     pub(in crate::search) const NEIGHBORHOOD: usize = 40;
 }
 
 #[tonic::async_trait]
-impl Stage for HubsLast {
-    fn depth(&self, wanted: usize) -> usize {
-        wanted.max(Self::NEIGHBORHOOD)
+impl Stage for DemoteHubs {
+    fn depth(&self, output_count: usize) -> usize {
+        output_count.max(Self::NEIGHBORHOOD)
     }
 
     async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
         let reader = context.reader;
         let field = reader.collection.vector("field", &self.field)?;
         let ids = ranking.ids(Self::NEIGHBORHOOD);
-        let known = get::embeddings(reader, field, &ids).await?;
-        // The others were deleted meanwhile.
-        let mut best: Vec<_> = ranking
+        let embeddings_by_id = get::embeddings(reader, field, &ids).await?;
+
+        // Hits without an embedding have been deleted since the retrieval.
+        let mut top_hits: Vec<_> = ranking
             .hits
             .drain(..ids.len())
-            .filter(|hit| known.contains_key(&hit.id))
+            .filter(|hit| embeddings_by_id.contains_key(&hit.id))
             .collect();
-        let reordered = reader.context.compute(move || {
-            let (scores, embeddings): (Vec<_>, Vec<_>) =
-                best.iter().map(|hit| (hit.score, &known[&hit.id][..])).unzip();
+        let reranked_hits = reader.context.compute(move || {
+            let (scores, embeddings): (Vec<_>, Vec<_>) = top_hits
+                .iter()
+                .map(|hit| (hit.score, &embeddings_by_id[&hit.id][..]))
+                .unzip();
             omma_learn::demote_hubs(&scores, &embeddings)
                 .into_iter()
-                .map(|at| std::mem::take(&mut best[at]))
+                .map(|index| std::mem::take(&mut top_hits[index]))
                 .collect::<Vec<_>>()
         });
-        ranking.hits.splice(..0, reordered.await?);
+        ranking.hits.splice(..0, reranked_hits.await?);
         Ok(StageOutcome::Done)
     }
 }

@@ -8,6 +8,6 @@ mod verify;
 
 pub(super) use self::diversify::Diversify;
 pub(super) use self::hidden::DropHidden;
-pub(super) use self::hubs::HubsLast;
+pub(super) use self::hubs::DemoteHubs;
 pub(crate) use self::threshold::Threshold;
 pub(super) use self::verify::Verify;

@@ -1,33 +1,36 @@
-//! Drops hits below a score or a relevance.
+//! Drops hits below the minimum score or relevance.
 
 use omma_common::error::ApiError;
 use omma_proto::internal::v1::ScoreScale;
 
 use crate::search::plan::{Ranking, Stage, StageContext, StageOutcome};
-use crate::search::relevance::lowest_score;
+use crate::search::relevance::score_for_relevance;
 
-/// The lowest scores of hits.
+/// The minimum scores that hits must reach.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Threshold {
-    of_all: f32,
-    /// Verified hits are relevant whatever their scores.
-    of_unverified: f32,
+    min_score: f32,
+    /// The stricter of `min_score` and `min_relevance`. Verified hits are exempt, because their relevance is always 1.
+    min_unverified_score: f32,
 }
 
 impl Threshold {
-    /// `None` if there is a relevance, but no scale.
+    /// Returns `None` if `min_relevance` is set but there is no scale to convert it with.
     pub(crate) fn new(min_score: Option<f32>, min_relevance: Option<f32>, scale: Option<ScoreScale>) -> Option<Self> {
-        let of_all = min_score.unwrap_or(f32::MIN);
-        let relevant = min_relevance.map_or(Some(of_all), |least| Some(lowest_score(scale?, least)))?;
+        let min_score = min_score.unwrap_or(f32::MIN);
+        let min_unverified_score = match min_relevance {
+            Some(relevance) => min_score.max(score_for_relevance(scale?, relevance)),
+            None => min_score,
+        };
         Some(Self {
-            of_all,
-            of_unverified: of_all.max(relevant),
+            min_score,
+            min_unverified_score,
         })
     }
 
-    /// The lowest score of a hit that is not verified.
+    /// Returns the minimum score of a hit that has not been verified geometrically.
     pub(crate) fn lowest_score(self) -> f32 {
-        self.of_unverified
+        self.min_unverified_score
     }
 }
 
@@ -37,9 +40,9 @@ impl Stage for Threshold {
         let Ranking { hits, verified, .. } = ranking;
         hits.retain(|hit| {
             let min_score = if verified.contains(&hit.id) {
-                self.of_all
+                self.min_score
             } else {
-                self.of_unverified
+                self.min_unverified_score
             };
             hit.score >= min_score
         });

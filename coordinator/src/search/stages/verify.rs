@@ -1,7 +1,7 @@
-//! Looks for a query's picture in the thumbnails of its best hits.
+//! Geometric verification: locates the query image in the thumbnails of the top hits.
 //!
-//! A small thing changes even the embedding of its region only a little, so its scene is often near the top, but not
-//! first. Its pixels tell for certain, and also where exactly it is.
+//! A small object has little effect even on the embedding of its region, so an image that contains it often ranks high,
+//! but not first. Comparing pixels confirms the match, and yields its exact position.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Instant;
@@ -16,57 +16,64 @@ use omma_proto::v1 as pb;
 
 use crate::reads::{any_node, get};
 use crate::router::GroupReader;
-use crate::search::encode::Encoded;
+use crate::search::encode::EncodedQuery;
 use crate::search::plan::{Ranking, Stage, StageContext, StageOutcome};
 use crate::search::retrievers::add_knn;
 
-/// Most images that are looked at.
-const CANDIDATES: usize = 24;
-/// Most of them that are chosen by their best regions. As these are discounted, they may be far down among the hits.
-const BY_REGION: usize = 20;
-/// An image is looked at if a region of it scores at most this much less than the best whole picture. So a query that
-/// is a whole picture itself is mostly spared the time.
-const LEEWAY: f32 = 0.03;
-/// A hit with a higher score is the query itself, and says nothing about what else there is.
-const ITSELF: f32 = 0.99;
-/// A box with a larger area is the whole picture.
-const NEARLY_ALL: f32 = 0.95;
+/// The maximum number of images to verify.
+const MAX_CANDIDATES: usize = 24;
+/// The maximum number of candidates that are selected by region score. The fusion discounts regions, so these may rank
+/// low among the hits.
+const MAX_REGION_CANDIDATES: usize = 20;
+/// An image is a candidate if its best region scores within this margin of the top hit. Queries that match whole images
+/// therefore mostly skip verification.
+const REGION_SCORE_MARGIN: f32 = 0.03;
+/// A hit with at least this score is the query image itself, and is ignored when determining the top score.
+const SELF_MATCH_SCORE: f32 = 0.99;
+/// A match that covers at least this fraction of an image is reported without a box.
+const WHOLE_IMAGE_AREA: f32 = 0.95;
 
-/// Geometric verification: puts the hits first that have the query's picture.
+/// The stage that moves the hits that contain the query image to the top.
 #[derive(Debug, Default)]
 pub(in crate::search) struct Verify {
     thumbnail: Bytes,
-    /// What the whole images and their regions score by the field that names the candidates, if it has regions.
+    /// The whole-image and region scores by which candidates are selected. `None` if no field has regions.
     signal: Option<Signal>,
-    /// The query is a part of a picture.
+    /// Whether the query is a crop of an image.
     has_box: bool,
-    /// Another image cannot join hits that are collapsed.
-    takes_reserves: bool,
+    /// Whether reserve candidates may become hits. In a grouped search, that could exceed a group's limit.
+    can_promote_reserves: bool,
 }
 
 impl Verify {
-    /// `None` unless the query is one picture, and has a box or is compared with regions. Adds what it needs to
-    /// `query`.
+    /// Creates the stage, and adds the retrievers that it needs to `query`. Returns `None` unless the query is a single
+    /// image that has a box or is compared with regions.
     pub(in crate::search) fn new(
         query: &mut GroupQuery,
-        encoded: &[Encoded],
+        encodings: &[EncodedQuery],
         with_regions: bool,
         has_box: bool,
     ) -> Option<Self> {
-        let pictures = || encoded.iter().filter_map(|one| Some((one, one.picture.as_ref()?)));
-        let (_, (thumbnail, _)) = pictures().next()?;
-        let signal = pictures().filter(|_| with_regions).find_map(|(one, (_, embedding))| {
-            let base = one.field.base();
-            let regions = one.field.base().regions_field()?;
-            let [whole, regions] = [base, regions].map(|field| add_knn(query, field, embedding));
-            query.retrievers[regions].own_hits = BY_REGION as u32;
-            // The hits of a projection need not be the best whole pictures of its input.
-            if base.id != one.field.id {
-                query.retrievers[whole].own_hits = (CANDIDATES - BY_REGION) as u32;
+        let images = || {
+            encodings
+                .iter()
+                .filter_map(|encoding| Some((encoding, encoding.image.as_ref()?)))
+        };
+        let (_, first_image) = images().next()?;
+
+        let signal = images().filter(|_| with_regions).find_map(|(encoding, image)| {
+            let base = encoding.field.base();
+            let regions_field = base.regions_field()?;
+            let whole = add_knn(query, base, &image.embedding);
+            let regions = add_knn(query, regions_field, &image.embedding);
+            query.retrievers[regions].own_hits = MAX_REGION_CANDIDATES as u32;
+            // The top hits of a projection may differ from those of its input field.
+            if base.id != encoding.field.id {
+                query.retrievers[whole].own_hits = (MAX_CANDIDATES - MAX_REGION_CANDIDATES) as u32;
             }
-            let baseline = one
+            let baseline = encoding
                 .scale
-                .filter(|_| base.id == one.field.id)
+                .filter(|_| base.id == encoding.field.id)
                 .map_or(0.0, |scale| scale.unrelated);
             Some(Signal {
                 weight: 1.0,
@@ -74,51 +81,65 @@ impl Verify {
                 inputs: vec![fusion::whole(whole), fusion::of_regions(regions)],
             })
         });
+
         Some(Self {
-            thumbnail: thumbnail.clone(),
+            thumbnail: first_image.thumbnail.clone(),
             signal,
             has_box,
-            takes_reserves: query.collapse.is_none(),
+            can_promote_reserves: query.collapse.is_none(),
         })
     }
 
-    /// The ids of the images that are worth a look.
+    /// Returns the IDs of the images to verify.
     fn candidates(&self, Ranking { hits, reserves, .. }: &Ranking) -> Vec<String> {
-        let all = || hits.iter().chain(reserves);
-        let mut promising = Vec::new();
+        let all_hits = || hits.iter().chain(reserves);
+        let mut region_matches = Vec::new();
         if let Some(signal @ Signal { inputs, .. }) = &self.signal {
             let score = |hit: &GroupHit, input: &SignalInput| hit.scores.get(&input.retriever).copied();
-            let counted = |hit: &GroupHit| {
+            let fused_score = |hit: &GroupHit| {
                 inputs
                     .iter()
                     .filter_map(|input| Some(fusion::counted(signal, input, score(hit, input)?)))
                     .reduce(f32::max)
             };
-            let best = all()
-                .filter_map(counted)
-                .filter(|score| *score < ITSELF && !self.has_box)
+            let top_score = all_hits()
+                .filter_map(fused_score)
+                .filter(|score| *score < SELF_MATCH_SCORE && !self.has_box)
                 .fold(f32::MIN, f32::max);
-            let eligible = all().take(if self.takes_reserves { usize::MAX } else { hits.len() });
-            promising.extend(
-                eligible
-                    .filter_map(|hit| Some((score(hit, inputs.last()?)?, hit)))
-                    .filter(|(own, _)| *own > best - LEEWAY),
-            );
-            promising.sort_by(|(a, of_a), (b, of_b)| rank(*a, &of_a.id, *b, &of_b.id));
+
+            let eligible_count = if self.can_promote_reserves {
+                usize::MAX
+            } else {
+                hits.len()
+            };
+            region_matches = all_hits()
+                .take(eligible_count)
+                .filter_map(|hit| Some((score(hit, inputs.last()?)?, hit)))
+                .filter(|(region_score, _)| *region_score > top_score - REGION_SCORE_MARGIN)
+                .collect();
+            region_matches.sort_by(|(score_a, hit_a), (score_b, hit_b)| rank(*score_a, &hit_a.id, *score_b, &hit_b.id));
         }
-        let others = if self.has_box { &hits[..] } else { &[] };
-        let mut seen = HashSet::new();
-        let promising = promising.into_iter().take(BY_REGION).map(|(_, hit)| hit);
-        let ids = others
+
+        // For a crop, the top hits are verified too, and fill any remaining places.
+        let top_hits = if self.has_box { &hits[..] } else { &[] };
+        let mut seen_ids = HashSet::new();
+        let region_matches = region_matches
+            .into_iter()
+            .take(MAX_REGION_CANDIDATES)
+            .map(|(_, hit)| hit);
+        let ids = top_hits
             .iter()
-            .take(CANDIDATES - BY_REGION)
-            .chain(promising)
-            .chain(others)
+            .take(MAX_CANDIDATES - MAX_REGION_CANDIDATES)
+            .chain(region_matches)
+            .chain(top_hits)
             .map(|hit| &hit.id);
-        ids.filter(|id| seen.insert(*id)).take(CANDIDATES).cloned().collect()
+        ids.filter(|id| seen_ids.insert(*id))
+            .take(MAX_CANDIDATES)
+            .cloned()
+            .collect()
     }
 
-    /// Where the query's picture is in those of the images that have it.
+    /// Returns the position of the query image in each of the images that contain it.
     async fn locate(
         &self,
         reader: GroupReader<'_>,
@@ -133,31 +154,32 @@ impl Verify {
             thumbnails,
             client: reader.context.client.0,
         };
-        let found = any_node::ask(reader.context, "verify the hits", request, |_, response| {
+        let boxes = any_node::ask(reader.context, "verify the hits", request, |_, response| {
             Ok(response.boxes)
         })
         .await?;
         Ok((0..)
             .zip(ids)
-            .filter_map(|(position, id)| Some((id, *found.get(&position)?)))
+            .filter_map(|(position, id)| Some((id, *boxes.get(&position)?)))
             .collect())
     }
 }
 
 #[tonic::async_trait]
 impl Stage for Verify {
-    fn depth(&self, wanted: usize) -> usize {
-        wanted.max(CANDIDATES)
+    fn depth(&self, output_count: usize) -> usize {
+        output_count.max(MAX_CANDIDATES)
     }
 
     async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
         let reader = context.reader;
-        let begun = Instant::now();
+        let started = Instant::now();
         let ids = self.candidates(ranking);
         if ids.is_empty() {
             return Ok(StageOutcome::Done);
         }
-        let places = self.locate(reader, &ids).await?;
+        let locations = self.locate(reader, &ids).await?;
+
         let Ranking {
             hits,
             reserves,
@@ -165,19 +187,20 @@ impl Stage for Verify {
             rerank_time,
             ..
         } = ranking;
-        hits.extend(reserves.extract_if(.., |hit| self.takes_reserves && places.contains_key(&hit.id)));
+        hits.extend(reserves.extract_if(.., |hit| self.can_promote_reserves && locations.contains_key(&hit.id)));
         for hit in hits.iter_mut() {
-            if let Some(place) = places.get(&hit.id) {
-                hit.r#box = Some(*place).filter(|part| part.width * part.height < NEARLY_ALL);
+            if let Some(location) = locations.get(&hit.id) {
+                hit.r#box = Some(*location).filter(|bounds| bounds.width * bounds.height < WHOLE_IMAGE_AREA);
             }
         }
         hits.sort_by(|a, b| {
-            places
+            locations
                 .contains_key(&b.id)
-                .cmp(&places.contains_key(&a.id))
+                .cmp(&locations.contains_key(&a.id))
                 .then_with(|| by_rank(a, b))
         });
-        (*verified, *rerank_time) = (places.into_keys().collect(), Some(begun.elapsed()));
+        *verified = locations.into_keys().collect();
+        *rerank_time = Some(started.elapsed());
         Ok(StageOutcome::Done)
     }
 }
@@ -187,13 +210,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_regions_that_rival_the_whole_pictures_are_looked_at_unless_a_box_asks() {
+    fn without_a_box_only_high_scoring_regions_are_verified() {
         let hit = |id: &str, whole, region| GroupHit {
             id: id.to_owned(),
             scores: [(0, whole), (1, region)].into(),
             ..Default::default()
         };
-        let hits = vec![hit("own", 1.0, 0.1), hit("a", 0.7, 0.5), hit("b", 0.6, 0.69)];
+        let hits = vec![hit("query", 1.0, 0.1), hit("a", 0.7, 0.5), hit("b", 0.6, 0.69)];
         let ranking = Ranking {
             hits,
             reserves: vec![hit("x", 0.1, 0.75)],
@@ -206,19 +229,19 @@ mod tests {
                 inputs: vec![fusion::whole(0), fusion::of_regions(1)],
             })
         };
-        let chosen = |signal, has_box, takes_reserves| {
+        let candidate_ids = |signal, has_box, can_promote_reserves| {
             Verify {
                 signal,
                 has_box,
-                takes_reserves,
+                can_promote_reserves,
                 ..Verify::default()
             }
             .candidates(&ranking)
             .join(" ")
         };
-        assert_eq!(chosen(signal(), false, true), "x b");
-        assert_eq!(chosen(signal(), true, true), "own a b x");
-        assert_eq!(chosen(signal(), false, false), "b");
-        assert_eq!(chosen(None, true, true), "own a b");
+        assert_eq!(candidate_ids(signal(), false, true), "x b");
+        assert_eq!(candidate_ids(signal(), true, true), "query a b x");
+        assert_eq!(candidate_ids(signal(), false, false), "b");
+        assert_eq!(candidate_ids(None, true, true), "query a b");
     }
 }

@@ -4,12 +4,12 @@ use omma_proto::v1::{EqualsCondition, ExistsCondition, FilterList, InCondition, 
 
 use super::*;
 
-fn of(condition: Condition) -> Filter {
+fn to_filter(condition: Condition) -> Filter {
     Filter::from(condition)
 }
 
 fn exists(name: &str) -> Filter {
-    of(Condition::Exists(ExistsCondition { attribute: name.into() }))
+    to_filter(Condition::Exists(ExistsCondition { attribute: name.into() }))
 }
 
 fn kind(kind: Kind) -> AttributeValue {
@@ -21,7 +21,7 @@ fn time(seconds: i64) -> AttributeValue {
 }
 
 fn equals(value: Option<AttributeValue>) -> Filter {
-    of(Condition::Equals(EqualsCondition {
+    to_filter(Condition::Equals(EqualsCondition {
         attribute: "a".into(),
         value,
     }))
@@ -29,14 +29,14 @@ fn equals(value: Option<AttributeValue>) -> Filter {
 
 fn is_in(count: usize) -> Filter {
     let values = (0..count).map(|i| kind(Kind::IntegerValue(i as i64))).collect();
-    of(Condition::In(InCondition {
+    to_filter(Condition::In(InCondition {
         attribute: "a".into(),
         values,
     }))
 }
 
 fn range(lower: Option<AttributeValue>, upper: Option<AttributeValue>) -> Filter {
-    of(Condition::Range(RangeCondition {
+    to_filter(Condition::Range(RangeCondition {
         attribute: "a".into(),
         lower: lower.map(Lower::AtLeast),
         upper: upper.map(Upper::LessThan),
@@ -44,18 +44,18 @@ fn range(lower: Option<AttributeValue>, upper: Option<AttributeValue>) -> Filter
 }
 
 fn all_of(filters: Vec<Filter>) -> Filter {
-    of(Condition::AllOf(FilterList { filters }))
+    to_filter(Condition::AllOf(FilterList { filters }))
 }
 
 fn nested(levels: usize) -> Filter {
-    (1..levels).fold(exists("a"), |inner, _| of(Condition::Not(Box::new(inner))))
+    (1..levels).fold(exists("a"), |inner, _| to_filter(Condition::Not(Box::new(inner))))
 }
 
 #[test]
 fn filters_within_the_limits_are_accepted() {
     let int = Some(kind(Kind::IntegerValue(1)));
     let float = Some(kind(Kind::FloatValue(2.5)));
-    for good in [
+    for filter in [
         exists("a"),
         equals(Some(kind(Kind::StringValue(String::new())))),
         is_in(MAX_FILTER_VALUES),
@@ -65,15 +65,15 @@ fn filters_within_the_limits_are_accepted() {
         nested(MAX_FILTER_DEPTH),
         all_of(vec![exists("a"); MAX_FILTER_CONDITIONS - 1]),
     ] {
-        read("query.filter", Some(&good)).unwrap();
+        read("query.filter", Some(&filter)).unwrap();
     }
 }
 
 #[test]
-fn problems_are_told_with_their_places() {
+fn errors_have_the_path_of_the_invalid_part() {
     let int = || Some(kind(Kind::IntegerValue(1)));
     let list = Some(kind(Kind::StringListValue(StringList::default())));
-    for (bad, field) in [
+    for (filter, field) in [
         (Filter::default(), ""),
         (exists(""), ".exists.attribute"),
         (equals(None), ".equals.value"),
@@ -97,32 +97,36 @@ fn problems_are_told_with_their_places() {
         (all_of(vec![exists("a"); MAX_FILTER_CONDITIONS]), ""),
         (equals(Some(kind(Kind::StringValue("x".repeat(MAX_FILTER_BYTES))))), ""),
     ] {
-        let error = read("query.filter", Some(&bad)).unwrap_err();
+        let error = read("query.filter", Some(&filter)).unwrap_err();
         assert_eq!(error.fields[0].0, format!("query.filter{field}"), "{error}");
     }
 }
 
 #[test]
-fn a_text_is_one_part_and_a_parameter_is_one_value() {
-    let hostile = "x' or exists(a) or b = 'y";
-    let mut own = text(
+fn expressions_and_parameters_cannot_inject_conditions() {
+    let injection = "x' or exists(a) or b = 'y";
+    let mut expression = text(
         "shop = $shop and id not in $seen and n in $sizes",
-        [("shop", string(hostile)), ("seen", strings(["a"]))],
+        [("shop", string(injection)), ("seen", strings(["a"]))],
     );
-    own.list_parameters.insert(
+    expression.list_parameters.insert(
         "sizes".into(),
         ValueList {
             values: vec![integer(1), integer(2)],
         },
     );
-    let given = all_of(vec![own.clone(), text("a < 1 or `id` = 'b'", []), text(" ", [])]);
-    let meant = format!("(shop = \"{hostile}\" and id != 'a' and n in (1, 2)) and (a < 1 or `id` = 'b')");
-    let found = read("f", Some(&given)).unwrap().unwrap();
-    assert_eq!(found, parse(&meant).unwrap());
+    let input = all_of(vec![expression.clone(), text("a < 1 or `id` = 'b'", []), text(" ", [])]);
+    let expected = format!("(shop = \"{injection}\" and id != 'a' and n in (1, 2)) and (a < 1 or `id` = 'b')");
+    let actual = read("f", Some(&input)).unwrap().unwrap();
+    assert_eq!(actual, parse(&expected).unwrap());
     assert_eq!(
-        (attributes(&found, false).collect::<Vec<_>>().join(" "), listed(&found)),
+        (
+            attributes(&actual, false).into_iter().collect::<Vec<_>>().join(" "),
+            list_value_count(&actual)
+        ),
         ("a id n shop".to_owned(), 3)
     );
+
     for (part, problem) in [
         (text("a = 1) or (a = 2", []), "cannot be read"),
         (text("a = $shop", []), "$shop has no value"),
@@ -136,12 +140,12 @@ fn a_text_is_one_part_and_a_parameter_is_one_value() {
         (
             Filter {
                 condition: exists("a").condition,
-                ..own.clone()
+                ..expression.clone()
             },
             "no text",
         ),
     ] {
-        let error = read("f", Some(&all_of(vec![own.clone(), part]))).unwrap_err();
+        let error = read("f", Some(&all_of(vec![expression.clone(), part]))).unwrap_err();
         assert!(
             error.fields[0].0.starts_with("f.all_of.filters[1]") && error.message.contains(problem),
             "{error}"
@@ -151,20 +155,24 @@ fn a_text_is_one_part_and_a_parameter_is_one_value() {
 
 #[test]
 fn a_parameter_counts_for_each_use() {
-    let large = string("x".repeat(MAX_FILTER_BYTES / 10));
-    let long = strings(vec!["x"; MAX_FILTER_VALUES / 10]);
-    for (condition, value) in [("a = $p", large), ("id in $p", long)] {
-        let used = |times: usize| text(vec![condition; times].join(" or "), [("p", value.clone())]);
-        assert!(read("f", Some(&used(9))).is_ok());
-        for too_much in [used(11), used(20_000), all_of(vec![used(6), used(6)])] {
-            assert!(read("f", Some(&too_much)).is_err());
+    let large_string = string("x".repeat(MAX_FILTER_BYTES / 10));
+    let long_list = strings(vec!["x"; MAX_FILTER_VALUES / 10]);
+    for (condition, value) in [("a = $p", large_string), ("id in $p", long_list)] {
+        let repeat_condition = |times: usize| text(vec![condition; times].join(" or "), [("p", value.clone())]);
+        assert!(read("f", Some(&repeat_condition(9))).is_ok());
+        for filter in [
+            repeat_condition(11),
+            repeat_condition(20_000),
+            all_of(vec![repeat_condition(6), repeat_condition(6)]),
+        ] {
+            assert!(read("f", Some(&filter)).is_err());
         }
     }
 }
 
 #[test]
-fn a_job_takes_no_empty_part_and_no_large_filter() {
-    let twice = text(
+fn writes_reject_empty_parts_and_large_filters() {
+    let oversized_filter = text(
         "a = $p or b = $p",
         [("p", string("x".repeat(MAX_JOB_FILTER_BYTES / 2)))],
     );
@@ -172,15 +180,15 @@ fn a_job_takes_no_empty_part_and_no_large_filter() {
         not(is_in(0)),
         not(ids([""; 0])),
         all_of(vec![exists("a"), text("", [])]),
-        twice,
+        oversized_filter,
     ] {
         assert!(read("f", Some(&filter)).is_ok() && read_for_write("f", Some(&filter)).is_err());
     }
 }
 
 #[test]
-fn few_conditions_may_ask_for_hidden_images() {
-    let asking = |times| {
+fn the_number_of_hidden_conditions_is_limited() {
+    let validate_repeated = |times| {
         read(
             "filter",
             Some(&any_of(vec![
@@ -189,5 +197,8 @@ fn few_conditions_may_ask_for_hidden_images() {
             ])),
         )
     };
-    assert!(asking(2).is_ok() && asking(3).is_err_and(|error| error.to_string().contains("on being hidden")));
+    assert!(
+        validate_repeated(2).is_ok()
+            && validate_repeated(3).is_err_and(|error| error.to_string().contains("on being hidden"))
+    );
 }

@@ -31,7 +31,7 @@ const TEMPORARY_FOLDER_WORDS: &str =
 #[derive(Debug, Default)]
 pub(super) struct FileName {
     /// The words that a person chose, and the numbers beside them. Empty for a name such as `IMG_0001 (2).jpg`.
-    terms: BTreeSet<String>,
+    targets: BTreeSet<String>,
     /// What may tell two items of a series apart: the last word of `Boot A` or `Shirt small`, or the whole name `4711`.
     labels: BTreeSet<String>,
     /// The name contains a mark such as "copy" or "(1)".
@@ -63,7 +63,7 @@ impl FileName {
         }
         let mut is_marked_as_copy = text != stem;
 
-        let mut terms: BTreeSet<String> = text.chars().filter(|c| is_emoji(*c)).map(String::from).collect();
+        let mut targets: BTreeSet<String> = text.chars().filter(|c| is_emoji(*c)).map(String::from).collect();
         let mut numbers = Vec::new();
         let mut labels = BTreeSet::new();
         for word in words::asked(&without_machine_tokens(&text)) {
@@ -76,15 +76,15 @@ impl FileName {
             } else if word.chars().all(char::is_numeric) {
                 numbers.push(word);
             } else {
-                terms.insert(word);
+                targets.insert(word);
             }
         }
 
         // A number is information in "Invoice 4711", but not in "IMG_4711".
-        if terms.is_empty() {
+        if targets.is_empty() {
             labels.clear();
         } else {
-            terms.extend(numbers);
+            targets.extend(numbers);
         }
         if is_marked_as_copy {
             labels.clear();
@@ -93,7 +93,7 @@ impl FileName {
         }
 
         Self {
-            terms,
+            targets,
             labels,
             is_marked_as_copy,
             is_in_temporary_folder: false,
@@ -101,17 +101,17 @@ impl FileName {
     }
 
     pub(super) fn term_count(&self) -> usize {
-        self.terms.len()
+        self.targets.len()
     }
 
     /// Whether this name has a term that `other` lacks.
     pub(super) fn says_more_than(&self, other: &Self) -> bool {
-        !self.terms.is_subset(&other.terms)
+        !self.targets.is_subset(&other.targets)
     }
 
     /// Whether the names seem to denote different items, as `Boot A` and `Boot B` do, but `Boot` and `Boot 2` do not.
     pub(super) fn names_other_item_than(&self, other: &Self) -> bool {
-        self.terms == other.terms && !self.labels.is_subset(&other.labels) && !other.labels.is_subset(&self.labels)
+        self.targets == other.targets && !self.labels.is_subset(&other.labels) && !other.labels.is_subset(&self.labels)
     }
 }
 
@@ -249,7 +249,7 @@ mod tests {
     fn the_name_of_a_copy_says_the_same_as_the_original_one() {
         for stem in GENERATED.into_iter().chain(CHOSEN) {
             for copy in copies(stem) {
-                assert_eq!(copy.terms, name(stem).terms, "{stem}");
+                assert_eq!(copy.targets, name(stem).targets, "{stem}");
             }
         }
     }

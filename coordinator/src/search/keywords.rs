@@ -1,0 +1,147 @@
+//! Adds keyword search to a plan: the words of the query are matched against file names, attributes and OCR text.
+
+use omma_common::limits::MAX_WORDS;
+use omma_common::plan;
+use omma_common::words::{self, SEARCHED, asked};
+use omma_proto::internal::v1::{Bonus, GroupHit, ScoreScale, Word, Words};
+use omma_proto::v1::TextMatch;
+use omma_proto::v1::weighted_target::Target;
+
+use super::{Plan, query_parser};
+use crate::cluster_map::Collection;
+use crate::validate::QueryTarget;
+
+/// The bonus for a perfect keyword match, in spans of the score scale (match threshold minus unrelated score). A
+/// perfect match thus outranks all semantic hits, whereas a weak match only ranks among them.
+const PERFECT_MATCH_BONUS: f32 = 3.0;
+/// The span to assume for an uncalibrated model.
+const DEFAULT_SPAN: f32 = 0.1;
+/// The span for a query that consists only of colors, whose score is binary.
+const COLOR_SPAN: f32 = 0.5;
+
+/// The keywords of a query, and their weight in the hybrid score.
+pub(super) struct KeywordQuery {
+    words: Words,
+    weight: f32,
+}
+
+impl KeywordQuery {
+    /// Extracts the keywords from the text targets. Returns `None` if there are none, or if `weight` is 0.
+    /// `common_words` are the words that the text encoder considers everyday vocabulary.
+    pub(super) fn new(
+        collection: &Collection,
+        targets: &[QueryTarget],
+        common_words: &[String],
+        weight: f32,
+    ) -> Option<Self> {
+        let mut words = Vec::<Word>::new();
+        let mut text_weight = 0.0;
+        let mut total_weight = 0.0;
+        for target in targets.iter().filter(|target| target.weight > 0.0) {
+            total_weight += target.weight;
+            let Target::Text(text) = &target.input else { continue };
+            text_weight += target.weight;
+            for (part, is_quoted) in query_parser::quoted_parts(text) {
+                for text in asked(part) {
+                    if words.len() < MAX_WORDS && words.iter().all(|word| word.text != text) {
+                        words.push(Word {
+                            is_common: common_words.contains(&text),
+                            text,
+                            is_quoted,
+                            ..Word::default()
+                        });
+                    }
+                }
+            }
+        }
+        words::add_compounds(&mut words);
+
+        let attributes = searched_attributes(collection);
+        // Combined with an image, text only refines the query, so keyword matches count for less.
+        let weight = weight * f32::powi(text_weight / total_weight, 2);
+        (weight > 0.0 && !words.is_empty()).then_some(Self {
+            words: Words { words, attributes },
+            weight,
+        })
+    }
+
+    /// Adds the keyword retriever to a semantic search plan.
+    pub(super) fn add_to(self, plan: &mut Plan) {
+        let span = plan
+            .scale
+            .map_or(DEFAULT_SPAN, |scale| scale.match_threshold - scale.unrelated);
+        let span = if plan.compared().next().is_some() {
+            span
+        } else {
+            COLOR_SPAN
+        };
+        let bonus = Bonus {
+            retriever: plan.query.retrievers.len() as u32,
+            weight: self.weight * PERFECT_MATCH_BONUS * span,
+        };
+        plan.query.fusion.get_or_insert_default().bonus = Some(bonus);
+        plan.query.retrievers.push(plan::words(self.words));
+    }
+
+    /// Returns a plan for keyword search only.
+    pub(super) fn into_plan(self) -> Plan {
+        let scale = Some(ScoreScale {
+            unrelated: 0.0,
+            match_threshold: 1.0 / PERFECT_MATCH_BONUS,
+        });
+        Plan {
+            query: plan::single(plan::words(self.words), 0),
+            scale,
+            ..Plan::default()
+        }
+    }
+}
+
+/// Returns the attributes that keyword search covers in a collection.
+pub(super) fn searched_attributes(collection: &Collection) -> Vec<String> {
+    let fields = collection
+        .schema()
+        .added()
+        .filter(|field| field.is_text())
+        .map(|field| field.name.clone());
+    let mut attributes = Vec::from(SEARCHED.map(str::to_owned));
+    for name in collection.entry.text_attributes.iter().cloned().chain(fields) {
+        if !attributes.contains(&name) {
+            attributes.push(name);
+        }
+    }
+    attributes
+}
+
+/// Returns the keywords of a plan, if it has any.
+pub(super) fn from_plan(plan: &Plan) -> Option<&Words> {
+    plan::words_of(&plan.query).map(|(_, words)| words)
+}
+
+/// Returns the words of the query that the model does not know, and that no hit matches as a keyword either.
+pub(super) fn unmatched_unknown_words(plan: &Plan, hits: &[GroupHit]) -> Vec<String> {
+    if plan.unknown_words.is_empty() {
+        return Vec::new();
+    }
+
+    let mut hit_words = std::collections::BTreeSet::new();
+    let matches = hits.iter().flat_map(|hit| &hit.matches);
+    for text in matches.flat_map(|TextMatch { words, .. }| words) {
+        words::written(text, |word| {
+            hit_words.insert(word.to_owned());
+        });
+    }
+
+    let keywords = from_plan(plan).map_or(&[][..], |keywords| &keywords.words);
+    let occurs_in_hits = |keyword: &Word| hit_words.iter().any(|word| words::fit(keyword, word).is_some());
+    let is_matched = |text: String| {
+        keywords
+            .iter()
+            .any(|keyword| keyword.text == text && occurs_in_hits(keyword))
+    };
+    plan.unknown_words
+        .iter()
+        .filter(|word| !asked(word).into_iter().all(is_matched))
+        .cloned()
+        .collect()
+}

@@ -1,0 +1,201 @@
+//! Finds a day, month, year or date range in the words of a query.
+
+use std::ops::{Range, RangeInclusive};
+
+use omma_common::file_attributes::TAKEN;
+use omma_proto::attributes::parse_timestamp;
+
+const MONTHS: [&str; 12] = [
+    "january",
+    "february",
+    "march",
+    "april",
+    "may",
+    "june",
+    "july",
+    "august",
+    "september",
+    "october",
+    "november",
+    "december",
+];
+/// Prepositions that can precede a date without changing its meaning.
+pub(super) const RANGE_PREPOSITIONS: [&str; 6] = ["in", "on", "of", "from", "during", "between"];
+/// Only numbers in this range are treated as years.
+const YEARS: RangeInclusive<u32> = 1900..=2099;
+
+/// A date or date range in a query.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Period {
+    /// The indexes of the words that make up the date, including its preposition.
+    pub(super) word_range: Range<usize>,
+    /// A filter expression on the capture time.
+    pub(super) filter: String,
+}
+
+/// The first and last day of a period, in ISO 8601 format.
+type DayRange = [String; 2];
+
+impl Period {
+    /// Finds the period in lowercase `words`. Returns `None` if there is no date, or if there are several that do not
+    /// form a range, because a wrong guess would filter out relevant images.
+    pub(super) fn find(words: &[String]) -> Option<Self> {
+        let find_date = |from: usize| {
+            (from..words.len())
+                .find_map(|index| parse_date(&words[index..]).map(|(length, days)| (index..index + length, days)))
+        };
+        let (mut word_range, [first, mut last]) = find_date(0)?;
+        let word_before = |word_range: &Range<usize>| {
+            word_range
+                .start
+                .checked_sub(1)
+                .map_or("", |index| words[index].as_str())
+        };
+
+        if let Some((next_range, [_, end])) = find_date(word_range.end) {
+            let connector = word_before(&next_range);
+            let is_range = ["to", "-", "–", "until"].contains(&connector)
+                || (connector == "and" && word_before(&word_range) == "between");
+            if !is_range || next_range.start != word_range.end + 1 || end < first || find_date(next_range.end).is_some()
+            {
+                return None;
+            }
+            word_range.end = next_range.end;
+            last = end;
+        }
+
+        let (filter, has_preposition) = match word_before(&word_range) {
+            "before" => (format!("{TAKEN} < {first}"), true),
+            "until" => (format!("{TAKEN} <= {last}"), true),
+            "since" => (format!("{TAKEN} >= {first}"), true),
+            "after" => (format!("{TAKEN} > {last}"), true),
+            "not" | "except" | "without" => return None,
+            word => (
+                format!("{TAKEN} >= {first} and {TAKEN} <= {last}"),
+                RANGE_PREPOSITIONS.contains(&word),
+            ),
+        };
+        if has_preposition {
+            word_range.start -= 1;
+        }
+
+        let is_negated = ["not", "except"].contains(&word_before(&word_range));
+        (!is_negated).then_some(Self { word_range, filter })
+    }
+}
+
+/// Parses a date at the start of `words`. Returns the number of words in it, and the days that it covers.
+fn parse_date(words: &[String]) -> Option<(usize, DayRange)> {
+    let word = |index: usize| words.get(index).map_or("", String::as_str);
+    let full_date = |month_index, day_index| {
+        let month = parse_month(word(month_index))?;
+        let day = parse_day(word(day_index))?;
+        day_range(parse_year(word(2))?, Some(month), Some(day))
+    };
+    let month_and_year = || day_range(parse_year(word(1))?, Some(parse_month(word(0))?), None);
+
+    // "14 July 2019" or "July 14th 2019".
+    if let Some(days) = full_date(1, 0).or_else(|| full_date(0, 1)) {
+        return Some((3, days));
+    }
+    if let Some(days) = month_and_year() {
+        return Some((2, days));
+    }
+    Some((1, parse_numeric_date(word(0))?))
+}
+
+/// Parses "2019", "2019-07", "2019-07-14" or "2019-2021".
+fn parse_numeric_date(word: &str) -> Option<DayRange> {
+    let two_digits = |part: &str| part.parse().ok().filter(|_| part.len() == 2);
+    let parts: Vec<_> = word.split(['-', '–']).collect();
+    match parts[..] {
+        [year] => day_range(parse_year(year)?, None, None),
+        [start_year, end_year] if parse_year(end_year).is_some() => {
+            let [first, _] = day_range(parse_year(start_year)?, None, None)?;
+            let [_, last] = day_range(parse_year(end_year)?, None, None)?;
+            (first < last).then_some([first, last])
+        }
+        [year, month] => day_range(parse_year(year)?, Some(two_digits(month)?), None),
+        [year, month, day] => day_range(parse_year(year)?, Some(two_digits(month)?), Some(two_digits(day)?)),
+        _ => None,
+    }
+}
+
+fn parse_year(word: &str) -> Option<u32> {
+    word.parse().ok().filter(|year| YEARS.contains(year) && word.len() == 4)
+}
+
+/// Parses the name of a month, or its first three or four letters.
+fn parse_month(word: &str) -> Option<u32> {
+    let is_match = |name: &&str| *name == word || ((3..=4).contains(&word.len()) && name.starts_with(word));
+    MONTHS.iter().position(is_match).map(|index| index as u32 + 1)
+}
+
+fn parse_day(word: &str) -> Option<u32> {
+    let digits = ["st", "nd", "rd", "th"]
+        .iter()
+        .find_map(|suffix| word.strip_suffix(suffix))
+        .unwrap_or(word);
+    digits.parse().ok()
+}
+
+/// Returns the first and last day of a year, month or day, or `None` if the date does not exist.
+fn day_range(year: u32, month: Option<u32>, day: Option<u32>) -> Option<DayRange> {
+    let format_if_valid = |month: u32, day: u32| {
+        let date = format!("{year}-{month:02}-{day:02}");
+        parse_timestamp(&date).is_some().then_some(date)
+    };
+
+    let first = format_if_valid(month.unwrap_or(1), day.unwrap_or(1))?;
+    let possible_last_days = day.map_or(28..=31, |day| day..=day);
+    let last = possible_last_days
+        .rev()
+        .find_map(|day| format_if_valid(month.unwrap_or(12), day))?;
+    Some([first, last])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn filter(text: &str) -> Option<String> {
+        let words: Vec<_> = text.split(' ').map(str::to_owned).collect();
+        Period::find(&words).map(|period| period.filter.replace("taken ", "").replace(" and", ""))
+    }
+
+    #[test]
+    fn dates_and_spans_have_their_first_and_last_days() {
+        for (text, expected) in [
+            ("dog 2019", ">= 2019-01-01 <= 2019-12-31"),
+            ("feb 2020", ">= 2020-02-01 <= 2020-02-29"),
+            ("2021-02", ">= 2021-02-01 <= 2021-02-28"),
+            ("14 july 2019", ">= 2019-07-14 <= 2019-07-14"),
+            ("july 14th 2019", ">= 2019-07-14 <= 2019-07-14"),
+            ("2019-2021", ">= 2019-01-01 <= 2021-12-31"),
+            ("from may 2019 to 2020-01-05", ">= 2019-05-01 <= 2020-01-05"),
+            ("between 2018 and 2019", ">= 2018-01-01 <= 2019-12-31"),
+            ("before 2019", "< 2019-01-01"),
+            ("after sept 2019", "> 2019-09-30"),
+        ] {
+            assert_eq!(filter(text).as_deref(), Some(expected), "{text}");
+        }
+    }
+
+    #[test]
+    fn ambiguous_and_invalid_dates_are_ignored() {
+        for text in [
+            "may",
+            "1002",
+            "img_2019",
+            "+2019",
+            "2019-13",
+            "2019-02-30",
+            "2019 and 2021",
+            "2021 to 2019",
+            "not 2019",
+            "not in 2019",
+        ] {
+            assert_eq!(filter(text), None, "{text}");
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! Validates the targets of queries.
+
+use omma_common::boxes;
+use omma_common::error::ApiError;
+use omma_common::limits::MAX_TERMS;
+use omma_proto::v1 as pb;
+use omma_proto::v1::weighted_target::Target;
+
+use super::{at_most, count, image_file, image_id};
+use crate::config::Limits;
+
+/// The maximum length of query text that the text encoder accepts.
+const MAX_TEXT_BYTES: usize = 1000;
+/// The maximum absolute weight of a target.
+const MAX_WEIGHT: f32 = 100.0;
+
+/// One target of a query, with its path in the request.
+#[derive(Debug, Clone)]
+pub(crate) struct QueryTarget {
+    pub(crate) path: String,
+    pub(crate) weight: f32,
+    pub(crate) input: Target,
+    /// The part of the image to search for.
+    pub(crate) crop: Option<pb::BoundingBox>,
+}
+
+/// Validates the targets of a query, as far as that is possible without the collection. A query with a single `target`
+/// is treated like a list of one.
+pub(crate) fn targets(path: &str, query: &pb::Query, limits: &Limits) -> Result<Vec<QueryTarget>, ApiError> {
+    if query.targets.is_empty() {
+        let target = pb::WeightedTarget {
+            target: query.target.clone().map(Target::from),
+            weight: None,
+            r#box: query.r#box,
+        };
+        return Ok(vec![validate_target(path, target, limits)?]);
+    }
+
+    let list_path = format!("{path}.targets");
+    if query.target.is_some() {
+        return Err(ApiError::field(
+            list_path,
+            "cannot be combined with another target: add that one to the list",
+        ));
+    }
+    if query.r#box.is_some() {
+        return Err(ApiError::field(
+            format!("{path}.box"),
+            "cannot be combined with targets: set it on one of them",
+        ));
+    }
+    count(&list_path, query.targets.len(), "targets", MAX_TERMS)?;
+
+    query
+        .targets
+        .iter()
+        .enumerate()
+        .map(|(i, target)| validate_target(&format!("{list_path}[{i}]"), target.clone(), limits))
+        .collect()
+}
+
+fn validate_target(path: &str, target: pb::WeightedTarget, limits: &Limits) -> Result<QueryTarget, ApiError> {
+    let weight = target.weight.unwrap_or(1.0);
+    if weight == 0.0 || !(-MAX_WEIGHT..=MAX_WEIGHT).contains(&weight) {
+        let problem = format!("is {weight}; -{MAX_WEIGHT} to {MAX_WEIGHT} are allowed, but not 0");
+        return Err(ApiError::field(format!("{path}.weight"), problem));
+    }
+
+    let Some(input) = target.target else {
+        return Err(ApiError::field(
+            path,
+            "must have one of image, text, embedding or image_id",
+        ));
+    };
+    let input_path = match &input {
+        Target::Image(_) => format!("{path}.image"),
+        Target::Embedding(_) => format!("{path}.embedding"),
+        Target::ImageId(_) => format!("{path}.image_id"),
+        Target::Text(_) => format!("{path}.text"),
+    };
+    match &input {
+        Target::Image(bytes) => image_file(&input_path, bytes, limits)?,
+        Target::ImageId(id) => image_id(&input_path, id)?,
+        Target::Text(text) => at_most(&input_path, ["has", "bytes"], text.len(), "text bytes", MAX_TEXT_BYTES)?,
+        // An embedding is checked later, once the dimension of its field is known.
+        Target::Embedding(_) => {}
+    }
+
+    let check_crop = |crop| match input {
+        Target::Image(_) | Target::ImageId(_) => boxes::check(crop),
+        Target::Text(_) | Target::Embedding(_) => Err("needs an image file or a stored image".to_owned()),
+    };
+    let crop = target
+        .r#box
+        .map(check_crop)
+        .transpose()
+        .map_err(|problem| ApiError::field(format!("{path}.box"), problem))?;
+    Ok(QueryTarget {
+        path: input_path,
+        weight,
+        input,
+        crop,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn weighted_target(target: Option<Target>, weight: Option<f32>) -> pb::WeightedTarget {
+        pb::WeightedTarget {
+            target,
+            weight,
+            r#box: None,
+        }
+    }
+
+    #[test]
+    fn errors_name_the_invalid_target() {
+        let id = || Some(Target::ImageId("a".into()));
+        let single_query = |target: Target| pb::Query {
+            target: Some(target.into()),
+            ..Default::default()
+        };
+        let list_query = |targets| pb::Query {
+            targets,
+            ..Default::default()
+        };
+        for (query, path) in [
+            (list_query(vec![]), "query"),
+            (single_query(Target::ImageId(String::new())), "query.image_id"),
+            (single_query(Target::Text("x".repeat(1001))), "query.text"),
+            (
+                pb::Query {
+                    targets: vec![weighted_target(id(), None)],
+                    ..single_query(Target::Text("x".into()))
+                },
+                "query.targets",
+            ),
+            (list_query(vec![weighted_target(id(), None); 17]), "query.targets"),
+            (list_query(vec![weighted_target(None, None)]), "query.targets[0]"),
+            (
+                list_query(vec![weighted_target(id(), None), weighted_target(id(), Some(0.0))]),
+                "query.targets[1].weight",
+            ),
+            (
+                list_query(vec![weighted_target(id(), Some(f32::NAN))]),
+                "query.targets[0].weight",
+            ),
+        ] {
+            let error = targets("query", &query, &Limits::default()).unwrap_err();
+            assert_eq!(error.fields[0].0, path, "{error}");
+        }
+
+        let query = list_query(vec![
+            weighted_target(id(), None),
+            weighted_target(Some(Target::Text("red".into())), Some(-0.5)),
+        ]);
+        let valid_targets = targets("query", &query, &Limits::default()).unwrap();
+        let weights: Vec<_> = valid_targets
+            .iter()
+            .map(|target| (target.path.as_str(), target.weight))
+            .collect();
+        assert_eq!(
+            weights,
+            [("query.targets[0].image_id", 1.0), ("query.targets[1].text", -0.5)]
+        );
+    }
+}
